@@ -119,6 +119,8 @@ const cookieValue = matching(
 export class SessionCookies {
   readonly #cookies: Readonly<Record<CookieKind, Omit<SetCookie, "value">>>;
   readonly #isPersistent: (session: Session) => boolean;
+  /** The serialized attributes of each cookie that has been set, except for `Max-Age`. */
+  readonly #attributes: Partial<Record<CookieKind, string>> = {};
 
   /** Throws an `InvalidArgumentError` for an option that is unknown or would weaken the cookie. */
   constructor(given: CookieOptions = {}) {
@@ -164,17 +166,18 @@ export class SessionCookies {
     // All three timestamps come from the session store, so this machine's clock does not matter.
     const nowMs = Math.max(session.lastSeenAtMs, session.updatedAtMs);
     const seconds = Math.ceil((session.absoluteExpiresAtMs - nowMs) / 1_000);
-    return stringifySetCookie({
-      ...this.#cookies[kind],
-      value: cookieValue(Token.charactersOf(token), "token"),
-      ...(this.#isPersistent(session) && { maxAge: Math.min(seconds, MAX_AGE_MAX) }),
-    });
+    const value = cookieValue(Token.charactersOf(token), "token");
+    const maxAge = this.#isPersistent(session) ? Math.min(seconds, MAX_AGE_MAX) : undefined;
+    return this.#serialize(kind, value, maxAge);
   }
 
   /** Returns the `Set-Cookie` value that records the version of a session after an update. */
   setVersion({ sessionId, version }: Session): string {
-    const value = `${sessionId}.${version}`;
-    return stringifySetCookie({ ...this.#cookies.version, value, maxAge: VERSION_MAX_AGE });
+    return this.#serialize(
+      "version",
+      encodeURIComponent(`${sessionId}.${version}`),
+      VERSION_MAX_AGE,
+    );
   }
 
   /**
@@ -192,7 +195,19 @@ export class SessionCookies {
 
   /** Returns the `Set-Cookie` value that deletes a cookie. */
   clear(kind: CookieKind = "session"): string {
-    return stringifySetCookie({ ...this.#cookies[kind], value: "", maxAge: 0 });
+    return this.#serialize(kind, "", 0);
+  }
+
+  #serialize(kind: CookieKind, value: string, maxAge: number | undefined): string {
+    const cookie = this.#cookies[kind];
+    const start = `${cookie.name}=`;
+    const attributes = (this.#attributes[kind] ??= stringifySetCookie({
+      ...cookie,
+      value: "",
+    }).slice(start.length));
+    if (maxAge === undefined) return start + value + attributes;
+    if (!Number.isInteger(maxAge)) throw new TypeError(`option maxAge is invalid: ${maxAge}`);
+    return `${start}${value}; Max-Age=${maxAge}${attributes}`;
   }
 }
 
@@ -233,7 +248,7 @@ function checkInsecure({ partitioned, sameSite }: CookieOptions): void {
 
 /** Returns the first cookie of a name; undefined if it is missing or empty. */
 export function readCookie(header: string | null | undefined, name: string): string | undefined {
-  const value = parseCookie(header ?? "")[name];
+  const value = header?.includes(name) === true ? parseCookie(header)[name] : undefined;
   return value === "" ? undefined : value;
 }
 
