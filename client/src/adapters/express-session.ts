@@ -1,16 +1,21 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Request } from "express";
+import onHeaders from "on-headers";
 
 import { HeldResponse } from "../express-session/held-response.js";
 import { readSessionOptions, type SessionOptions } from "../express-session/options.js";
-import { SessionLoader } from "../express-session/session-loader.js";
+import { type LoadedRequest, SessionLoader } from "../express-session/session-loader.js";
 import { unavailableSession } from "../express-session/session-object.js";
 import { directoryOf, storeFor, storeOfTenant } from "../express-session/session-store.js";
 import { SessionTracker } from "../express-session/session-tracker.js";
 import type { SessionClient } from "../session-client.js";
-import { isHttpResponse, useDictionaryMode, writeHeadersInTime } from "../web/node-http.js";
-import type { ResponseHeaders } from "../web/session-gate.js";
+import {
+  isHttpResponse,
+  NodeHeaders,
+  useDictionaryMode,
+  writeHeadersInTime,
+} from "../web/node-http.js";
 
 export type {
   LoginDetails,
@@ -41,54 +46,57 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
   const store = storeFor(sessions, options);
   const loader = new SessionLoader(sessions, options, directoryOf(store));
 
-  async function attach(
-    request: Request,
-    response: ServerResponse,
-    onError: (error: unknown) => void,
-  ): Promise<void> {
-    useDictionaryMode(request);
-    useDictionaryMode(response);
-    const loaded = await loader.load(request, response);
+  function attach(loaded: LoadedRequest, response: ServerResponse, onError: Next): void {
     const { visit, state } = loaded;
+    const request: Request & { sessionStore: unknown } = state.request.native as never;
     request.coatcheck = visit.coatcheck;
-    const sessionStore = options.tenantId ? storeOfTenant(store, state.sessions) : store;
-    Reflect.set(request, "sessionStore", sessionStore);
+    request.sessionStore = options.tenantId ? storeOfTenant(store, state.sessions) : store;
     const tracker = new SessionTracker(loaded);
     if (!isHttpResponse(response)) {
       // A WebSocket handshake has no response to hold, so its handlers must call `save`.
       writeHeadersInTime(visit, response);
       return;
     }
-    function writeHeaders(headers: ResponseHeaders): void {
-      const expires = tracker.finishCookie();
-      visit.writeHeaders({
-        ...headers,
-        append: (name, value) => headers.append(name, withExpiry(value, expires)),
-      });
-    }
-    writeHeadersInTime({ ...visit, writeHeaders }, response);
+    onHeaders(response, () => {
+      visit.writeHeaders(new ExpiringHeaders(response, tracker.finishCookie()));
+    });
     HeldResponse.install(response, { prepare: () => tracker.prepare(), onError });
+  }
+
+  async function pass(request: Request, response: ServerResponse, next: Next): Promise<void> {
+    try {
+      useDictionaryMode(request);
+      useDictionaryMode(response);
+      attach(await loader.load(request, response), response, next);
+      next();
+    } catch (error) {
+      // express-socket.io-session ignores the error, and throws later if there is no session.
+      if (!("socket" in (request as object)))
+        Reflect.set(request, "session", unavailableSession(error));
+      // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
+      next(error);
+    }
   }
 
   return (request, response, next) => {
     if ((request as { session?: object | null }).session) next();
-    // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
-    else
-      attach(request as Request, response, next)
-        .then(() => {
-          next();
-        })
-        .catch((error: unknown) => {
-          // express-socket.io-session ignores the error, and throws later if there is no session.
-          if (!("socket" in (request as object)))
-            Reflect.set(request, "session", unavailableSession(error));
-          next(error);
-        });
+    else pass(request as Request, response, next).catch(next);
   };
 }
 
-/** Gives a `Set-Cookie` value the session's expiry, unless it has a lifetime of its own. */
-function withExpiry(cookie: string, expires: Date | null): string {
-  if (expires === null || cookie.includes("; Max-Age=")) return cookie;
-  return `${cookie}; Expires=${expires.toUTCString()}`;
+type Next = Parameters<SessionMiddleware>[2];
+
+/** Gives each `Set-Cookie` value the session's expiry, unless it has a lifetime of its own. */
+class ExpiringHeaders extends NodeHeaders {
+  readonly #expires: Date | null;
+
+  constructor(response: ServerResponse, expires: Date | null) {
+    super(response);
+    this.#expires = expires;
+  }
+
+  override append(name: string, cookie: string): void {
+    const expires = cookie.includes("; Max-Age=") ? null : this.#expires;
+    super.append(name, expires === null ? cookie : `${cookie}; Expires=${expires.toUTCString()}`);
+  }
 }

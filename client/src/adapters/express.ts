@@ -3,7 +3,7 @@ import type { NextFunction, Request, Response } from "express";
 import type { SessionClient } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
-  describeRequest,
+  describeExpressRequest,
   sendRefusal,
   useDictionaryMode,
   writeHeadersInTime,
@@ -73,25 +73,7 @@ export function coatcheck(
   async function open(request: Marked, response: Response): Promise<Visit> {
     useDictionaryMode(request);
     useDictionaryMode(response);
-    const {
-      method,
-      ipAddress,
-      isTransport = false,
-      isEncrypted = false,
-      header,
-      onEnd,
-    } = describeRequest(request, response);
-    const visit = await gate.open({
-      native: request,
-      method,
-      // Socket.IO runs middleware outside Express, on a request that has no `ip`.
-      ipAddress: request.ip ?? ipAddress,
-      isTransport,
-      isEncrypted,
-      header,
-      form: (): unknown => request.body,
-      onEnd,
-    });
+    const visit = await gate.open(describeExpressRequest(request, response));
     request[key] = { owner: request, visit };
     writeHeadersInTime(visit, response);
     return visit;

@@ -31,6 +31,8 @@ export class OldSessions {
   readonly #store: OldStore | undefined;
   readonly #options: SessionOptions;
   readonly #reporter: Reporter;
+  /** The decrypted ids of cached sessions. It is unused with `parserSecret`, which can change. */
+  readonly #ids = new WeakMap<Session, string>();
 
   constructor(store: OldStore | undefined, options: SessionOptions, reporter: Reporter) {
     this.#store = store;
@@ -51,7 +53,17 @@ export class OldSessions {
   idOf(session: Session | undefined): string | undefined {
     if (session === undefined) return undefined;
     const sealed = decodeSettings(session.attributes)?.oldId;
-    return sealed === undefined ? undefined : unseal(sealed, this.#secrets);
+    if (sealed === undefined) return undefined;
+    const id = this.#ids.get(session) ?? unseal(sealed, this.#secrets);
+    if (id !== undefined && this.#options.secret !== undefined) this.#ids.set(session, id);
+    return id;
+  }
+
+  /** False if `move` would do nothing, because the request has no record in the old store. */
+  mayHaveRecord(state: VisitState<Request>): boolean {
+    if (this.#store === undefined) return false;
+    if (this.idOf(state.session) !== undefined) return true;
+    return mayMove(state) && state.readOldCookie() !== undefined;
   }
 
   /**
@@ -67,7 +79,7 @@ export class OldSessions {
     const record = id === undefined || id === movedId ? undefined : await readRecord(store, id);
     if (id === undefined || record === undefined || state.reach === "neither") return false;
 
-    const draft = toDraft(record, id);
+    const draft = toDraft(record, id, encodeValues(record));
     const subject = subjectIfKnown(draft.values, this.#options);
     if (state.session !== undefined && subject === "") return false;
     if (subject === undefined) this.#reporter.warn(UNKNOWN_USER, "pass a `subject` function");

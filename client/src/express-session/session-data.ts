@@ -68,18 +68,23 @@ export function lifetimeOf(
 }
 
 /** Takes a snapshot of `req.session`, or of a record in express-session's store. */
-export function toDraft(session: { readonly cookie?: unknown }, id: string): Draft {
+export function toDraft(
+  session: { readonly cookie?: unknown },
+  id: string,
+  values: ReadonlyMap<string, string>,
+): Draft {
   const { originalMaxAge: ms } = Object(session.cookie) as { originalMaxAge?: unknown };
   // Round up to seconds, so that setting `expires` in every request does not count as a change.
   const maxAge = typeof ms === "number" ? Math.max(Math.ceil(ms / 1_000), 0) * 1_000 : null;
-  return { id, maxAge, values: encodeValues(session) };
+  return { id, maxAge, values };
 }
 
 /** True if saving `draft` after `other` would change nothing. */
-export function isSameDraft(draft: Draft, other: Draft | undefined): boolean {
-  if (other?.id !== draft.id || other.maxAge !== draft.maxAge) return false;
-  const { set, remove } = difference(other.values, draft.values);
-  return set.size + remove.length === 0;
+export function isSameDraft({ id, maxAge, values }: Draft, other: Draft | undefined): boolean {
+  if (other?.id !== id || other.maxAge !== maxAge || other.values.size !== values.size)
+    return false;
+  for (const [key, text] of values) if (other.values.get(key) !== text) return false;
+  return true;
 }
 
 /** Returns the attributes of a new session. For a moved session, `oldId` replaces the plain id. */
@@ -92,16 +97,15 @@ export function toAttributes(
   return more.oldId === undefined ? attributes.set("id", id) : attributes;
 }
 
-/**
- * Encodes values as JSON. A string that is not itself JSON is stored as it is, so that other
- * services can read and write it. The keys `id` and `cookie` are reserved, as in express-session.
- */
+/** True for the keys that hold no data of the application, as in express-session. */
+export function isReserved(key: string): boolean {
+  return key === "id" || key === "cookie";
+}
+
 export function encodeValues(values: object): Map<string, string> {
   const attributes = new Map<string, string>();
   for (const [key, value] of Object.entries(values) as [string, unknown][]) {
-    if (key === "id" || key === "cookie") continue;
-    const isPlain = typeof value === "string" && decode(value) === value && !/\p{Cs}/u.test(value);
-    const text = (isPlain ? value : JSON.stringify(value)) as string | undefined;
+    const text = isReserved(key) ? undefined : encode(value);
     if (text !== undefined) attributes.set(key, text);
   }
   return attributes;
@@ -109,24 +113,45 @@ export function encodeValues(values: object): Map<string, string> {
 
 /** Decodes attributes into new objects, which the request may change. */
 export function decodeValues(attributes: ReadonlyMap<string, string>): SessionValues {
-  const entries = [...attributes].filter(([key]) => key !== "id" && key !== "cookie");
-  return Object.fromEntries(entries.map(([key, text]) => [key, decode(text)]));
+  const entries: [string, unknown][] = [];
+  for (const [key, text] of attributes) if (!isReserved(key)) entries.push([key, decode(text)]);
+  return Object.fromEntries(entries);
+}
+
+/** Returns the encoded data of `req.session` for a session. */
+export function textsOf(
+  { attributes, subject }: Session,
+  options: SubjectOption,
+): Map<string, string> {
+  const texts = new Map<string, string>();
+  for (const [key, text] of attributes) {
+    if (!isReserved(key) && key !== PERSISTENT_ATTRIBUTE) texts.set(key, text);
+  }
+  // `coatcheck import` and the other adapters store the user only as the subject.
+  const isUnnamed =
+    subject !== "" && options.subject === undefined && decodeSettings(attributes) === undefined;
+  if (isUnnamed && decode(texts.get("passport") ?? "null") === null)
+    texts.set("passport", JSON.stringify({ user: subject }));
+  return texts;
 }
 
 /** Returns the data of `req.session` for a session. */
-export function valuesOf({ attributes, subject }: Session, options: SubjectOption): SessionValues {
-  const values = decodeValues(attributes);
-  Reflect.deleteProperty(values, PERSISTENT_ATTRIBUTE);
-  // `coatcheck import` and the other adapters store the user only as the subject.
-  if (subject !== "" && options.subject === undefined && decodeSettings(attributes) === undefined) {
-    values["passport"] ??= { user: subject };
-  }
-  return values;
+export function valuesOf(session: Session, options: SubjectOption): SessionValues {
+  return decodeValues(textsOf(session, options));
 }
+
+/** The settings that were decoded last. A request reads them several times, and most are equal. */
+let latest: { readonly text: string; readonly settings: Settings | undefined } | undefined;
 
 /** Returns the adapter's record, or undefined for a session that it did not create. */
 export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settings | undefined {
-  const stored = Object(decode(attributes?.get("cookie") ?? "null")) as SessionValues;
+  const text = attributes?.get("cookie") ?? "null";
+  if (latest?.text !== text) latest = { text, settings: parseSettings(text) };
+  return latest.settings;
+}
+
+function parseSettings(text: string): Settings | undefined {
+  const stored = Object(decode(text)) as SessionValues;
   const { maxAge, idleMs, oldId, hasOwnPolicy, lineage } = stored;
   if (typeof idleMs !== "number") return undefined;
   function numberAt(key: string): number | undefined {
@@ -149,10 +174,9 @@ export function difference(
   before: ReadonlyMap<string, string>,
   after: ReadonlyMap<string, string>,
 ): { readonly set: Map<string, string>; readonly remove: string[] } {
-  return {
-    set: new Map([...after].filter(([key, text]) => before.get(key) !== text)),
-    remove: [...before.keys()].filter((key) => !after.has(key)),
-  };
+  const set = new Map<string, string>();
+  for (const [key, text] of after) if (before.get(key) !== text) set.set(key, text);
+  return { set, remove: [...before.keys()].filter((key) => !after.has(key)) };
 }
 
 /** Returns the user that Passport has stored: the value itself, or its `id`, `_id` or `sub`. */
@@ -198,13 +222,24 @@ export function hasWrongSubject({ attributes, subject }: Session, options: Subje
   return named !== "" && named !== subject;
 }
 
-function decode(text: string): unknown {
-  // Most plain strings cannot be JSON, and an exception is expensive.
-  if (!/^\s*(?:["[{\d-]|true|false|null)/.test(text)) return text;
-  try {
-    const value: unknown = JSON.parse(text);
+/**
+ * Encodes a value as JSON. A string that is not itself JSON is stored as it is, so that other
+ * services can read and write it. Returns undefined for a value that JSON omits.
+ */
+export function encode(value: unknown): string | undefined {
+  const isPlain = typeof value === "string" && decode(value) === value && !/\p{Cs}/u.test(value);
+  return isPlain ? value : JSON.stringify(value);
+}
+
+export function decode(text: string): unknown {
+  // An exception is expensive, so keep plain strings such as a UUID away from the parser.
+  if (!/^\s*(?:["[{]|(?:true|false|null)\s*$)/.test(text)) {
+    const number = Number(text);
     // Another service's long id or "1.10" would not survive as a number.
-    return typeof value === "number" && String(value) !== text ? text : value;
+    return Number.isFinite(number) && String(number) === text ? number : text;
+  }
+  try {
+    return JSON.parse(text);
   } catch {
     return text;
   }

@@ -8,15 +8,17 @@ import { tokenDigest } from "../base/token.js";
 import type { SessionClient } from "../session-client.js";
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions } from "../web/gate-options.js";
-import { describeRequest } from "../web/node-http.js";
+import { describeExpressRequest } from "../web/node-http.js";
 import { SessionActions } from "../web/session-actions.js";
 import { SessionCookies } from "../web/session-cookies.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import { OldSessions, revoke } from "./old-store.js";
 import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
-import { hasWrongSubject } from "./session-data.js";
+import type { SharedValues } from "./request-values.js";
+import { hasWrongSubject, textsOf } from "./session-data.js";
 import type { SessionDirectory } from "./session-directory.js";
+import { SessionObject } from "./session-object.js";
 
 /** How long requests with a replaced token count as concurrent with the replacement. */
 const CONCURRENT_MS = 10_000;
@@ -30,6 +32,7 @@ export interface LoadedRequest {
   readonly directory: SessionDirectory;
   readonly options: SessionOptions;
   readonly old: OldSessions;
+  readonly valuesOf: (session: Session) => SharedValues;
 }
 
 /** Finds the session of a request, in Coatcheck or in express-session's old store. */
@@ -43,8 +46,10 @@ export class SessionLoader {
   readonly #oldSessions: OldSessions;
   /** When each replaced token was first presented to this process. */
   readonly #replacedAtMs = new BoundedMap<string, number>(REPLACED_MAX, () => undefined);
-  /** The cached sessions whose data agrees with their subject. */
-  readonly #checked = new WeakSet<Session>();
+  /** The data of the cached sessions whose data agrees with their subject. */
+  readonly #checked = new WeakMap<Session, SharedValues>();
+  readonly #valuesOf = (session: Session): SharedValues =>
+    this.#checked.get(session) ?? SessionObject.share(textsOf(session, this.#options));
   #isProtocolChecked = false;
 
   constructor(sessions: SessionClient, options: SessionOptions, directory: SessionDirectory) {
@@ -66,58 +71,64 @@ export class SessionLoader {
   async load(request: Request, response: ServerResponse): Promise<LoadedRequest> {
     this.#oldSessions.parserSecret = (request as { secret?: string }).secret;
     const described = describe(request, response);
-    const gateRequest = {
-      ...described,
-      native: request,
-      ipAddress: request.ip ?? described.ipAddress,
-      form: (): unknown => request.body,
-    };
-    this.#warnIfPlain(gateRequest);
-    const loaded = await this.#open(gateRequest);
-    await this.#endIfWrongSubject(loaded.state);
-    if (!(await this.#oldSessions.move(loaded.state))) {
-      this.#forgetIfOrphaned(loaded.state);
+    this.#warnIfPlain(described);
+    const loaded = this.#accept(await this.#open(described));
+    const { state } = loaded;
+    if (this.#hasWrongSubject(state)) {
+      await this.#oldSessions.destroy(this.#oldSessions.idOf(state.session));
+      await revoke(state, "security-policy");
+    }
+    if (!this.#oldSessions.mayHaveRecord(state) || !(await this.#oldSessions.move(state))) {
+      this.#forgetIfOrphaned(state);
       return loaded;
     }
     // Hide the token, so that the gate exchanges the old cookie.
-    const hidden = `${loaded.state.context.cookies.nameOf()}=`;
+    const hidden = `${state.context.cookies.nameOf()}=`;
     const cookie = (described.header("cookie") ?? "")
       .split(";")
       .filter((pair) => this.#options.exactName === true || !pair.trimStart().startsWith(hidden))
       .join(";");
-    const moved = await this.#open({
-      ...gateRequest,
+    const visit = await this.#open({
+      ...described,
       header: (name) => (name === "cookie" ? cookie : described.header(name)),
     });
+    const moved = this.#accept(visit);
     // The new session's idle timeout starts now, and the old record must not expire before it.
     await this.#oldSessions.follow(moved.state);
     return moved;
   }
 
-  async #open(request: GateRequest<Request>): Promise<LoadedRequest> {
+  #open(request: GateRequest<Request>): Promise<Visit> {
     const gate = this.#plainGate && !this.#isHttps(request) ? this.#plainGate : this.#gate;
     // With "auto", each protocol has its own cookie.
     const hasOtherCookie =
       gate === this.#plainGate || this.#plainCookies?.read(request.header("cookie")) !== undefined;
-    const visit = await gate.open(hasOtherCookie ? { ...request, hasOtherCookie } : request);
+    return gate.open(hasOtherCookie ? { ...request, hasOtherCookie } : request);
+  }
+
+  #accept(visit: Visit): LoadedRequest {
     if (visit.refusal !== undefined) throw visit.refusal;
     const actions = SessionActions.of<Request>(visit.coatcheck);
     const state = SessionActions.stateOf<Request>(actions);
     const options = this.#options;
     // Separate secrets kept applications apart. One's user ids may mean other users in another.
     if (state.session && state.session.clientId !== (options.clientId ?? "")) state.detach();
-    return { visit, actions, state, options, directory: this.#directory, old: this.#oldSessions };
+    return {
+      visit,
+      actions,
+      state,
+      options,
+      directory: this.#directory,
+      old: this.#oldSessions,
+      valuesOf: this.#valuesOf,
+    };
   }
 
-  async #endIfWrongSubject(state: VisitState<Request>): Promise<void> {
-    const { session } = state;
-    if (session === undefined || this.#checked.has(session)) return;
-    if (!hasWrongSubject(session, this.#options)) {
-      this.#checked.add(session);
-      return;
-    }
-    await this.#oldSessions.destroy(this.#oldSessions.idOf(session));
-    await revoke(state, "security-policy");
+  #hasWrongSubject({ session }: VisitState<Request>): boolean {
+    if (session === undefined || this.#checked.has(session)) return false;
+    if (hasWrongSubject(session, this.#options)) return true;
+    this.#checked.set(session, this.#valuesOf(session));
+    return false;
   }
 
   /**
@@ -169,13 +180,13 @@ export class SessionLoader {
 }
 
 /** Describes a request, or the Socket.IO handshake that express-socket.io-session passes as one. */
-function describe(request: Request, response: ServerResponse): GateRequest<unknown> {
-  if ("socket" in (request as object)) return describeRequest(request, response);
+function describe(request: Request, response: ServerResponse): GateRequest<Request> {
+  if ("socket" in (request as object)) return describeExpressRequest(request, response);
   const { headers, address, secure } = request as Request & { address?: string };
   return {
     native: request,
     method: "GET",
-    ipAddress: address,
+    ipAddress: request.ip ?? address,
     isTransport: true,
     isEncrypted: secure,
     header: (name) => headers[name]?.toString(),

@@ -1,6 +1,11 @@
+import { inspect } from "node:util";
+
 import { systemClock } from "../base/clock.js";
 import { CookieLifetime } from "./cookie-lifetime.js";
-import type { SessionValues } from "./session-data.js";
+import { RequestValues, SharedValues } from "./request-values.js";
+import { type Draft, encodeValues, toDraft } from "./session-data.js";
+
+const NO_VALUES = new SharedValues(new Map());
 
 /** The callback of a session's method. */
 export type Done = (error?: unknown) => void;
@@ -36,18 +41,36 @@ export class SessionObject {
   cookie: CookieLifetime;
   readonly #id: string;
   readonly #operations: Operations;
+  readonly #values: RequestValues;
 
   constructor(
     operations: Operations,
     { id, cookie }: Pick<SessionObject, "id" | "cookie">,
-    values: SessionValues = {},
+    values = NO_VALUES,
   ) {
     this.#id = id;
     this.#operations = operations;
     this.cookie = cookie;
-    for (const [key, value] of Object.entries(values)) {
-      if (!(key in this)) Reflect.set(this, key, value);
-    }
+    this.#values = new RequestValues(this, values);
+  }
+
+  /** Prepares stored data for sessions. It omits keys such as `save` that would hide a member. */
+  static share(texts: Map<string, string>): SharedValues {
+    for (const key of texts.keys()) if (key in SessionObject.prototype) texts.delete(key);
+    return new SharedValues(texts);
+  }
+
+  /** Takes a snapshot. It is static, because a further method would reserve another key. */
+  static draftOf(session: SessionObject): Draft {
+    // An application may have wrapped the session in a proxy, which has no private fields.
+    const values = #values in session ? session.#values.encode() : encodeValues(session);
+    return toDraft(session, session.id, values);
+  }
+
+  /** Makes `console.log` show values instead of getters. */
+  [inspect.custom](): this {
+    if (#values in this) this.#values.decodeAll();
+    return this;
   }
 
   get id(): string {

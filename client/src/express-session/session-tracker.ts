@@ -1,5 +1,3 @@
-import { randomBytes } from "node:crypto";
-
 import type { Request } from "express";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
@@ -11,14 +9,9 @@ import type { VisitState } from "../web/visit-state.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
-import {
-  decodeSettings,
-  type Draft,
-  isSameDraft,
-  subjectOf,
-  toDraft,
-  valuesOf,
-} from "./session-data.js";
+import { randomId } from "./random-id.js";
+import type { SharedValues } from "./request-values.js";
+import { decodeSettings, type Draft, isSameDraft, subjectOf, toDraft } from "./session-data.js";
 import { NO_SESSION, type SessionDirectory } from "./session-directory.js";
 import type { LoadedRequest } from "./session-loader.js";
 import { callBack, type Done, type Operations, SessionObject } from "./session-object.js";
@@ -38,6 +31,7 @@ export class SessionTracker implements Operations {
   readonly #oldSessions: OldSessions;
   readonly #recent: SessionDirectory["recent"];
   readonly #stored: StoredSession;
+  readonly #valuesOf: LoadedRequest["valuesOf"];
   /** The id of the session that may be saved. It is undefined after `destroy`. */
   #id: string | undefined;
   /** The first draft of a new session that is saved only if it changes. */
@@ -51,6 +45,7 @@ export class SessionTracker implements Operations {
     const { state, options } = loaded;
     this.#oldSessions = loaded.old;
     this.#recent = loaded.directory.recent;
+    this.#valuesOf = loaded.valuesOf;
     this.#state = state;
     this.#request = state.request.native as SessionRequest;
     this.#options = options;
@@ -60,7 +55,7 @@ export class SessionTracker implements Operations {
       return;
     }
     const created = this.#generate();
-    if (!this.#savesUninitialized()) this.#uninitialized = toDraft(created, created.id);
+    if (!this.#savesUninitialized()) this.#uninitialized = SessionObject.draftOf(created);
   }
 
   save(session: SessionObject, done?: Done): void {
@@ -68,7 +63,7 @@ export class SessionTracker implements Operations {
       if (session.id !== this.#id) {
         throw new Error("Cannot save a session that has been destroyed or regenerated");
       }
-      await this.#write(toDraft(session, session.id));
+      await this.#write(SessionObject.draftOf(session));
       this.#uninitialized = undefined;
     });
   }
@@ -154,7 +149,7 @@ export class SessionTracker implements Operations {
     if (!(session instanceof SessionObject)) {
       return this.#options.unset === "destroy" ? this.#end("user-logout") : undefined;
     }
-    const draft = toDraft(session, session.id);
+    const draft = SessionObject.draftOf(session);
     if (this.#stored.has(draft) || isSameDraft(draft, this.#uninitialized)) return undefined;
     return this.#saveForResponse(draft);
   }
@@ -223,17 +218,18 @@ export class SessionTracker implements Operations {
     const maxAge = attributes.get(PERSISTENT_ATTRIBUTE) === "false" ? null : this.#defaultMaxAge();
     this.#loadedMaxAge = settings === undefined ? maxAge : settings.maxAge;
     const id = attributes.get("id") ?? this.#oldSessions.idOf(session) ?? sessionId;
-    const loaded = this.#install(id, this.#loadedMaxAge, valuesOf(session, this.#options));
-    this.#stored.markSaved(toDraft(loaded, loaded.id));
+    const values = this.#valuesOf(session);
+    const loaded = this.#install(id, this.#loadedMaxAge, values);
+    this.#stored.markSaved(toDraft(loaded, id, values.texts));
     if (this.#recent.get(id) !== sessionId) this.#recent.set(id, sessionId);
   }
 
   #generate(): SessionObject {
-    const { genid = () => randomBytes(24).toString("base64url") } = this.#options;
+    const { genid = randomId } = this.#options;
     const id = genid(this.#state.request.native);
     // An application's own `genid` may return an id that is in use.
     if (this.#options.genid === undefined) this.#recent.set(id, NO_SESSION);
-    return this.#install(id, this.#defaultMaxAge(), {});
+    return this.#install(id, this.#defaultMaxAge());
   }
 
   #defaultMaxAge(): number | null {
@@ -241,7 +237,7 @@ export class SessionTracker implements Operations {
     return maxAge ?? (expires ? msUntil(expires, this.#state.context.clock) : null);
   }
 
-  #install(id: string, maxAge: number | null, values: object): SessionObject {
+  #install(id: string, maxAge: number | null, values?: SharedValues): SessionObject {
     const { clock, options } = this.#state.context;
     const { domain, secure, sameSite, partitioned } = options.cookie ?? {};
     const attributes = { path: "/", httpOnly: true, domain, secure, sameSite, partitioned };

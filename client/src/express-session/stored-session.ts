@@ -21,15 +21,14 @@ import {
   decodeValues,
   difference,
   type Draft,
-  encodeValues,
   idleTimeoutOf,
   isSameDraft,
   lifetimeOf,
   POLICY,
   subjectIfKnown,
   subjectOf,
+  textsOf,
   toAttributes,
-  valuesOf,
 } from "./session-data.js";
 import { type EndReason, SessionEnding } from "./session-ending.js";
 import type { LoadedRequest } from "./session-loader.js";
@@ -167,7 +166,7 @@ export class StoredSession {
 
   /** Replaces the session with one for the same login. */
   async #continue(draft: Draft, session: Session): Promise<void> {
-    const values = encodeValues(valuesOf(session, this.#options));
+    const values = textsOf(session, this.#options);
     await this.end("replaced");
     const { subject, provider } = session;
     const limits = limitsOf(session, this.#options);
@@ -207,7 +206,7 @@ export class StoredSession {
     const latest = session && (await orUnavailable(sessions.get(session.sessionId)));
     if (latest?.state !== "active") return draft;
     const { set, remove } = difference(saved.values, draft.values);
-    const values = new Map([...encodeValues(valuesOf(latest, this.#options)), ...set]);
+    const values = new Map([...textsOf(latest, this.#options), ...set]);
     for (const key of remove) values.delete(key);
     return { ...draft, values };
   }

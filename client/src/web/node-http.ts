@@ -5,7 +5,7 @@ import { type Duplex, Readable } from "node:stream";
 import onHeaders from "on-headers";
 
 import { needsRelay, relayResponse } from "./form-post.js";
-import type { GateRequest } from "./gate-context.js";
+import type { GateRequest, ResponseHeaders } from "./gate-context.js";
 import type { SessionRefusal } from "./refusal.js";
 import type { Visit } from "./session-gate.js";
 
@@ -61,6 +61,32 @@ export function describeRequest(
   };
 }
 
+/** Like `describeRequest`, with the address and the form that Express has determined. */
+export function describeExpressRequest<
+  Native extends IncomingMessage & { readonly ip?: string | undefined; readonly body?: unknown },
+>(request: Native, response: ServerResponse): GateRequest<Native> {
+  // Listing the members is several times faster than a spread.
+  const {
+    method,
+    ipAddress,
+    isTransport = false,
+    isEncrypted = false,
+    header,
+    onEnd,
+  } = describeRequest(request, response);
+  return {
+    native: request,
+    method,
+    // Socket.IO runs middleware outside Express, on a request that has no `ip`.
+    ipAddress: request.ip ?? ipAddress,
+    isTransport,
+    isEncrypted,
+    header,
+    form: () => request.body,
+    onEnd,
+  };
+}
+
 /**
  * Listens for the end of the Node request behind a Fetch API request. `bindings` is the handler's
  * second argument, in which `@hono/node-server` passes that request. Other values are ignored.
@@ -93,16 +119,40 @@ export function writeHeadersInTime(visit: Visit, response: ServerResponse): void
     return;
   }
   onHeaders(response, () => {
-    visit.writeHeaders({
-      has: (name) => response.hasHeader(name),
-      get: (name) => response.getHeader(name),
-      keys: () => response.getHeaderNames(),
-      set: (name, value) => response.setHeader(name, value),
-      // Build a new array, because the handler's array may be shared with other responses.
-      append: (name, value) =>
-        response.setHeader(name, [response.getHeader(name) ?? [], value].flat().map(String)),
-    });
+    visit.writeHeaders(new NodeHeaders(response));
   });
+}
+
+/** The headers of a Node response. */
+export class NodeHeaders implements ResponseHeaders {
+  readonly #response: ServerResponse;
+
+  constructor(response: ServerResponse) {
+    this.#response = response;
+  }
+
+  has(name: string): boolean {
+    return this.#response.hasHeader(name);
+  }
+
+  get(name: string): unknown {
+    return this.#response.getHeader(name);
+  }
+
+  keys(): string[] {
+    return this.#response.getHeaderNames();
+  }
+
+  set(name: string, value: string): void {
+    this.#response.setHeader(name, value);
+  }
+
+  append(name: string, value: string): void {
+    const existing = this.#response.getHeader(name);
+    // Build a new array, because the handler's array may be shared with other responses.
+    const values = existing === undefined ? [value] : [existing, value].flat().map(String);
+    this.#response.setHeader(name, values);
+  }
 }
 
 /** Sends a refusal as a JSON response with its status and headers. */
