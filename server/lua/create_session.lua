@@ -1,10 +1,11 @@
 #!lua
--- create_session: creates a session and applies its subject's limit.
+-- create_session: creates sessions, one for each item of a batch, and applies their subjects' limits.
 --
 -- KEYS[1]  head
--- KEYS[2]  session
+-- KEYS[2…]  sessions
 -- ARGV[1…2]  as lib/log.lua says
--- ARGV[3]  JSON: an array, which is quicker to decode than an object; false stands for absent.
+-- ARGV[3…]  as lib/batch.lua says. A command is an array, which is quicker to decode than an object;
+--          false stands for absent. facts and private (the private attributes) are binary values.
 --          It has the values of `command` below, then `rare`, then names and values that are
 --          copied into the record. tenant, client and subject are digests (no subject: anonymous);
 --          idle, absolute, window and retention are in ms, and auth is the ms since the
@@ -14,10 +15,8 @@
 --          label (a digest, optional); claim (optional); recovers (absent: none): session, precondition;
 --          imported (absent: no): ticket, keep, unused (ms);
 --          progress (of the step before, absent in the first)
--- ARGV[4]  facts
--- ARGV[5]  the private attributes; absent if there are none
 --
--- Returns {status, …}
+-- Returns {status, …} for each item
 --   "CREATED"     id, nonce, token, ids evicted (with spaces between), revision, the
 --                 packed record, the number of sessions above the limit that earlier steps
 --                 evicted, and "repeated" or "new"
@@ -49,18 +48,10 @@
 
 -- @include lib/base.lua
 
-local sent = cjson.decode(ARGV[3])
-local command = {
-  partition = sent[1], request = sent[2], arguments = sent[3], event = sent[4], token = sent[5], nonce = sent[6],
-  tenant = sent[7], client = sent[8], subject = sent[9], tenant_id = sent[10], subject_id = sent[11],
-  idle = sent[12], absolute = sent[13], window = sent[14], retention = sent[15], auth = sent[16],
-  max = sent[17], action = sent[18], audit_max = sent[19], audit_by = sent[20], audit_owner = sent[21],
-  audit = sent[22] and { method = sent[22], caller = sent[23], origin = sent[24], max = sent[19] },
-}
-for name, value in pairs(sent[25]) do
-  command[name] = value
-end
+-- The command of the current item, which the libraries read.
+local command
 
+-- @include lib/batch.lua
 -- @include lib/trail.lua
 -- @include lib/log.lua
 -- @include lib/audit.lua
@@ -93,34 +84,42 @@ end
 -- leaves most of the time to others.
 local SETTLING_STEPS_MAX = 4
 
-require_head({})
-require_same_run()
+-- The work of surveying one session and perhaps ending it, in the unit of lib/batch.lua.
+local SURVEY_WORK = 4
 
-local known = recall('create')
--- Of two logins that take over from one session only one may evict for it.
-local claim_key = command.claim and prefix .. 'r:' .. command.claim
-local claimed = claim_key and redis.call('GET', claim_key)
-local imported = command.imported
-local is_taken = redis.call('EXISTS', KEYS[2]) == 1
-command.auth = command.auth and math.max(0, now - command.auth)
+local function decode_command(sent, key)
+  local c = {
+    partition = sent[1], request = sent[2], arguments = sent[3], event = sent[4], token = sent[5], nonce = sent[6],
+    tenant = sent[7], client = sent[8], subject = sent[9], tenant_id = sent[10], subject_id = sent[11],
+    idle = sent[12], absolute = sent[13], window = sent[14], retention = sent[15], auth = sent[16],
+    max = sent[17], action = sent[18], audit_max = sent[19], facts = ARGV[sent[20]], private = ARGV[sent[21]],
+    audit = sent[22] and { method = sent[22], caller = sent[23], origin = sent[24], max = sent[19] },
+    sent = sent, key = key,
+  }
+  for name, value in pairs(sent[25]) do
+    c[name] = value
+  end
+  return c
+end
 
 -- Writes the record, its audit entry, its index and queue entries, and the counts. Returns the
 -- fields that the rest needs, as load_session would read them back.
 local function write_session(created, absolute, issued)
-  local id, revision, subject = string.sub(KEYS[2], #prefix + 3), place(), command.subject
+  local key, sent, imported = command.key, command.sent, command.imported
+  local id, revision, subject = string.sub(key, #prefix + 3), place(), command.subject
   local s = {
     id = id, tenant = command.tenant, subject = subject, gen = head.gen, seq = head.seq, created = created,
     absolute = absolute, idle = command.idle, last = imported and now - imported.unused or now,
-    version = 1, updated = now, facts = ARGV[4],
+    version = 1, updated = now, facts = command.facts,
   }
   local kept_until = absolute + math.max(command.retention, command.window)
   if command.auth then
     sent[#sent + 1] = 'auth'
     sent[#sent + 1] = text(command.auth)
   end
-  if ARGV[5] then
+  if command.private then
     sent[#sent + 1] = 'private'
-    sent[#sent + 1] = ARGV[5]
+    sent[#sent + 1] = command.private
   end
   if command.label then
     sent[#sent + 1] = 'label'
@@ -130,12 +129,12 @@ local function write_session(created, absolute, issued)
     id = command.event, tenant = command.tenant_id, subject = command.subject_id,
     session = id, rev = revision,
   })
-  redis.call('HSET', KEYS[2], 'state', 'A', 'token', command.token, 'tenant', s.tenant, 'client', command.client,
+  redis.call('HSET', key, 'state', 'A', 'token', command.token, 'tenant', s.tenant, 'client', command.client,
     'subject', subject, 'issued', issued or revision, 'created', text(created), 'absolute', text(absolute),
     'last', text(s.last), 'version', version_text(1, s.facts), 'updated', text(now), 'tenant_id', command.tenant_id,
     'family', write_family(revision, command.token), 'facts', s.facts, unpack(sent, 26))
   local expires_at = text(kept_until + (has_archive() and ARCHIVE_GRACE_MS or 0))
-  redis.call('PEXPIREAT', KEYS[2], expires_at)
+  redis.call('PEXPIREAT', key, expires_at)
   if command.label then
     add_label(s, command.label, expires_at)
   end
@@ -153,16 +152,30 @@ local function finish_creation(s, ended, surplus, e)
   local revision = place()
   keep_time(0)
   remember('create', { s.id, command.nonce, command.token, ended, revision })
-  if claim_key then
-    redis.call('SET', claim_key, s.id, 'PX', REQUEST_TTL_MS)
+  if command.claim then
+    redis.call('SET', prefix .. 'r:' .. command.claim, s.id, 'PX', REQUEST_TTL_MS)
   end
   return { 'CREATED', s.id, command.nonce, command.token, ended, revision, pack_record(s, e), text(surplus), 'new' }
 end
 
+require_head({ 'newest:audit', 'live', 'peak', 'amax' })
+require_same_run()
+
+-- The rest of the file runs for each item. It is not indented, so that the loader finds its functions.
+return run_batch(KEYS, ARGV, function(sent, key, budget)
+
+command = decode_command(sent, key)
+local known = recall('create')
+-- Of two logins that take over from one session only one may evict for it.
+local claimed = command.claim and redis.call('GET', prefix .. 'r:' .. command.claim)
+local imported = command.imported
+local is_taken = redis.call('EXISTS', key) == 1
+command.auth = command.auth and math.max(0, now - command.auth)
+
 -- Most creations are new requests that find nothing to clear away, and evict one session at most.
 local is_plain = not (known or claimed or imported or is_taken or command.recovers or command.progress)
   and not (command.share and live_count(command.tenant) >= command.share)
-local screened = is_plain and prescreen(command)
+local screened = is_plain and prescreen(command, budget)
 if screened then
   require_room(ROOM_FOR_SESSIONS)
   if command.max == 0 or #screened < command.max then
@@ -173,6 +186,7 @@ end
 -- @slow-path
 
 if screened then
+  budget.left = budget.left - SURVEY_WORK
   local evicted = apply_session_limit(screened, command.max, command.action)[1]
   -- The archive needs the whole record.
   revoke(has_archive() and load_session(evicted.key) or evicted, { reason = 'limit-exceeded', entity = 'policy' },
@@ -236,6 +250,7 @@ local max = progress.all and 1 or command.max
 local device = { max = not progress.all and command.device_max or 0, action = command.device_action }
 local found = survey(command.subject, max, progress.seen, device.max > 0 and command.device or nil)
 local live, gone, waiting = found.live, found.gone, found.waiting
+budget.left = budget.left - SURVEY_WORK * (#live + #gone + #waiting)
 
 -- Evicts some of the sessions found alive, which the answer to the call names where `is_named`.
 -- Returns their number.
@@ -277,7 +292,8 @@ end
 
 -- Asks for another step, after one that evicted some.
 local function go_on(evicted)
-  redis.call('HSET', head_key, 'now', text(now))
+  keep_time(0)
+  budget.left = 0
   return { 'MORE', text(evicted), write_progress(progress, live) }
 end
 
@@ -369,3 +385,5 @@ if imported then
 end
 -- A recovered one is as old as the one before it, so a cutoff may cover it.
 return finish_creation(s, table.concat(progress.ended, ' '), progress.evicted - #progress.ended, recovered and judge(s))
+
+end)

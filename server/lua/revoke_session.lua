@@ -1,14 +1,14 @@
 #!lua flags=allow-oom
--- revoke_session: ends one session.
+-- revoke_session: ends sessions, one for each item of a batch.
 --
 -- KEYS[1]  head
--- KEYS[2]  session
+-- KEYS[2…]  sessions
 -- ARGV[1…2]  as lib/log.lua says
--- ARGV[3]  JSON: partition, request, arguments, event; presented (optional),
---          precondition (absent: none); reason, entity, user; tell (optional: the ids of the
---          tenants whose caches are told where there is no record, an empty one for all)
+-- ARGV[3…] as lib/batch.lua says. A command has partition, request, arguments, event; presented
+--          (optional), precondition (absent: none); reason, entity, user; tell (optional: the ids of
+--          the tenants whose caches are told where there is no record, an empty one for all)
 --
--- Returns {status, …}
+-- Returns {status, …} for each item
 --   "REVOKED"    revision, the largest staleness bound granted, the id of the heir that ended in
 --               its place, or empty
 --   "ALREADY"    the revision of its end, the same bound, the same id; nothing written
@@ -23,8 +23,10 @@
 
 -- @include lib/base.lua
 
-local command = cjson.decode(ARGV[3])
+-- The command of the current item, which the libraries read.
+local command
 
+-- @include lib/batch.lua
 -- @include lib/trail.lua
 -- @include lib/log.lua
 -- @include lib/audit.lua
@@ -43,48 +45,70 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/recovery.lua
 -- @include lib/changed.lua
 
-local function without_record(heir_id)
+local function without_record(key, heir_id)
   if not command.tell then
     return { 'NO_RECORD' }
   end
-  local id = heir_id or string.sub(KEYS[2], #prefix + 3)
+  local id = heir_id or string.sub(key, #prefix + 3)
   for position, tenant_id in ipairs(command.tell) do
     append_changed({ id = id, tenant_id = tenant_id }, command.event .. '.' .. position)
   end
   return { 'TOLD', place(), head.lmax }
 end
 
-local s = load_session(KEYS[2])
-require_head(s and cutoff_fields(s) or {})
+-- Reads the fields that `judge`, `find_heir` and `revoke` need. Only the archive needs the others.
+local function load_for_revocation(key)
+  local v = redis.call('HMGET', key, 'state', 'token', 'tenant', 'client', 'subject', 'issued', 'created', 'absolute',
+    'idle', 'last', 'family', 'issued_first', 'tenant_id', 'subject_id', 'retention', 'line', 'heir')
+  if not v[1] then
+    return nil
+  end
+  local gen, seq = parse_revision(v[6])
+  return {
+    key = key, id = string.sub(key, #prefix + 3), state = v[1], token = v[2], tenant = v[3], client = v[4],
+    subject = v[5], gen = gen, seq = seq,
+    created = v[7] + 0, absolute = v[8] + 0, idle = v[9] + 0, last = v[10] + 0, family = v[11], issued_first = v[12],
+    tenant_id = v[13], subject_id = v[14], retention = v[15], recovery_fields = { v[16], v[17] },
+  }
+end
+
+local function revoke_session(item, key)
+  command = item
+  local s = (has_archive() and load_session or load_for_revocation)(key)
+  if is_foreign(s, command.precondition) then
+    return without_record(key)
+  end
+  local known = recall('revoke')
+  if known and known.reused then
+    return { 'REUSED' }
+  end
+  if known then
+    confirm(known[1])
+    return { 'REVOKED', known[1], head.lmax, known[2] or '' }
+  end
+  if not s then
+    return without_record(key)
+  end
+  if command.presented and find_token(s, command.presented) == 'unknown' then
+    return { 'NOT_FOUND' }
+  end
+  load_cutoffs(s)
+  local heir, newest = find_heir(s)
+  if newest and newest ~= heir.id then
+    return without_record(key, newest)
+  end
+  local heir_id = heir.id ~= s.id and heir.id or ''
+  local e = judge(heir)
+  if e and e.revision then
+    confirm(e.revision)
+    return { 'ALREADY', e.revision, head.lmax, heir_id }
+  end
+  local cause = { reason = command.reason, entity = command.entity, user = command.user }
+  local revision = revoke(heir, cause, command.event).revision
+  remember('revoke', { revision, heir_id })
+  return { 'REVOKED', revision, head.lmax, heir_id }
+end
+
+require_head({ 'newest:audit', 'live', 'lasted' })
 require_same_run()
-if is_foreign(s, command.precondition) then
-  return without_record()
-end
-local known = recall('revoke')
-if known and known.reused then
-  return { 'REUSED' }
-end
-if known then
-  confirm(known[1])
-  return { 'REVOKED', known[1], head.lmax, known[2] or '' }
-end
-if not s then
-  return without_record()
-end
-if command.presented and find_token(s, command.presented) == 'unknown' then
-  return { 'NOT_FOUND' }
-end
-local heir, newest = find_heir(s)
-if newest and newest ~= heir.id then
-  return without_record(newest)
-end
-local heir_id = heir.id ~= s.id and heir.id or ''
-local e = judge(heir)
-if e and e.revision then
-  confirm(e.revision)
-  return { 'ALREADY', e.revision, head.lmax, heir_id }
-end
-local cause = { reason = command.reason, entity = command.entity, user = command.user }
-local revision = revoke(heir, cause, command.event).revision
-remember('revoke', { revision, heir_id })
-return { 'REVOKED', revision, head.lmax, heir_id }
+return run_batch(KEYS, ARGV, revoke_session)

@@ -54,7 +54,7 @@ local command = cjson.decode(ARGV[3])
 -- it leaves the session as it is; what is reused is revoked all the same.
 local ROOM = 0.95
 
-local s = load_session(KEYS[2])
+local s = load_for_change(KEYS[2])
 require_head(s and cutoff_fields(s) or {})
 require_same_run()
 

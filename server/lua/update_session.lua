@@ -1,19 +1,21 @@
 #!lua
--- update_session: replaces the facts or the idle timeout of a live session under a version check.
+-- update_session: replaces the data or the idle timeout of live sessions under a version check, one
+-- for each item of a batch.
 --
 -- KEYS[1]  head
--- KEYS[2]  session
+-- KEYS[2…]  sessions
 -- ARGV[1…2]  as lib/log.lua says
--- ARGV[3]  JSON: partition, request, arguments, event; precondition (absent: none),
---          version (expected), invalidate, history (the earlier versions to keep), idle (the
---          new idle timeout in ms; absent to leave it), presented (a token digest, optional)
--- ARGV[4]  the new facts; absent where nothing changes
--- ARGV[5]  the new private attributes; empty to delete them, absent to leave them
+-- ARGV[3…]  as lib/batch.lua says. A command has partition, request, arguments, event; precondition
+--          (absent: none), version (expected), invalidate, history (the earlier versions to keep), idle
+--          (the new idle timeout in ms; absent to leave it), presented (a token digest, optional), and
+--          these binary values: facts (absent if unchanged); private (empty to delete the private
+--          attributes, absent to leave them); held (the facts on which the change is based, if the
+--          instance did not read them for this call), with held_in (the generation in which it did)
 --
--- Returns {status, …}
+-- Returns {status, …} for each item
 --   "UPDATED"    revision, the packed record; and if `presented` is the current token and the call
 --                is no retry, the time of authentication and the token family, each empty if unknown
---   "CONFLICT"   the version; nothing written
+--   "CONFLICT"   the version; nothing written. Also if the held facts are outdated
 --   "NOT_LIVE"   the packed record; nothing written
 --   "NOT_FOUND"  no such session, or it does not meet the precondition
 --   "REUSED"     the request id was used for something else
@@ -22,8 +24,10 @@
 
 -- @include lib/base.lua
 
-local command = cjson.decode(ARGV[3])
+-- The command of the current item, which the libraries read.
+local command
 
+-- @include lib/batch.lua
 -- @include lib/trail.lua
 -- @include lib/log.lua
 -- @include lib/audit.lua
@@ -37,35 +41,32 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/changed.lua
 -- @include lib/request.lua
 
--- Puts the facts that are about to be replaced before the earlier ones, and drops the oldest. An
+-- Returns the history with the current facts first, and without the oldest beyond `most`. An
 -- entry is its version, its instant, the length of its facts, and these.
-local function keep_history(s, most)
-  if most == 0 then
-    redis.call('HDEL', s.key, 'history')
-    return
-  end
-  local earlier = redis.call('HGET', s.key, 'history') or ''
+local function extend_history(s, most)
+  local earlier = s.history or ''
   local kept, bytes = 1, 0
   while kept < most and bytes < #earlier do
     local _, _, length, facts_at = struct.unpack('<ddI4', earlier, bytes + 1)
     kept, bytes = kept + 1, facts_at - 1 + length
   end
-  local entry = struct.pack('<ddI4', s.version, s.updated, #s.facts) .. s.facts
-  redis.call('HSET', s.key, 'history', entry .. string.sub(earlier, 1, bytes))
+  return struct.pack('<ddI4', s.version, s.updated, #s.facts) .. s.facts .. string.sub(earlier, 1, bytes)
 end
 
--- Sets the idle timeout within the session's ceiling, and restarts it. Returns true if it is shorter
--- than before. `idle_max` is the ceiling. Its value 0 marks a changed timeout without a ceiling.
-local function set_idle(s, wanted)
+-- Returns the idle timeout within the session's ceiling, and that ceiling. The ceiling 0 marks a
+-- changed timeout without a ceiling.
+local function allowed_idle(s, wanted)
   local ceiling = tonumber(redis.call('HGET', s.key, 'idle_max') or 0)
-  local idle = ceiling > 0 and math.min(wanted, ceiling) or wanted
-  local is_shorter = s.idle == 0 or idle < s.idle
+  return ceiling > 0 and math.min(wanted, ceiling) or wanted, ceiling
+end
+
+-- Sets the idle timeout, and restarts it.
+local function set_idle(s, idle, ceiling)
   s.idle, s.last = idle, now
   redis.call('HSET', s.key, 'idle', text(idle), 'idle_max', text(ceiling), 'last', text(now))
   -- The first release queued a session under the shorter name.
   local due = text(next_deadline(s))
   redis.call('ZADD', prefix .. 'x', 'XX', due, counted_member(s), due, deadlines_member(s))
-  return is_shorter
 end
 
 local function updated(s, revision, presented)
@@ -76,49 +77,67 @@ local function updated(s, revision, presented)
   return reply
 end
 
-local s = load_session(KEYS[2])
-require_head(s and cutoff_fields(s) or {})
+local function update_session(item, key)
+  command = item
+  local s = load_for_change(key)
+  if is_foreign(s, command.precondition) then
+    return { 'NOT_FOUND' }
+  end
+  local known = recall('update')
+  if known and known.reused then
+    return { 'REUSED' }
+  end
+  if not s then
+    return { 'NOT_FOUND' }
+  end
+  load_cutoffs(s)
+  local e = judge(s)
+  if known then
+    return { 'UPDATED', known[1], pack_record(s, e) }
+  end
+  if e then
+    return { 'NOT_LIVE', pack_record(s, e) }
+  end
+  -- A failover can reuse a version, and a re-encryption keeps it.
+  local is_outdated = command.held and (command.held_in ~= head.gen or ARGV[command.held] ~= s.facts)
+  if s.version ~= command.version or is_outdated then
+    return { 'CONFLICT', text(s.version) }
+  end
+  local facts, private = ARGV[command.facts], ARGV[command.private]
+  if not (facts or command.idle) then
+    return updated(s, place(), command.presented)
+  end
+  local history = facts and command.history > 0 and extend_history(s, command.history)
+  local idle, ceiling
+  if command.idle then
+    idle, ceiling = allowed_idle(s, command.idle)
+  end
+  local is_shorter = idle and (s.idle == 0 or idle < s.idle)
+  local revision = (command.invalidate or is_shorter) and append_changed(s, command.event, nil) or place()
+  audit_session(s, { id = command.event, rev = revision })
+  if idle then
+    set_idle(s, idle, ceiling)
+  end
+  if history then
+    redis.call('HSET', s.key, 'history', history)
+  elseif facts and s.history then
+    redis.call('HDEL', s.key, 'history')
+  end
+  if facts then
+    s.facts, s.version = facts, s.version + 1
+  end
+  s.updated = now
+  redis.call('HSET', s.key, 'facts', s.facts, 'version', version_text(s.version, s.facts), 'updated', text(now))
+  if private == '' then
+    redis.call('HDEL', s.key, 'private')
+  elseif private then
+    redis.call('HSET', s.key, 'private', private)
+  end
+  keep_time(0)
+  remember('update', { revision })
+  return updated(s, revision, command.presented)
+end
+
+require_head({ 'newest:audit' })
 require_same_run()
-if is_foreign(s, command.precondition) then
-  return { 'NOT_FOUND' }
-end
-local known = recall('update')
-if known and known.reused then
-  return { 'REUSED' }
-end
-if not s then
-  return { 'NOT_FOUND' }
-end
-local e = judge(s)
-if known then
-  return { 'UPDATED', known[1], pack_record(s, e) }
-end
-if e then
-  return { 'NOT_LIVE', pack_record(s, e) }
-end
-if s.version ~= command.version then
-  return { 'CONFLICT', text(s.version) }
-end
-if not (ARGV[4] or command.idle) then
-  return updated(s, place(), command.presented)
-end
-local revision = place()
-local is_shorter = command.idle and set_idle(s, command.idle)
-if command.invalidate or is_shorter then
-  revision = append_changed(s, command.event, nil)
-end
-audit_session(s, { id = command.event, rev = revision })
-if ARGV[4] then
-  keep_history(s, command.history)
-  s.facts, s.version = ARGV[4], s.version + 1
-end
-s.updated = now
-redis.call('HSET', s.key, 'facts', s.facts, 'version', version_text(s.version, s.facts), 'updated', text(now))
-if ARGV[5] == '' then
-  redis.call('HDEL', s.key, 'private')
-elseif ARGV[5] then
-  redis.call('HSET', s.key, 'private', ARGV[5])
-end
-redis.call('HSET', head_key, 'now', text(now))
-remember('update', { revision })
-return updated(s, revision, command.presented)
+return run_batch(KEYS, ARGV, update_session)

@@ -7,8 +7,6 @@
 -- chain anew: the trail shows tampering to those who noted an earlier chain elsewhere.
 --
 -- `command.audit` is { method, caller, origin, admin, max }; without it nothing is written.
--- `command.audit_by` and `command.audit_owner`, if present, are `share_of` that caller and
--- `command.tenant_id`, which the authority computes more cheaply.
 
 -- The chain of an owner's newest entry; empty where it has none.
 local function newest_chain(key, owner)
@@ -17,9 +15,37 @@ local function newest_chain(key, owner)
   return entry and string.sub(entry, 1, CHAIN_LENGTH) or ''
 end
 
--- The state after the script's latest append, so that the next one to the same trail need not read
--- it back: the three fields of the head by position, then the entry's chain and its owner's length.
-local previous
+-- The state after the script's latest append. It saves reads and writes while the following entries
+-- have the same trail, caller and tenant: `size` is the number of entries in the trail, `length` and
+-- `chain` are the owner's, and `uncounted` is the number of entries that the shares still lack.
+local run
+
+local function count_shares()
+  if run.uncounted > 0 then
+    redis.call('ZADD', run.key .. ':c:' .. run.by, 'INCR', text(run.uncounted), run.owner)
+    redis.call('ZADD', run.key .. ':c', 'INCR', text(run.uncounted), run.by)
+    run.uncounted = 0
+  end
+end
+
+local function begin_run(trail, caller, tenant)
+  if run then
+    count_shares()
+  end
+  local key, by, owner = trail_key(trail), share_of(caller, tenant)
+  local size = redis.call('ZCARD', key)
+  if not run then
+    last_steps[#last_steps + 1] = count_shares
+  end
+  run = {
+    trail = trail, caller = caller, tenant = tenant, key = key, by = by, owner = owner, size = size,
+    uncounted = 0, length = 0, chain = false, list = key .. ':o:' .. owner, newest = 'newest:' .. trail,
+  }
+end
+
+local function unless_empty(value)
+  return value ~= '' and value or nil
+end
 
 -- A place is never before the newest, not even where the partition's time was set back.
 -- `origin` has the method, caller, admin and origin of the entry, unless the entry itself has them.
@@ -27,42 +53,38 @@ local function append_audit(trail, max, entry, origin)
   if max == 0 then
     return
   end
-  local key, by, owner = trail_key(trail), command.audit_by, command.audit_owner
-  if not (origin and owner and entry.tenant == command.tenant_id) then
-    origin = origin or entry
-    by, owner = share_of(origin.caller or '', entry.tenant or '')
+  origin = origin or entry
+  local caller, tenant = origin.caller or '', entry.tenant or ''
+  if not (run and run.trail == trail and run.caller == caller and run.tenant == tenant) then
+    begin_run(trail, caller, tenant)
   end
-  local newest_field, displaced_field = 'newest:' .. trail, 'displaced:' .. trail
-  local v = previous and previous.trail == trail and previous
-    or redis.call('HMGET', head_key, newest_field, 'exported:' .. trail, displaced_field)
-  local dropped, dropped_by, dropped_owner = make_room(trail, v[2], max, by, owner)
-  local displaced = (v[3] or 0) + dropped
-  local place = text(math.max(now * PLACES_PER_MS, (v[1] or 0) + 1))
-  local fields = {
-    id = entry.id, method = origin.method, caller = origin.caller, tenant = entry.tenant, subject = entry.subject,
-    session = entry.session, reason = entry.reason, entity = entry.entity, admin = origin.admin, rev = entry.rev,
-    status = entry.status, origin = origin.origin,
-  }
-  for name, value in pairs(fields) do
-    if not value or value == '' then
-      fields[name] = nil
-    end
+  local key, by, owner = run.key, run.by, run.owner
+  local dropped, dropped_by, dropped_owner = 0, nil, nil
+  if run.size >= max then
+    count_shares()
+    dropped, dropped_by, dropped_owner = make_room(trail, head_number('exported:' .. trail), run.size + 1 - max, by, owner)
+    run.size = run.size - dropped
+    add_to_head('displaced:' .. trail, dropped)
   end
-  local content = cjson.encode(fields)
-  -- make_room takes two entries at most, so an owner that had more still has its newest.
-  local chain_before = v.owner == owner and v.length > 2 and v.chain or newest_chain(key, owner)
+  local offset = math.max(now * PLACES_PER_MS, (head_number(run.newest) or 0) + 1)
+  local place = text(offset)
+  local content = cjson.encode({
+    id = unless_empty(entry.id), method = unless_empty(origin.method), caller = unless_empty(caller),
+    tenant = unless_empty(tenant), subject = unless_empty(entry.subject), session = unless_empty(entry.session),
+    reason = unless_empty(entry.reason), entity = unless_empty(entry.entity), admin = unless_empty(origin.admin),
+    rev = unless_empty(entry.rev), status = unless_empty(entry.status), origin = unless_empty(origin.origin),
+  })
+  -- An owner that had more entries than were dropped still has its newest.
+  local chain_before = run.length > dropped and run.chain or newest_chain(key, owner)
   local chain = redis.sha1hex(chain_before .. place .. content)
   redis.call('ZADD', key, place, chain .. content)
-  local length = redis.call('RPUSH', key .. ':o:' .. owner, place)
-  if owner ~= dropped_owner then
+  head_changes[run.newest], head_changes.now, head.now, run.size = offset, now, now, run.size + 1
+  run.length, run.chain = redis.call('RPUSH', run.list, place), chain
+  if by ~= dropped_by then
+    run.uncounted = run.uncounted + 1
+  elseif owner ~= dropped_owner then
     redis.call('ZADD', key .. ':c:' .. by, 'INCR', '1', owner)
   end
-  if by ~= dropped_by then
-    redis.call('ZADD', key .. ':c', 'INCR', '1', by)
-  end
-  redis.call('HSET', head_key, newest_field, place, displaced_field, text(displaced), 'now', text(now))
-  previous = { place, v[2], displaced, trail = trail, owner = owner, length = length, chain = chain }
-  head.now = now
 end
 
 -- One change by the calling service. `entry` is { id, tenant, subject, session,
@@ -74,11 +96,10 @@ local function audit(entry)
   end
 end
 
--- The same of a session that is in the store.
+-- The same of a session that `load_for_change` has read.
 local function audit_session(s, entry)
   if command.audit then
-    local v = redis.call('HMGET', s.key, 'tenant_id', 'subject_id')
-    entry.session, entry.tenant, entry.subject = s.id, v[1], v[2]
+    entry.session, entry.tenant, entry.subject = s.id, s.tenant_id, s.subject_id
     audit(entry)
   end
 end

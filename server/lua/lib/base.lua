@@ -8,7 +8,7 @@
 --   floor     the earliest that the partition's time can be, in ms
 --   gen, seq  the latest place of the log
 --
--- `link/scripts.ts` makes a function of the rest of each script and hands its reply to
+-- `script-loader.ts` makes a function of the rest of each script and hands its outcome to
 -- `told`, so that every reply tells the time and the place of the log, a refusal too.
 
 local head_key = KEYS[1]
@@ -26,11 +26,13 @@ local passed = 0
 local may_write = true
 -- The events that this script appended or confirmed, as XRANGE gives them.
 local appended = {}
--- A function that writes what a library has gathered, after the script has its reply.
-local last_step
+-- Functions that write what a library has gathered, after the script has its reply or its error.
+local last_steps = {}
 
--- Cutoff fields of the head that were read, by name; false where there is none.
+-- Fields of the head that were read, by name; false where there is none. Most are cutoffs.
 local cutoffs = {}
+-- The new values of the head's numeric fields, by name. One HSET writes them after the script.
+local head_changes = {}
 
 local function index_key(subject)
   return prefix .. 'u:' .. subject
@@ -56,6 +58,28 @@ local function text(number)
   end
   texts[number] = written
   return written
+end
+
+-- Returns a numeric field of the head, with this script's changes; nil if it is missing. It needs no
+-- command for a field that was passed to `load_head`.
+local function head_number(field)
+  local value = head_changes[field] or cutoffs[field]
+  if value == nil then
+    value = redis.call('HGET', head_key, field)
+    cutoffs[field] = value
+  end
+  return value and value + 0 or nil
+end
+
+local function add_to_head(field, change)
+  local sum = (head_number(field) or 0) + change
+  head_changes[field] = sum
+  return sum
+end
+
+-- Returns the message of an error that `pcall` caught, which is a table or a string.
+local function error_message(failure)
+  return type(failure) == 'table' and failure.err or tostring(failure)
 end
 
 -- Reads the digits of a field of INFO; `label` ends with the colon. A pattern that has to search
@@ -130,20 +154,30 @@ end
 -- Keeps the time, where what is kept is older by more than that.
 local function keep_time(age)
   if now - head.now > age then
-    redis.call('HSET', head_key, 'now', text(now))
-    head.now = now
+    head_changes.now, head.now = now, now
   end
 end
 
 -- Wraps a script's reply. A deadline that was told as passed has to stay so for every replica,
 -- also for one that starts just now and was told nothing. After the reply come the events that
 -- the script appended or confirmed, if any: the calling replica has to remember them.
-local function told(reply)
-  if last_step then
-    last_step()
-  end
-  if may_write and passed > head.now then
+-- What was gathered is written after an error too, because the writes before the error remain.
+local function told(ok, reply)
+  if ok and may_write and passed > head.now then
     keep_time(0)
+  end
+  if next(head_changes) then
+    local fields, length = {}, 0
+    for field, value in pairs(head_changes) do
+      fields[length + 1], fields[length + 2], length = field, text(value), length + 2
+    end
+    redis.call('HSET', head_key, unpack(fields))
+  end
+  for position = 1, #last_steps do
+    last_steps[position]()
+  end
+  if not ok then
+    error({ err = error_message(reply) })
   end
   return { now or false, head.gen or false, head.seq or false, reply or false, appended[1] and appended }
 end

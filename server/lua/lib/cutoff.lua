@@ -19,6 +19,28 @@ local function cutoff_fields(s)
   return fields
 end
 
+-- The session for which `load_cutoffs` last read all fields.
+local cutoffs_read_for
+
+-- Reads the cutoffs that can cover a session, for a script that adds none. Sessions of one client
+-- differ only in the cutoff of their subject.
+local function load_cutoffs(s)
+  local shared = cutoffs_read_for and cutoffs_read_for.client == s.client and cutoffs_read_for.fields
+  if shared then
+    local own = s.subject ~= '' and 'cut:s:' .. s.subject or nil
+    s.fields = { shared[1], shared[2], shared[3], shared[4], shared[5], own }
+    if own then
+      cutoffs[own] = redis.call('HGET', head_key, own)
+    end
+    return
+  end
+  local values = redis.call('HMGET', head_key, unpack(cutoff_fields(s)))
+  for position = 1, #values do
+    cutoffs[s.fields[position]] = values[position]
+  end
+  cutoffs_read_for = s
+end
+
 -- Returns the place at which the session was issued, whatever has spared it since. A version that
 -- notes none may have spared it. Then the revision of its token family is the best that is known:
 -- no family is older than its session.

@@ -14,15 +14,13 @@ end
 
 -- Counts a new session, and raises the head's maxima of the number of sessions and of their lifetime.
 local function count(tenant, lifetime)
-  local own = redis.call('HINCRBY', prefix .. 'c', tenant, '1')
-  local live = redis.call('HINCRBY', head_key, 'live', '1')
-  live_counts = { [''] = live, [tenant] = own }
-  local v = redis.call('HMGET', head_key, 'peak', 'amax')
-  if live > (v[1] or 0) + 0 then
-    redis.call('HSET', head_key, 'peak', text(live))
+  live_counts[tenant] = redis.call('HINCRBY', prefix .. 'c', tenant, '1')
+  local live = add_to_head('live', 1)
+  if live > (head_number('peak') or 0) then
+    head_changes.peak = live
   end
-  if lifetime > (v[2] or 0) + 0 then
-    redis.call('HSET', head_key, 'amax', text(lifetime))
+  if lifetime > (head_number('amax') or 0) then
+    head_changes.amax = lifetime
   end
 end
 
@@ -62,9 +60,9 @@ local function unqueue(member, tenant, s)
   if cutoff and find_end_under(s, field, cutoff) and redis.call('HINCRBY', prefix .. 'd', tenant, -1) <= 0 then
     redis.call('HDEL', prefix .. 'd', tenant)
   end
-  live_counts = nil
-  redis.call('HINCRBY', head_key, 'live', '-1')
-  if redis.call('HINCRBY', prefix .. 'c', tenant, '-1') <= 0 then
+  add_to_head('live', -1)
+  live_counts[tenant] = math.max(0, redis.call('HINCRBY', prefix .. 'c', tenant, '-1'))
+  if live_counts[tenant] == 0 then
     redis.call('HDEL', prefix .. 'c', tenant)
   end
 end
@@ -75,9 +73,9 @@ local function unindex(id, subject)
   if subject == '' then
     return
   end
-  local index = index_key(subject)
-  if redis.call('ZREM', index, id) == 1 and redis.call('EXISTS', index) == 0 then
-    redis.call('HDEL', head_key, 'cut:s:' .. subject)
+  local index, field = index_key(subject), 'cut:s:' .. subject
+  if redis.call('ZREM', index, id) == 1 and cutoffs[field] ~= false and redis.call('EXISTS', index) == 0 then
+    redis.call('HDEL', head_key, field)
   end
 end
 

@@ -79,10 +79,10 @@ end
 -- Appends one event and returns its place. The entry is written before the head: a head without
 -- its entry would be a gap that nobody can see.
 local function append(fields)
-  head.seq = head.seq + 1
-  local revision, entry = place(), { 'at', text(now), unpack(fields) }
+  local revision, entry = text(head.gen) .. '-' .. text(head.seq + 1), { 'at', text(now), unpack(fields) }
   redis.call('XADD', log_key, 'MAXLEN', '=', ARGV[1], revision, unpack(entry))
-  redis.call('HSET', head_key, 'seq', text(head.seq), 'now', text(now))
+  head.seq = head.seq + 1
+  head_changes.seq, head_changes.now = head.seq, now
   nudge(true)
   appended[#appended + 1] = { revision, entry }
   return revision

@@ -16,7 +16,8 @@ end
 -- Returns the sessions that count for the limit of the creation `c`, oldest first, with only the
 -- fields that `apply_session_limit` and `revoke` need. Returns nil if a survey is needed: one of
 -- them may have ended, or the creation may do anything other than evict one session at most.
-local function prescreen(c)
+-- The sessions that it reads are subtracted from the `budget` of lib/batch.lua.
+local function prescreen(c, budget)
   local live = {}
   if c.subject == '' or c.max == 0 then
     return live
@@ -27,6 +28,7 @@ local function prescreen(c)
   if #ids > most then
     return nil
   end
+  budget.left = budget.left - #ids
   local uncut_client
   for position = 1, #ids do
     local key = session_key(ids[position])

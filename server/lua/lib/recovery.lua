@@ -10,7 +10,7 @@
 -- Returns the session that goes on for one that was recovered. Any other one is its own heir.
 -- After it comes the id of that heir, also where its record is gone.
 local function find_heir(s)
-  local v = redis.call('HMGET', s.key, 'line', 'heir')
+  local v = s.recovery_fields or redis.call('HMGET', s.key, 'line', 'heir')
   local id = v[1] and redis.call('HGET', session_key(v[1]), 'heir') or v[2]
   return id and load_sessions({ id })[1] or s, id
 end

@@ -2,7 +2,8 @@
 --
 -- `cause` is { reason, entity, user, successor }. Returns the end as `judge` does.
 local function revoke(s, cause, event_id)
-  local v = redis.call('HMGET', s.key, 'tenant_id', 'subject_id', 'retention')
+  local v = s.retention and { s.tenant_id, s.subject_id, s.retention }
+    or redis.call('HMGET', s.key, 'tenant_id', 'subject_id', 'retention')
   local revision = append({
     'id', event_id, 'kind', 'revoked', 'on', 'session', 'session', s.id,
     'tenant', v[1], 'reason', cause.reason, 'entity', cause.entity,

@@ -73,6 +73,8 @@ local function put_cutoff(c, added, existing, spared)
       revision, added.instant and text(added.instant) or '-', text(now), c.reason, c.entity,
       c.tenant or spared and spared.id or '-', c.user,
     }, ' '))
+    -- `unindex` must not take the field for missing.
+    cutoffs[cutoff_field(c)] = cutoffs[cutoff_field(c)] or nil
     if c.scope == 'client' and not existing then
       redis.call('HINCRBY', head_key, 'cutn:' .. c.tenant, 1)
     end

@@ -17,9 +17,10 @@ local function outcome_code(outcome)
   return codes[outcome]
 end
 
-local function load_session(key)
+-- Reads a record. The values of further fields, if any are named, are in the second result from 19 on.
+local function load_session(key, ...)
   local v = redis.call('HMGET', key, 'state', 'token', 'tenant', 'client', 'subject', 'issued', 'created',
-    'absolute', 'idle', 'last', 'touch', 'version', 'updated', 'auth', 'facts', 'family', 'issued_first', 'uses')
+    'absolute', 'idle', 'last', 'touch', 'version', 'updated', 'auth', 'facts', 'family', 'issued_first', 'uses', ...)
   if not v[1] then
     return nil
   end
@@ -46,7 +47,16 @@ local function load_session(key)
     family = v[16],
     issued_first = v[17],
     uses = tonumber(v[18] or nil),
-  }
+  }, v
+end
+
+-- Reads a record with the fields that an event, an audit entry and an update need.
+local function load_for_change(key)
+  local s, v = load_session(key, 'tenant_id', 'subject_id', 'history')
+  if s then
+    s.tenant_id, s.subject_id, s.history = v[19], v[20], v[21]
+  end
+  return s
 end
 
 local function written_end(s)

@@ -15,28 +15,35 @@ local function keep_for_period(key)
 end
 
 -- The tallies of this script by tenant, written once at its end however many sessions it ends. Each is
--- { counts, subject, change, rise }: by how much the number of sessions has moved, and at most risen.
+-- { counts, subjects, change, rise }: by how much the number of sessions has moved, and at most risen.
 local tallies
 
--- The numbers of sessions of a tenant and of all (''), from `count` until they next change.
-local live_counts
+-- The number of sessions of each tenant in which this script has changed it.
+local live_counts = {}
 
--- Adds a tally to the counts under a key; `live` is the number of sessions after it, and `peak` the
--- stored peak of the hour.
-local function write_tally(key, t, live, hour, peak)
-  local before = (live or 0) - t.change
+-- Reads the hour's peak under a key, and then the counts that are named.
+local function read_counts(key, hour, names)
+  return redis.call('HMGET', key, 'peak:' .. hour, unpack(names))
+end
+
+-- Adds a tally to the counts under a key; `live` is the number of sessions after it, and `stored` the
+-- result of `read_counts`.
+local function write_tally(key, t, live, hour, stored)
+  local before, peak, fields = (live or 0) - t.change, stored[1], {}
+  for position, name in ipairs(t.names) do
+    fields[2 * position - 1], fields[2 * position] = name, text((stored[position + 1] or 0) + t.counts[name])
+  end
   if not peak then
-    redis.call('HSET', key, 'peak:' .. hour, text(before + t.rise), 'from:' .. hour, text(before))
+    redis.call('HSET', key, 'peak:' .. hour, text(before + t.rise), 'from:' .. hour, text(before), unpack(fields))
     keep_for_period(key)
   elseif before + t.rise > peak + 0 then
-    redis.call('HSET', key, 'peak:' .. hour, text(before + t.rise))
-  end
-  for name, number in pairs(t.counts) do
-    redis.call('HINCRBY', key, name, text(number))
+    redis.call('HSET', key, 'peak:' .. hour, text(before + t.rise), unpack(fields))
+  else
+    redis.call('HSET', key, unpack(fields))
   end
   -- A user in Redis whose rights are of an older version may not do this, which fails no login.
-  local subjects_key = t.subject and key .. ':u'
-  if subjects_key and redis.pcall('PFADD', subjects_key, t.subject) == 1 then
+  local subjects_key = t.subjects[1] and key .. ':u'
+  if subjects_key and redis.pcall('PFADD', subjects_key, unpack(t.subjects)) == 1 then
     keep_for_period(subjects_key)
   end
 end
@@ -44,47 +51,46 @@ end
 local function write_tallies()
   local day, total = math.floor(now / DAY_MS), tallies['']
   local all, hour = day_key(day, ''), text(math.floor(now % DAY_MS / HOUR_MS))
-  local peak_field, live = 'peak:' .. hour, live_counts or {}
   tallies[''] = nil
-  write_tally(all, total, live[''] or redis.call('HGET', head_key, 'live'), hour, redis.call('HGET', all, peak_field))
-  for name, number in pairs(total.counts) do
-    if string.find(name, '^lasted') then
-      redis.call('HINCRBY', head_key, name, text(number))
-    end
-  end
+  write_tally(all, total, head_number('live'), hour, read_counts(all, hour, total.names))
   for tenant, t in pairs(tallies) do
     local own = day_key(day, tenant)
-    local peak = redis.call('HGET', own, peak_field)
-    if peak or redis.call('EXISTS', own) == 1 or redis.call('HINCRBY', all, 'tenants', 1) <= STATISTICS_TENANTS then
-      write_tally(own, t, live[tenant] or redis.call('HGET', prefix .. 'c', tenant), hour, peak)
+    local stored = read_counts(own, hour, t.names)
+    if stored[1] or redis.call('EXISTS', own) == 1 or redis.call('HINCRBY', all, 'tenants', 1) <= STATISTICS_TENANTS then
+      write_tally(own, t, live_counts[tenant] or redis.call('HGET', prefix .. 'c', tenant), hour, stored)
     end
   end
 end
 
+local function new_tally()
+  return { names = {}, counts = {}, subjects = {}, change = 0, rise = 0 }
+end
+
 local function add_to_tally(t, counts, change, subject)
   t.change = t.change + change
-  t.rise, t.subject = math.max(t.rise, t.change), subject or t.subject
+  t.rise, t.subjects[#t.subjects + 1] = math.max(t.rise, t.change), subject
   for name, number in pairs(counts) do
+    if not t.counts[name] then
+      t.names[#t.names + 1] = name
+    end
     t.counts[name] = (t.counts[name] or 0) + number
   end
 end
 
 -- Counts what has happened in a tenant, by which the number of its sessions has moved by `change`.
--- A script creates one session at most, so it has one subject.
--- While it has counted in one tenant only, that tenant shares the tally of all.
+-- While the script has counted in one tenant only, that tenant shares the tally of all.
 local function tally(tenant, counts, change, subject)
   local total = tallies and tallies['']
   subject = subject ~= '' and subject or nil
   if not total then
-    total = { counts = counts, change = change, rise = math.max(0, change), subject = subject }
-    last_step, tallies = write_tallies, { [''] = total, [tenant] = total }
-    return
-  end
-  if not tallies[tenant] then
+    total = new_tally()
+    last_steps[#last_steps + 1], tallies = write_tallies, { [''] = total, [tenant] = total }
+  elseif not tallies[tenant] then
     local shared = total
-    total = { counts = {}, change = shared.change, rise = shared.rise, subject = shared.subject }
-    add_to_tally(total, shared.counts, 0)
-    tallies[''], tallies[tenant] = total, { counts = {}, change = 0, rise = 0 }
+    total = new_tally()
+    add_to_tally(total, shared.counts, shared.change)
+    total.rise, total.subjects = shared.rise, { unpack(shared.subjects) }
+    tallies[''], tallies[tenant] = total, new_tally()
   end
   if tallies[tenant] ~= total then
     add_to_tally(tallies[tenant], counts, change, subject)
@@ -98,9 +104,15 @@ local function tally_end(s, e)
   if e.reason ~= 'replaced' then
     local seconds, bucket = math.max(0, math.floor((e.at - s.created) / 1000)), 0
     for _, bound in ipairs({ 60, 300, 900, 1800, 3600, 14400, 43200, 86400, 604800 }) do
-      bucket = bucket + (seconds > bound and 1 or 0)
+      if seconds <= bound then
+        break
+      end
+      bucket = bucket + 1
     end
-    counts['lasted'], counts['lasted:' .. bucket] = seconds, 1
+    local histogram = 'lasted:' .. text(bucket)
+    counts['lasted'], counts[histogram] = seconds, 1
+    add_to_head('lasted', seconds)
+    add_to_head(histogram, 1)
   end
   tally(s.tenant, counts, -1)
 end

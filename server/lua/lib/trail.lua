@@ -57,12 +57,13 @@ local function drop_oldest(trail, exported, by, owner, next_by, next_owner)
   end
 end
 
--- Makes room for one entry. It takes two away at most, so that a lowered limit is reached by and by.
+-- Makes room in a trail that would have `excess` entries too many. It takes two away at most,
+-- so that a lowered limit is reached by and by.
 -- Returns how many, then the caller and owner of the last one. If either is that of the new entry,
 -- it still counts the entry that went, and must not count the new one.
-local function make_room(trail, exported, max, next_by, next_owner)
+local function make_room(trail, exported, excess, next_by, next_owner)
   local key = trail_key(trail)
-  local surplus = math.min(2, redis.call('ZCARD', key) + 1 - max)
+  local surplus = math.min(2, excess)
   local by, owner
   for left = surplus, 1, -1 do
     by, owner = redis.call('ZRANGE', key .. ':c', '0', '0', 'REV')[1], nil
@@ -75,5 +76,5 @@ local function make_room(trail, exported, max, next_by, next_owner)
       redis.call('ZREM', key, redis.call('ZRANGE', key, 0, 0)[1])
     end
   end
-  return math.max(0, surplus), by, owner
+  return surplus, by, owner
 end

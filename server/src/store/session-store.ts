@@ -30,7 +30,7 @@ import type {
   RotateCommand,
   RotateResult,
 } from "./commands/rotate-session.js";
-import type { ReadOptions, SessionRecord } from "./commands/session-record.js";
+import type { HeldRecord, ReadOptions, SessionRecord } from "./commands/session-record.js";
 import type {
   RewriteCommand,
   RewriteResult,
@@ -43,10 +43,12 @@ import type { SessionTouch, ValidateCommand, ValidateReply } from "./commands/va
  * The storage interface for sessions.
  *
  * Each method is one atomic step in one partition, so a reader sees all of its effects or none.
- * Methods that handle many sessions take several such steps. An unknown, expired or revoked session
- * is a normal result, and a promise rejects only with an error from `store-error.ts`. If
- * `StoreUnavailableError.applied` is `"unknown"`, the change may or may not have happened, and a
- * retry with the same `request` is safe and returns the outcome.
+ * Methods that handle many sessions take several such steps. Calls in the same event loop turn may
+ * be batched, which does not affect their results.
+ *
+ * An unknown, expired or revoked session is a normal result, and a promise rejects only with an
+ * error from `store-error.ts`. If `StoreUnavailableError.applied` is `"unknown"`, the change may or
+ * may not have happened, and a retry with the same `request` is safe and returns the outcome.
  *
  * The store has its own time, which never moves backwards. A session is *live* if it exists, has
  * not ended, is not covered by a cutoff, and has reached neither deadline. Mutations require a live
@@ -63,8 +65,7 @@ export interface SessionStore {
    */
   create(command: CreateCommand, isAwaited?: () => boolean): Promise<CreateResult>;
   /**
-   * Validates one token, and records activity if it is valid and `touch` is set. Calls in the same
-   * event loop turn may be batched, which does not affect their results.
+   * Validates one token, and records activity if it is valid and `touch` is set.
    */
   validate(command: ValidateCommand): Promise<ValidateReply>;
   /**
@@ -86,6 +87,12 @@ export interface SessionStore {
     precondition?: Precondition,
     options?: ReadOptions,
   ): Promise<SessionRecord | undefined>;
+  /**
+   * Returns a session's data without a read, if this instance has seen it recently. It checks no
+   * precondition and may be outdated, so use it only for an `update` that names its `basis`. A store
+   * whose reads cost nothing holds no records.
+   */
+  held?(sessionId: string): HeldRecord | undefined;
   /** True if the partition has an unexpired `IdempotentRequest` with this key. Writes nothing. */
   hasRequest(partition: number, key: string): Promise<boolean>;
   /**

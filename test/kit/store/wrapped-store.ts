@@ -3,7 +3,7 @@ import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { SessionStore } from "#server/store/session-store.js";
 import type { Store } from "#server/store/store.js";
 
-type Method = keyof SessionStore;
+type Method = Exclude<keyof SessionStore, "held">;
 
 /** Hooks around each session store call, which can count, delay or fail it. */
 export interface Intercept {
@@ -57,6 +57,7 @@ export function wrappedStore(intercept: Intercept): CreateStore {
 function wrap(sessions: SessionStore, intercept: Intercept): SessionStore {
   return new Proxy(sessions, {
     get(target, name) {
+      if (name === "held") return target.held?.bind(target);
       const method = name as Method;
       const real = target[method].bind(target) as (...args: unknown[]) => Promise<unknown>;
       return async (...args: unknown[]) => {

@@ -183,7 +183,9 @@ describe("a creation whose process dies between its steps", () => {
     const command = world.createCommand({ policy: { maxSessionsPerSubject: 3 } });
     const { sessionId } = command;
     const { keys } = harness;
-    const args = ["10000", "", JSON.stringify(encodeCreate(command, 0, progress)), "facts"];
+    // The session data is the fourth argument.
+    const item = encodeCreate({ ...command, progress }, 0, (value) => value && 4);
+    const args = ["10000", "", JSON.stringify(item), "facts"];
     const { generation, sequence } = await world.head();
     // The last three arguments are the instance's last seen state. The reply follows three such
     // values.
@@ -195,6 +197,6 @@ describe("a creation whose process dies between its steps", () => {
       ...args,
       ...["0", String(generation), String(sequence)],
     );
-    return (envelope as [unknown, unknown, unknown, readonly string[]])[3];
+    return (envelope as [unknown, unknown, unknown, [readonly string[]]])[3][0];
   }
 });

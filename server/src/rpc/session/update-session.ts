@@ -10,7 +10,7 @@ import {
   sortedAttributes,
 } from "../../session/codec/session-codec.js";
 import { idleLimitMs } from "../../session/rules/liveness.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { HeldRecord, SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
 import { preconditionOf } from "../auth/authorization.js";
 import { refuseReusedId, requestRecord } from "../common/idempotency.js";
@@ -29,11 +29,14 @@ const NO_VERSION = 0;
 /** The longest idle timeout that a policy may have. It limits a policy that has none. */
 const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
 
-/** The record that an update is based on, with its decoded session data. */
-interface StoredSession {
-  readonly record: SessionRecord;
-  readonly session: Session;
-}
+/** The record that an update is based on: one that was read for it, or a held one. */
+type BaseRecord = SessionRecord | HeldRecord;
+
+/** The part of an update that depends on its base record. */
+type Change = Pick<
+  UpdateCommand,
+  "expectedVersion" | "historyVersions" | "data" | "privateData" | "idleTimeoutMs" | "basis"
+>;
 
 /** The final result of an update, after any retries for version conflicts. */
 type FinalUpdate = Exclude<UpdateResult, { kind: "version-conflict" | "request-id-reused" }>;
@@ -41,7 +44,8 @@ type FinalUpdate = Exclude<UpdateResult, { kind: "version-conflict" | "request-i
 /**
  * Updates a session with optimistic locking: it reads the session, writes under a version check,
  * and retries on a conflict. It does not retry if the request has `expected_version`, because the
- * caller based its change on that version.
+ * caller based its change on that version. If the instance holds the record, it first tries without
+ * the read.
  */
 export async function updateSession(
   context: SessionContext,
@@ -66,10 +70,30 @@ async function change(
   request: UpdateSessionRequest,
   call: AdmittedCall,
 ): Promise<UpdateSessionResponse> {
-  const eventId = randomBase62(22);
   const privateData = changesPrivateAttributes(request);
-  const isSalted = privateData || context.keyring.writeKey !== undefined;
   const precondition = preconditionOf(call.caller, request);
+  const shared = {
+    sessionId: request.sessionId,
+    invalidateCaches: request.invalidateCaches,
+    request: requestRecord({
+      method: "UpdateSession",
+      scope: [request.sessionId],
+      requestId: request.requestId,
+      effect: effectOf(request),
+      isSalted: privateData || context.keyring.writeKey !== undefined,
+    }),
+    eventId: randomBase62(22),
+    tokenDigest: request.tokenSha256.length > 0 ? request.tokenSha256.toString("hex") : undefined,
+    precondition,
+    audit: call.origin,
+  };
+  const optimistic = changeOfHeld(context, request);
+  if (optimistic !== undefined) {
+    call.check();
+    const result = await context.store.update({ ...shared, ...optimistic });
+    // Any other result wrote nothing, and only a read can tell the caller why.
+    if (result.kind === "updated") return respond(context, request, { result });
+  }
   for (let attempt = 1; ; attempt += 1) {
     call.check();
     const record = await context.store.read(request.sessionId, precondition, {
@@ -79,18 +103,8 @@ async function change(
       throw sessionNotFound(request.sessionId);
     }
     call.check();
-    const session = Session.decode(record.data);
-    const policy = context.policies.get(policyNameOf(session.policy));
     const result = refuseReusedId(
-      await context.store.update({
-        ...toCommand(request, record, { eventId, isSalted }),
-        ...changedData(context, request, { record, session }),
-        // If the policy is no longer configured, the timeout can only be shortened.
-        idleTimeoutMs: allowedIdleMs(request, idleLimitMs(policy ?? record)),
-        historyVersions: policy?.historyVersions,
-        precondition,
-        audit: call.origin,
-      }),
+      await context.store.update({ ...shared, ...changeOf(context, request, record) }),
     );
     if (result.kind !== "version-conflict") {
       return respond(context, request, { result, before: record });
@@ -113,31 +127,45 @@ export function versionConflict(version: number): RpcError {
   );
 }
 
-function toCommand(
+/**
+ * Derives the change from a held record, or returns undefined if the session must be read. A held
+ * record has neither private attributes nor the idle timeout, which changes without a new version.
+ */
+function changeOfHeld(context: SessionContext, request: UpdateSessionRequest): Change | undefined {
+  if (changesPrivateAttributes(request) || request.idleTimeout !== undefined) return undefined;
+  const held = context.store.held?.(request.sessionId);
+  if (held === undefined || !isExpected(request, held)) return undefined;
+  try {
+    return changeOf(context, request, held);
+  } catch (error) {
+    // The record may be outdated, or belong to a tenant that the caller must learn nothing about.
+    if (error instanceof RpcError) return undefined;
+    throw error;
+  }
+}
+
+function changeOf(
+  context: SessionContext,
   request: UpdateSessionRequest,
-  record: SessionRecord,
-  { eventId, isSalted }: { readonly eventId: string; readonly isSalted: boolean },
-): Omit<UpdateCommand, "data"> {
+  record: BaseRecord,
+): Change {
+  const session = Session.decode(record.data);
+  const policy = context.policies.get(policyNameOf(session.policy));
   return {
-    sessionId: request.sessionId,
     expectedVersion: isExpected(request, record) ? record.version : NO_VERSION,
-    invalidateCaches: request.invalidateCaches,
-    request: requestRecord({
-      method: "UpdateSession",
-      scope: [request.sessionId],
-      requestId: request.requestId,
-      effect: effectOf(request),
-      isSalted,
-    }),
-    eventId,
-    tokenDigest: request.tokenSha256.length > 0 ? request.tokenSha256.toString("hex") : undefined,
+    historyVersions: policy?.historyVersions,
+    ...changedData(context, request, { record, session }),
+    ...("basis" in record
+      ? { basis: record.basis }
+      : // If the policy is no longer configured, the timeout can only be shortened.
+        { idleTimeoutMs: allowedIdleMs(request, idleLimitMs(policy ?? record)) }),
   };
 }
 
 // The new data is derived from the record that was read, so it may replace only that version. On a
 // version mismatch the store is still called, because the call may be a retry that already
 // succeeded.
-function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRecord): boolean {
+function isExpected({ expectedVersion }: UpdateSessionRequest, record: BaseRecord): boolean {
   return expectedVersion === undefined || expectedVersion === BigInt(record.version);
 }
 
@@ -145,7 +173,7 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRe
 function changedData(
   context: SessionContext,
   request: UpdateSessionRequest,
-  { record, session }: StoredSession,
+  { record, session }: { readonly record: BaseRecord; readonly session: Session },
 ): Pick<UpdateCommand, "data" | "privateData"> {
   const { policy } = session;
   const attributes = changeAttributes(context, {
@@ -155,8 +183,7 @@ function changedData(
     set: request.set,
     remove: request.remove,
   });
-  const data = encodeSessionData({ ...session, attributes });
-  const before = privateAttributesOf(record);
+  const before = "basis" in record ? new Map<string, string>() : privateAttributesOf(record);
   const after = changePrivateAttributes(context, {
     policy,
     field: "set_private",
@@ -166,11 +193,18 @@ function changedData(
   });
   // Write even an equal private value. Otherwise the version would confirm a guess to a caller that
   // may not read the value.
-  if (request.setPrivate.size > 0 || after.size < before.size) {
-    return { data, privateData: encodePrivateData(session.tenantId, after) };
-  }
-  // Re-encode for the comparison, because decryption changes the order of the fields.
-  return { data: data.equals(encodeSessionData(session)) ? undefined : data };
+  const writesPrivate = request.setPrivate.size > 0 || after.size < before.size;
+  if (!writesPrivate && areEqual(attributes, session.attributes)) return { data: undefined };
+  return {
+    data: encodeSessionData(Object.assign(session, { attributes })),
+    privateData: writesPrivate ? encodePrivateData(session.tenantId, after) : undefined,
+  };
+}
+
+function areEqual(one: ReadonlyMap<string, string>, other: ReadonlyMap<string, string>): boolean {
+  if (one.size !== other.size) return false;
+  for (const [key, value] of one) if (other.get(key) !== value) return false;
+  return true;
 }
 
 /** Reduces the requested idle timeout to `limitMs`. The store applies the session's ceiling. */
@@ -205,11 +239,14 @@ function effectOf(request: UpdateSessionRequest): string[] {
 function respond(
   context: SessionContext,
   request: UpdateSessionRequest,
-  { result, before }: { readonly result: FinalUpdate; readonly before: SessionRecord },
+  { result, before }: { readonly result: FinalUpdate; readonly before?: SessionRecord },
 ): UpdateSessionResponse {
   switch (result.kind) {
     case "updated":
-      if (request.invalidateCaches || idleLimitMs(result.record) < idleLimitMs(before)) {
+      if (
+        request.invalidateCaches ||
+        idleLimitMs(result.record) < idleLimitMs(before ?? result.record)
+      ) {
         context.counters.countEvents(1);
       }
       return {

@@ -71,6 +71,11 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
         ...(part && { privateData: decryptRecord(keyring(), part).data }),
       };
     },
+    held: (sessionId) => {
+      const record = inner.held?.(sessionId);
+      const data = record && decryptSessionData(keyring(), record);
+      return data && { ...record, data };
+    },
     list: async (query) => {
       const page = await inner.list(query);
       const records = page.records.map((record) =>

@@ -35,6 +35,12 @@ export interface SessionRecord {
   readonly privateData?: Buffer | undefined;
 }
 
+/** A session's data as this instance last saw it. It may be outdated, and the session may be gone. */
+export interface HeldRecord extends Pick<SessionRecord, "sessionId" | "data" | "version"> {
+  /** The stored form of `data`, and the log generation in which it was read. */
+  readonly basis: { readonly storedData: Buffer; readonly generation: number };
+}
+
 /** An earlier version of the session data, which an update replaced. */
 export type EarlierVersion = Pick<SessionRecord, "version" | "updatedAtMs" | "data">;
 

@@ -1,6 +1,6 @@
 import type { Revision } from "../../session/revision.js";
 import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
-import type { EarlierVersion, SessionRecord } from "./session-record.js";
+import type { EarlierVersion, HeldRecord, SessionRecord } from "./session-record.js";
 import type { ValidateReply } from "./validate-session.js";
 
 /** A command to replace a session's data, its idle timeout, or both. */
@@ -20,6 +20,11 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly idleTimeoutMs?: number | undefined;
   /** The session version on which the new data is based. */
   readonly expectedVersion: number;
+  /**
+   * Set if the new data is based on a held record. The result is then a conflict unless the stored
+   * data and the log generation are still the same.
+   */
+  readonly basis?: HeldRecord["basis"] | undefined;
   /** The number of earlier versions that the record retains after a change. @default 0 */
   readonly historyVersions?: number | undefined;
   /** True if a `changed` event is to be appended. */

@@ -1,30 +1,41 @@
 import { keyDigest, partitionOf, partitionShare } from "../../session/partition.js";
 import type { BindingMode, SessionPolicy } from "../../session/policy.js";
-import { callerDigest, ownerOf } from "../audit-trail.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.js";
+import type { SessionStore } from "../session-store.js";
 import { createInSteps } from "../steps.js";
 import { StoreUnavailableError } from "../store-error.js";
-import { encodePrecondition, mutateSession, unexpectedStatus } from "./connection/mutation.js";
+import { type Attach, batchMutations } from "./connection/batched-mutation.js";
+import { encodePrecondition, unexpectedStatus } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
+import type { HeldRecords } from "./held-records.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
+import { tenantDigest } from "./scripts/keys.js";
 import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
-export async function createSession(
+/** One step of a creation. After the first, it has the progress of the step before. */
+type StepCommand = CreateCommand & { readonly progress?: unknown };
+
+/** Returns the store's `create` function, which batches the calls of one event loop turn. */
+export function createBatchingCreator(
   runner: ScriptRunner,
-  command: CreateCommand,
-  isAwaited?: () => boolean,
-): Promise<CreateResult> {
-  return await createInSteps<unknown>(async (progress) => {
-    const reply = await mutateSession(runner, command.sessionId, {
-      script: "create_session",
-      attempt: "create a session",
-      command: encodeCreate(command, runner.auditLength, progress),
-      data: command.data,
-      privateData: command.privateData,
-    });
-    return decodeStep(reply, command);
-  }, isAwaited);
+  held: HeldRecords,
+): SessionStore["create"] {
+  const runStep = batchMutations<StepCommand, CreateStep<unknown>>(runner, {
+    script: "create_session",
+    attempt: "create a session",
+    encode: (command, attach) => encodeCreate(command, runner.auditLength, attach),
+    decode: (reply, command) => {
+      const step = decodeStep(reply, command);
+      if (step.kind === "created") held.hold(step.record, step.revision.generation);
+      return step;
+    },
+  });
+  return (command, isAwaited) =>
+    createInSteps<unknown>(
+      (progress) => runStep(progress === undefined ? command : { ...command, progress }),
+      isAwaited,
+    );
 }
 
 function decodeStep(reply: ReplyList, { sessionId }: CreateCommand): CreateStep<unknown> {
@@ -82,11 +93,7 @@ function toCreated(reply: ReplyList): CreateResult {
 }
 
 /** Encodes one step of a creation as the array that `create_session.lua` reads by position. */
-export function encodeCreate(
-  command: CreateCommand,
-  auditLength: number,
-  progress: unknown,
-): unknown[] {
+export function encodeCreate(command: StepCommand, auditLength: number, attach: Attach): unknown[] {
   const { tenantId, subject, policy, request, audit } = command;
   return [
     partitionOf(command.sessionId),
@@ -95,7 +102,7 @@ export function encodeCreate(
     command.eventId,
     command.tokenDigest,
     command.nonce,
-    keyDigest(tenantId),
+    tenantDigest(tenantId),
     keyDigest(tenantId, command.clientId),
     subject === "" ? "" : keyDigest(tenantId, subject),
     tenantId,
@@ -108,21 +115,21 @@ export function encodeCreate(
     policy.maxSessionsPerSubject,
     policy.limitAction,
     auditLength,
-    audit ? callerDigest(audit.caller) : false,
-    audit ? ownerOf({ caller: audit.caller, tenantId }) : false,
+    attach(command.data),
+    attach(command.privateData) ?? false,
     audit?.method ?? false,
     audit?.caller ?? false,
     audit?.origin ?? false,
-    encodeOptionalValues(command, progress),
+    encodeOptionalValues(command),
     ...encodeFields(command),
   ];
 }
 
 /** Encodes the values that most creations do not have. */
-function encodeOptionalValues(command: CreateCommand, progress: unknown): object {
+function encodeOptionalValues(command: StepCommand): object {
   const { tenantId, subject, policy, tenantSessionsMax, imported, recovers } = command;
   return {
-    progress,
+    progress: command.progress,
     label: command.labelDigest,
     claim: command.claim,
     imported: imported && {

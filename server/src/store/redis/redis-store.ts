@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 
 import { type Clock, systemClock, type Timer } from "../../base/clock.js";
 import { type Log, silentLog } from "../../base/log.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
+import { PARTITION_COUNT, partitionOf } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
@@ -31,12 +31,13 @@ import { disconnect, RedisConnections } from "./connection/redis-connections.js"
 import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.js";
 import { type DeclaredReplicas, ReplicaDeclaration } from "./connection/replica-declaration.js";
 import type { Sentinels } from "./connection/sentinels.js";
-import { createSession } from "./create-session.js";
+import { createBatchingCreator } from "./create-session.js";
 import { PermissionMonitor } from "./doctor/permission-monitor.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
 import { indexProvider, upsertImportMapping } from "./external-ids.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
+import { HeldRecords } from "./held-records.js";
 import {
   findSessions,
   hasRequest,
@@ -46,11 +47,11 @@ import {
   scanSubject,
 } from "./read-sessions.js";
 import { RedisLog } from "./redis-log.js";
-import { revokeDevice, revokeScope, revokeSession } from "./revoke-sessions.js";
+import { createBatchingRevoker, revokeDevice, revokeScope } from "./revoke-sessions.js";
 import { replaceSession, rotateSession } from "./rotate-session.js";
 import { createKeySpace } from "./scripts/keys.js";
 import type { ScriptClient } from "./scripts/script-loader.js";
-import { rewriteSession, updateSession } from "./update-session.js";
+import { createBatchingUpdater, rewriteSession } from "./update-session.js";
 import { createBatchingValidator, touchSessions } from "./validate-session.js";
 
 /*
@@ -134,12 +135,14 @@ class RedisStore implements Store {
   readonly #channel: string;
   readonly #senderTag = createSenderTag();
   readonly #sweeper: RevocationSweeper;
+  readonly #held: HeldRecords;
   #reapTimer: Timer | undefined;
   #hasStarted = false;
   #closed = false;
 
   constructor(options: RedisStoreOptions) {
     this.#options = options;
+    this.#held = new HeldRecords(options.clock);
     const { commandTimeoutMs = COMMAND_TIMEOUT_MS, pubSub = true } = options;
     const { logRetention, credentials, namespace = "cc:" } = options;
     const target = parseRedisUrl(options.url);
@@ -311,13 +314,20 @@ class RedisStore implements Store {
 
   #createSessions(): SessionStore {
     const { calls: runner, revocations } = this.#connections;
+    const held = this.#held;
     return {
-      create: (command, isAwaited) => createSession(runner, command, isAwaited),
-      validate: createBatchingValidator(runner),
+      create: createBatchingCreator(runner, held),
+      validate: createBatchingValidator(runner, held),
       touch: (partition, touches, tenantIds) =>
         touchSessions(runner, { partition, touches, tenantIds }),
-      read: (sessionId, precondition, options) =>
-        readSession(runner, sessionId, { ...options, precondition }),
+      read: async (sessionId, precondition, options) => {
+        const { generation } = runner.state.lastSeenLog(partitionOf(sessionId));
+        const record = await readSession(runner, sessionId, { ...options, precondition });
+        if (record === undefined) held.forget(sessionId);
+        else held.hold(record, generation);
+        return record;
+      },
+      held: (sessionId) => held.get(sessionId),
       hasRequest: (partition, key) => hasRequest(revocations, partition, key),
       upsertImportMapping: (command) => upsertImportMapping(runner, command),
       indexProvider: (command) =>
@@ -326,12 +336,15 @@ class RedisStore implements Store {
       listLabeled: (query) => listLabeled(runner, query),
       find: (query) => findSessions(runner, query),
       scanSubject: (query) => scanSubject(runner, query),
-      erase: (sessionId) => eraseSession(runner, sessionId),
-      update: (command) => updateSession(runner, command),
+      erase: (sessionId) => {
+        held.forget(sessionId);
+        return eraseSession(runner, sessionId);
+      },
+      update: createBatchingUpdater(runner, held),
       rewrite: (command) => rewriteSession(runner, command),
       rotate: (command) => rotateSession(runner, command),
       replace: (command) => replaceSession(runner, command),
-      revoke: (command) => revokeSession(revocations, command),
+      revoke: createBatchingRevoker(revocations, held),
       revokeScope: async (command) => {
         const result = await revokeScope(revocations, command);
         if (command.scope.kind !== "subject") this.#sweeper.sweepSoon(command.partition);
@@ -388,6 +401,7 @@ class RedisStore implements Store {
   }
 
   async #reapAll(): Promise<void> {
+    this.#held.expire();
     if (this.#connections.client.status === "ready") {
       const { isDue } = this.#preflight;
       if (isDue) await this.#preflight.check();

@@ -9,36 +9,46 @@ import type {
   RevokeScopeCommand,
   RevokeScopeResult,
 } from "../commands/revoke-sessions.js";
+import type { SessionStore } from "../session-store.js";
+import { batchMutations } from "./connection/batched-mutation.js";
 import {
   encodeCause,
   encodePrecondition,
   encodeRequest,
   encodeScope,
   mutate,
-  mutateSession,
   unexpectedStatus,
 } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
+import type { HeldRecords } from "./held-records.js";
 import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
 
-export async function revokeSession(
+/** Returns the store's `revoke` function, which batches the calls of one event loop turn. */
+export function createBatchingRevoker(
   runner: ScriptRunner,
-  command: RevokeCommand,
-): Promise<RevokeResult> {
-  const { sessionId } = command;
-  const reply = await mutateSession(runner, sessionId, {
+  held: HeldRecords,
+): SessionStore["revoke"] {
+  return batchMutations<RevokeCommand, RevokeResult>(runner, {
     script: "revoke_session",
     attempt: "revoke a session",
-    command: {
-      ...encodeRequest(command.request),
-      ...runner.auditArgument(command.audit, command.cause.reasonAdmin),
+    encode: (command) => ({
+      partition: partitionOf(command.sessionId),
       event: command.eventId,
       presented: command.presentedDigest,
       tell: command.notifiesCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
+      ...encodeRequest(command.request),
+      ...runner.auditArgument(command.audit, command.cause.reasonAdmin),
       ...encodePrecondition(command.precondition),
       ...encodeCause(command.cause),
+    }),
+    decode: (reply, command) => {
+      held.forget(command.sessionId);
+      return decodeRevocation(reply, command);
     },
   });
+}
+
+function decodeRevocation(reply: ReplyList, { sessionId }: RevokeCommand): RevokeResult {
   const status = reply.text(0);
   switch (status) {
     case "REVOKED":

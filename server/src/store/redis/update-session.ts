@@ -6,39 +6,48 @@ import type {
   UpdateCommand,
   UpdateResult,
 } from "../commands/update-session.js";
-import {
-  encodePrecondition,
-  encodeRequest,
-  mutateSession,
-  unexpectedStatus,
-} from "./connection/mutation.js";
+import type { SessionStore } from "../session-store.js";
+import { batchMutations } from "./connection/batched-mutation.js";
+import { encodePrecondition, encodeRequest, unexpectedStatus } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
+import type { HeldRecords } from "./held-records.js";
 import { decodeRecord, packHistory } from "./scripts/decode-session.js";
 import { decodeRevision, ReplyList } from "./scripts/reply.js";
 
-/** Replaces the data or idle timeout of a live session. */
-export async function updateSession(
+/** Returns the store's `update` function, which batches the calls of one event loop turn. */
+export function createBatchingUpdater(
   runner: ScriptRunner,
-  command: UpdateCommand,
-): Promise<UpdateResult> {
-  const { sessionId } = command;
-  const reply = await mutateSession(runner, sessionId, {
+  held: HeldRecords,
+): SessionStore["update"] {
+  return batchMutations<UpdateCommand, UpdateResult>(runner, {
     script: "update_session",
     attempt: "update a session",
-    command: {
-      ...encodeRequest(command.request),
-      ...runner.auditArgument(command.audit),
-      ...encodePrecondition(command.precondition),
+    encode: (command, attach) => ({
+      partition: partitionOf(command.sessionId),
       event: command.eventId,
       version: command.expectedVersion,
       invalidate: command.invalidateCaches,
       history: command.historyVersions ?? 0,
       idle: command.idleTimeoutMs,
       presented: command.tokenDigest,
+      facts: attach(command.data),
+      private: attach(command.data && command.privateData),
+      held: attach(command.basis?.storedData),
+      held_in: command.basis?.generation,
+      ...encodeRequest(command.request),
+      ...runner.auditArgument(command.audit),
+      ...encodePrecondition(command.precondition),
+    }),
+    decode: (reply, command) => {
+      const result = decodeUpdate(reply, command);
+      if (result.kind === "updated") held.hold(result.record, result.revision.generation);
+      else held.forget(command.sessionId);
+      return result;
     },
-    data: command.data,
-    privateData: command.privateData,
   });
+}
+
+function decodeUpdate(reply: ReplyList, { sessionId }: UpdateCommand): UpdateResult {
   const status = reply.text(0);
   switch (status) {
     case "UPDATED":

@@ -1,12 +1,13 @@
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, partitionOf } from "../../session/partition.js";
 import type { BindingField } from "../../session/rules/checks.js";
-import { activeTraces, type CallTrace, withTraces } from "../../telemetry/tracing/active-traces.js";
 import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/validate-session.js";
-import { inSteps, SESSIONS_PER_STEP } from "../steps.js";
+import { inSteps } from "../steps.js";
 import { StoreBehindError } from "../store-error.js";
 import { isRefusal } from "./connection/redis-error.js";
 import type { PartitionCall, ScriptRunner } from "./connection/script-runner.js";
+import { batchPerTurn, type Queued } from "./connection/turn-batches.js";
+import type { HeldRecords } from "./held-records.js";
 import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.js";
 import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./scripts/reply.js";
 
@@ -21,13 +22,7 @@ import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./
  * reflects all revocations that were confirmed before then (R1).
  */
 
-/** A validation that waits for its batch, with the callbacks of its promise. */
-interface QueuedValidation {
-  readonly command: ValidateCommand;
-  readonly traces: readonly CallTrace[];
-  readonly resolve: (reply: ValidateReply) => void;
-  readonly reject: (error: unknown) => void;
-}
+type QueuedValidation = Queued<ValidateCommand, ValidateReply>;
 
 const DIGEST_CHARS = 64;
 
@@ -37,48 +32,20 @@ const PLACEHOLDER_DIGEST = "0".repeat(DIGEST_CHARS);
 /** Returns the store's `validate` function, which batches the calls of one event loop turn. */
 export function createBatchingValidator(
   runner: ScriptRunner,
+  held: HeldRecords,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
-  const queuedByPartition = new Map<number, QueuedValidation[]>();
-  function flush(): void {
-    for (const [partition, requests] of queuedByPartition) {
-      for (let batchStart = 0; batchStart < requests.length; batchStart += SESSIONS_PER_STEP) {
-        sendBatchOrReject(
-          runner,
-          partition,
-          requests.slice(batchStart, batchStart + SESSIONS_PER_STEP),
-        );
-      }
-    }
-    queuedByPartition.clear();
-    runner.flush();
-  }
-  return (command) =>
-    new Promise((resolve, reject) => {
-      if (queuedByPartition.size === 0) setImmediate(flush);
-      const partition = partitionOf(command.sessionId);
-      const request = { command, traces: activeTraces(), resolve, reject };
-      const requests = queuedByPartition.get(partition);
-      if (requests === undefined) queuedByPartition.set(partition, [request]);
-      else requests.push(request);
-    });
+  const enqueue = batchPerTurn<ValidateCommand, ValidateReply>(runner, (partition, requests) =>
+    sendBatch({ runner, held }, partition, requests),
+  );
+  return (command) => enqueue(partitionOf(command.sessionId), command);
 }
 
-/** Runs one script for a batch, and resolves or rejects each of its requests. */
-function sendBatchOrReject(
-  runner: ScriptRunner,
-  partition: number,
-  requests: readonly QueuedValidation[],
-): void {
-  sendBatch(runner, partition, requests).catch((error: unknown) => {
-    for (const { reject } of requests) reject(error);
-  });
-}
-
+/** Runs one script for a batch, and settles its requests or returns them to be sent individually. */
 async function sendBatch(
-  runner: ScriptRunner,
+  { runner, held }: { readonly runner: ScriptRunner; readonly held: HeldRecords },
   partition: number,
   requests: readonly QueuedValidation[],
-): Promise<void> {
+): Promise<readonly QueuedValidation[]> {
   // One corrupt record fails the whole batch. So does one missing key during a slot migration, even
   // for a forged token. Resending the requests individually limits the failure to that request.
   function splitBatchOnError(code: string): Promise<Reply> | undefined {
@@ -86,26 +53,26 @@ async function sendBatch(
     return requests.length > 1 && mayBeCausedByOneRequest ? Promise.resolve(null) : undefined;
   }
   const call = toScriptCall(runner, partition, requests);
-  const traces: CallTrace[] = [];
-  for (const request of requests) traces.push(...request.traces);
-  const reply = await withTraces(traces, () =>
-    runner.run("validate_session", call, (code) =>
-      code === "MISCONF"
-        ? runner.send("validate_readonly", call, splitBatchOnError)
-        : splitBatchOnError(code),
-    ),
+  const reply = await runner.run("validate_session", call, (code) =>
+    code === "MISCONF"
+      ? runner.send("validate_readonly", call, splitBatchOnError)
+      : splitBatchOnError(code),
   );
-  if (reply === null && requests.length > 1) {
-    for (const request of requests) sendBatchOrReject(runner, partition, [request]);
-  } else {
-    resolveAll(requests, new ReplyList(reply));
-  }
+  if (reply === null && requests.length > 1) return requests;
+  resolveAll(requests, new ReplyList(reply), held);
+  return [];
 }
 
-function resolveAll(requests: readonly QueuedValidation[], replies: ReplyList): void {
-  requests.forEach(({ command, resolve, reject }, index) => {
+function resolveAll(
+  requests: readonly QueuedValidation[],
+  replies: ReplyList,
+  held: HeldRecords,
+): void {
+  requests.forEach(({ item: command, resolve, reject }, index) => {
     try {
-      resolve(decodeResult(command.sessionId, replies.bytes(index)));
+      const result = decodeResult(command.sessionId, replies.bytes(index));
+      if (result.record !== undefined) held.hold(result.record, result.asOf.generation);
+      resolve(result);
     } catch (error) {
       reject(error);
     }
@@ -120,7 +87,7 @@ function toScriptCall(
   const keys = [runner.keys.head(partition)];
   let packedRequests = "";
   let optionsByIndex: Record<number, object> | undefined;
-  for (const { command } of requests) {
+  for (const { item: command } of requests) {
     const commandOptions = toScriptOptions(partition, command);
     if (commandOptions !== undefined) (optionsByIndex ??= {})[keys.length] = commandOptions;
     keys.push(runner.keys.session(partition, command.sessionId));

@@ -2,6 +2,7 @@ import { keyDigest, partitionOf } from "../../../session/partition.js";
 import type { StatedAuthentication } from "../../../session/rules/checks.js";
 import type { IdempotentRequest, Precondition } from "../../commands/common.js";
 import type { RevocationCause, RevocationScope } from "../../commands/revoke-sessions.js";
+import { tenantDigest } from "../scripts/keys.js";
 import { ReplyList } from "../scripts/reply.js";
 import type { ScriptName } from "../scripts/script-loader.js";
 import type { ScriptRunner } from "./script-runner.js";
@@ -16,25 +17,23 @@ interface Mutation {
   readonly keys: readonly string[];
   /**
    * The script's `command` argument. It is sent as JSON, which omits undefined properties. The
-   * partition is added, unless it is an array.
+   * partition is added.
    */
   readonly command: object;
   readonly data?: Buffer | undefined;
-  /** Sent after `data`, and only together with them. */
-  readonly privateData?: Buffer | undefined;
 }
 
 /** Runs a script that appends to the log of its partition. */
 export async function mutate(runner: ScriptRunner, mutation: Mutation): Promise<ReplyList> {
-  const { script, attempt, partition, keys, command, data, privateData } = mutation;
+  const { script, attempt, partition, keys, command, data } = mutation;
   const reply = await runner.run(script, {
     partition,
     attempt,
     keys: [runner.keys.head(partition), ...keys],
     args: [
       ...runner.logArguments,
-      JSON.stringify(Array.isArray(command) ? command : { partition, ...command }),
-      ...(data === undefined ? [] : [data, ...(privateData ? [privateData] : [])]),
+      JSON.stringify({ partition, ...command }),
+      ...(data === undefined ? [] : [data]),
     ],
   });
   return new ReplyList(reply);
@@ -62,7 +61,7 @@ export function encodePrecondition(precondition: Precondition | undefined): obje
     return {};
   }
   const { tenantIds, subject, recoveryDigest: recovery } = precondition;
-  const tenants = tenantIds?.map((id) => keyDigest(id));
+  const tenants = tenantIds?.map((id) => tenantDigest(id));
   const subjects = subject === undefined ? undefined : tenantIds?.map((id) => ownerOf(id, subject));
   return { precondition: { tenants, subjects, recovery } };
 }

@@ -155,7 +155,10 @@ export class ScriptRunner {
     });
     this.auditLength = options.auditLength;
     this.state = options.partitionState;
-    this.logArguments = [logRetention, senderTag ? keys.notificationChannel + senderTag : ""];
+    this.logArguments = [
+      logRetention,
+      senderTag === undefined ? "" : keys.notificationChannel + senderTag,
+    ];
     for (const event of ["close", "end", "refresh", "-node", "node error"]) {
       client.on(event, () => {
         this.#disconnects += 1;
@@ -194,8 +197,8 @@ export class ScriptRunner {
     this.#onWritten = onWritten;
   }
 
-  /** Returns the command fields that make a script write an audit entry. */
-  auditArgument(origin: AuditOrigin | undefined, reasonAdmin = ""): object {
+  /** Returns the `audit` field of a command, which makes a script write an audit entry. */
+  auditArgument(origin: AuditOrigin | undefined, reasonAdmin = ""): { audit?: object } {
     return origin === undefined
       ? {}
       : {
@@ -203,7 +206,7 @@ export class ScriptRunner {
             method: origin.method,
             caller: origin.caller,
             origin: origin.origin,
-            admin: reasonAdmin,
+            admin: reasonAdmin === "" ? undefined : reasonAdmin,
             max: this.auditLength,
           },
         };
@@ -272,9 +275,7 @@ export class ScriptRunner {
       return reply;
     } catch (error) {
       const code = replyCode(error);
-      const reason = failureReason(error);
-      this.#connectionState.recordFailure(name, call.partition, reason);
-      if (reason === "NOPERM") this.#onDenied();
+      this.#recordFailure(name, call, error);
       this.#measure(name, isRefusal(code) ? "refused" : "unknown", startedAtMs);
       if (isChangeOfPrimary(code)) {
         this.#close(call.partition);
@@ -284,6 +285,19 @@ export class ScriptRunner {
       if (fallback !== undefined) return await fallback;
       throw toStoreError(call.attempt, error);
     }
+  }
+
+  /** Records the error that one item of a batch raised, and returns it as a store error. */
+  itemError(name: ScriptName, call: PartitionCall, message: string): Error {
+    const error = Object.assign(new Error(message), { name: "ReplyError" });
+    this.#recordFailure(name, call, error);
+    return toStoreError(call.attempt, error);
+  }
+
+  #recordFailure(name: ScriptName, { partition }: PartitionCall, error: unknown): void {
+    const reason = failureReason(error);
+    this.#connectionState.recordFailure(name, partition, reason);
+    if (reason === "NOPERM") this.#onDenied();
   }
 
   /** Calls a script, and retries it while its cluster slot is moving. */

@@ -74,7 +74,7 @@ export function createKeySpace(namespace: string): KeySpace {
     session: (partition, sessionId) => `${prefix(partition)}s:${sessionId}`,
     index: (partition, subject) => `${prefix(partition)}u:${subject}`,
     label: (partition, label) => `${prefix(partition)}l:${label}`,
-    tenant: createTenantDigests(),
+    tenant: tenantDigest,
     notificationChannel: `${namespace}nudge`,
   };
 }
@@ -84,6 +84,9 @@ export function createKeySpace(namespace: string): KeySpace {
  * one hash per call.
  */
 const TENANTS_MAX = 1_024;
+
+/** Returns the digest that represents a tenant in Redis. */
+export const tenantDigest = createTenantDigests();
 
 /** Returns a function that computes tenant digests and caches the most recently added ones. */
 function createTenantDigests(): (tenantId: string) => string {

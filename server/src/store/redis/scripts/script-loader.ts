@@ -93,11 +93,12 @@ export function loadScript(name: ScriptName): string {
 function readScript(name: ScriptName): string {
   const source = readFileSync(new URL(`${name}.lua`, LUA_DIR), "utf8");
   if (!source.includes(BASE)) return source;
-  const [header = "", body = ""] = source.split(BASE).map(spliceLibraries);
+  const included = new Set<string>();
+  const [header, base, body = ""] = source
+    .split(new RegExp(`(${BASE})`))
+    .map((part) => spliceLibraries(part, included));
   const script = `local function script()${deferFunctions(body)}end`;
-  return dropUnusedFunctions(
-    `${header}${spliceLibraries(BASE)}\n${script}\nreturn told(script())\n`,
-  );
+  return dropUnusedFunctions(`${header}${base}\n${script}\nreturn told(pcall(script))\n`);
 }
 
 /**
@@ -137,13 +138,15 @@ function dropUnusedFunctions(source: string): string {
 }
 
 /**
- * Replaces each `@include` line with the library's source. Libraries cannot include other
- * libraries.
+ * Replaces each `@include` line with the library's source, whose own includes are replaced too. A
+ * library is inserted only at its first mention.
  */
-export function spliceLibraries(source: string): string {
-  return source.replace(INCLUDE, (_line, path: string) =>
-    readFileSync(new URL(path, LUA_DIR), "utf8").trimEnd(),
-  );
+export function spliceLibraries(source: string, included = new Set<string>()): string {
+  return source.replace(INCLUDE, (_line, path: string) => {
+    if (included.has(path)) return "";
+    included.add(path);
+    return spliceLibraries(readFileSync(new URL(path, LUA_DIR), "utf8").trimEnd(), included);
+  });
 }
 
 /**
