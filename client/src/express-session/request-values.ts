@@ -1,4 +1,4 @@
-import { decode, encode, isReserved } from "./session-data.js";
+import { decode, encode, isReserved } from "./value-codec.js";
 
 /** Stands for a value that may be an object, which requests must not share. */
 const UNSHARED = Symbol("unshared");
@@ -12,7 +12,7 @@ export class SharedValues {
   constructor(texts: ReadonlyMap<string, string>) {
     this.texts = texts;
     for (const [key, text] of texts) {
-      this.decoded.set(key, /^\s*[[{]/.test(text) ? UNSHARED : decode(text));
+      if (!isReserved(key)) this.decoded.set(key, /^\s*[[{]/.test(text) ? UNSHARED : decode(text));
     }
   }
 }
@@ -86,6 +86,13 @@ export class RequestValues {
     unread.set(key, get);
     Object.defineProperty(this.#session, key, { get, set, enumerable: true, configurable: true });
   }
+}
+
+/** Returns a session's data for a callback that reads few of its keys. */
+export function lazyValues(texts: ReadonlyMap<string, string>): Record<string, unknown> {
+  const values = {};
+  new RequestValues(values, new SharedValues(texts));
+  return values;
 }
 
 function getterOf(object: object, key: string): unknown {

@@ -1,6 +1,8 @@
 import { describeValue } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
+import { lazyValues } from "./request-values.js";
+import { decode, encode, isReserved } from "./value-codec.js";
 
 /*
  * Converts between `req.session` and attributes. Each top-level key is one attribute, so requests
@@ -95,11 +97,6 @@ export function toAttributes(
   const settings = JSON.stringify({ maxAge, idleMs: idleTimeoutOf(maxAge), ...more });
   const attributes = new Map(values).set("cookie", settings);
   return more.oldId === undefined ? attributes.set("id", id) : attributes;
-}
-
-/** True for the keys that hold no data of the application, as in express-session. */
-export function isReserved(key: string): boolean {
-  return key === "id" || key === "cookie";
 }
 
 export function encodeValues(values: object): Map<string, string> {
@@ -204,7 +201,7 @@ export function subjectIfKnown(
   { subject = passportUser }: SubjectOption,
 ): string | undefined {
   try {
-    const user = subject(decodeValues(values));
+    const user = subject(lazyValues(values));
     if (user === undefined || user === null || user === false) return "";
     const isId = typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user);
     return isId ? (user as string | number | bigint).toString() : undefined;
@@ -220,27 +217,4 @@ export function subjectIfKnown(
 export function hasWrongSubject({ attributes, subject }: Session, options: SubjectOption): boolean {
   const named = subjectIfKnown(attributes, options) ?? "";
   return named !== "" && named !== subject;
-}
-
-/**
- * Encodes a value as JSON. A string that is not itself JSON is stored as it is, so that other
- * services can read and write it. Returns undefined for a value that JSON omits.
- */
-export function encode(value: unknown): string | undefined {
-  const isPlain = typeof value === "string" && decode(value) === value && !/\p{Cs}/u.test(value);
-  return isPlain ? value : JSON.stringify(value);
-}
-
-export function decode(text: string): unknown {
-  // An exception is expensive, so keep plain strings such as a UUID away from the parser.
-  if (!/^\s*(?:["[{]|(?:true|false|null)\s*$)/.test(text)) {
-    const number = Number(text);
-    // Another service's long id or "1.10" would not survive as a number.
-    return Number.isFinite(number) && String(number) === text ? number : text;
-  }
-  try {
-    return JSON.parse(text);
-  } catch {
-    return text;
-  }
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 
-import { decode } from "#client/express-session/session-data.js";
+import { decode } from "#client/express-session/value-codec.js";
 import type { SessionValues } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import expressSession from "express-session";
@@ -162,7 +162,6 @@ describe("the values of a cached session", () => {
 
   it("are neither parsed nor encoded unless a handler reads them", async () => {
     const { run } = await openSession({ read: '["read"]', unread: '["unread"]' });
-    await run(() => undefined);
     using parse = vi.spyOn(JSON, "parse");
     using stringify = vi.spyOn(JSON, "stringify");
 

@@ -1,0 +1,27 @@
+/** True for the keys that hold no data of the application, as in express-session. */
+export function isReserved(key: string): boolean {
+  return key === "id" || key === "cookie";
+}
+
+/**
+ * Encodes a value as JSON. A string that is not itself JSON is stored as it is, so that other
+ * services can read and write it. Returns undefined for a value that JSON omits.
+ */
+export function encode(value: unknown): string | undefined {
+  const isPlain = typeof value === "string" && decode(value) === value && !/\p{Cs}/u.test(value);
+  return isPlain ? value : JSON.stringify(value);
+}
+
+export function decode(text: string): unknown {
+  // An exception is expensive, so keep plain strings such as a UUID away from the parser.
+  if (!/^\s*(?:["[{]|(?:true|false|null)\s*$)/.test(text)) {
+    const number = Number(text);
+    // Another service's long id or "1.10" would not survive as a number.
+    return Number.isFinite(number) && String(number) === text ? number : text;
+  }
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
