@@ -34,6 +34,10 @@ local function begin_run(trail, caller, tenant)
   end
   local key, by, owner = trail_key(trail), share_of(caller, tenant)
   local size = redis.call('ZCARD', key)
+  if size == 0 then
+    -- The head has this counter from a trail's first entry on.
+    add_to_head('displaced:' .. trail, 0)
+  end
   if not run then
     last_steps[#last_steps + 1] = count_shares
   end
