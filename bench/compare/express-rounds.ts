@@ -26,6 +26,16 @@ interface SiteOptions {
 
 type Round = (round: { isWarmUp: boolean }) => Promise<Throughput & { count: number }>;
 
+export interface SiteWithUsers extends Site {
+  readonly appPid: number;
+  readonly storePids: readonly number[];
+  readonly cookies: readonly string[];
+  /** Logs in further users, and returns their cookies. */
+  readonly logUsersIn: (query?: string) => Promise<string[]>;
+  readonly pages: Round;
+  readonly logins: Round;
+}
+
 /** Returns a round of requests for the page that reads the session. */
 export function pagesOf(bench: Bench, site: Site, cookies: readonly string[]): Round {
   return roundOf(bench, site, { method: "GET", url: `${site.app.origin}/me`, cookies });
@@ -40,7 +50,11 @@ function roundOf(bench: Bench, { app, store }: Site, load: Parameters<typeof run
 }
 
 /** Starts an application with its store, logs users in, and returns the rounds that it can run. */
-export async function startAppWithStore(bench: Bench, name: string, options: SiteOptions) {
+export async function startAppWithStore(
+  bench: Bench,
+  name: string,
+  options: SiteOptions,
+): Promise<SiteWithUsers> {
   const redis = await startRedis(bench, options.redis);
   const env = bench.quick ? MAX_STALENESS_ENV : {};
   const authority = COATCHECK_APPS.includes(name)

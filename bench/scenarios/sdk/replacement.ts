@@ -1,12 +1,15 @@
-import { pagesOf, startAppWithStore, viewsOf } from "../../compare/express-rounds.js";
+import {
+  pagesOf,
+  type SiteWithUsers as Site,
+  startAppWithStore,
+  viewsOf,
+} from "../../compare/express-rounds.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario, Table } from "../../runner/scenario.js";
 import { APPEND_ONLY } from "../../runner/servers.js";
 import { ratio } from "../../runner/statistics.js";
-
-type Site = Awaited<ReturnType<typeof startAppWithStore>>;
 
 const LIBRARIES = {
   "the replacement": "Coatcheck's replacement",

@@ -99,7 +99,8 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
     },
     // The other channels keep their streams on one instance, so they may never meet a failing one.
     onMoved: () => {
-      for (const { retries } of [calls, revocations]) void retries.ejector.suspect();
+      for (const { retries } of [calls, revocations])
+        retries.ejector.suspect()?.catch(() => undefined);
     },
     onReplaced: (sinceMs) => {
       listener.onSyncsLost();

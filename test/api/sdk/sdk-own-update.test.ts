@@ -34,7 +34,8 @@ describe("after a client's own update", () => {
 
       const fresh = await other.validate(token, { touch: false });
       expect(fresh).toMatchObject({ kind: "valid", session: { version: 2 } });
-      expect(writer.peek(token)).toMatchObject({ source: "cache", session: fresh.session });
+      const session = fresh.kind === "valid" && fresh.session;
+      expect(writer.peek(token)).toMatchObject({ source: "cache", session });
       expect(writer.peek(token, { requirements: { maxAuthAgeMs: 90_000 } })?.kind).toBe("valid");
       expect(writer.peek(token, { requirements: { maxAuthAgeMs: 30_000 } })?.kind).toBe("invalid");
     },

@@ -316,7 +316,7 @@ describe("an event that the instance wrote itself (P-124)", () => {
     const reply = bench.log.write(2);
     bench.log.broken.add(2);
     await bench.pass(50);
-    const ageMs = bench.hub.msSinceLastPulls()[2];
+    const ageMs = Number(bench.hub.msSinceLastPulls()[2]);
     const heads = bench.hub.pullHeads(500);
 
     reply();
