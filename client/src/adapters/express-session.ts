@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Request } from "express";
 import onHeaders from "on-headers";
 
+import { endOfTurn } from "../express-session/end-of-turn.js";
 import { HeldResponse } from "../express-session/held-response.js";
 import { readSessionOptions, type SessionOptions } from "../express-session/options.js";
 import { type LoadedRequest, SessionLoader } from "../express-session/session-loader.js";
@@ -65,6 +66,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
 
   async function pass(request: Request, response: ServerResponse, next: Next): Promise<void> {
     try {
+      await endOfTurn();
       useDictionaryMode(request);
       useDictionaryMode(response);
       attach(await loader.load(request, response), response, next);
