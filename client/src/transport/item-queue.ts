@@ -155,6 +155,9 @@ export class ItemQueue {
           this.#heldBackStreams = wasHeldBack ? this.#heldBackStreams + 1 : 0;
           if (this.#heldBackStreams >= HELD_BACK_STREAMS_MAX) {
             this.#fallBack(STREAM_UNSUPPORTED_FALLBACK_MS, "timeout");
+          } else if (wasHeldBack) {
+            // The queued items have waited for this response, and may not survive another such wait.
+            for (const item of this.#backlog.removeDue(Infinity)) this.#sendUnary(item);
           } else this.#unaryFallbackUntilMs = -Infinity;
         },
         onResponse: () => {
@@ -317,9 +320,17 @@ export class ItemQueue {
   }
 }
 
-/** Rejects an item. The error claims that nothing was applied only if that is true of all attempts. */
+/**
+ * Rejects an item with an error that names its own method, even if the whole stream failed. The error
+ * claims that nothing was applied only if that is true of all attempts.
+ */
 function fail(item: PendingItem, error: SessionAuthorityError): void {
-  item.reject(withAppliedUnknown(error, item.mayHaveApplied));
+  const { reason, applied, retryable, retryAfterMs, connectionFailure, metadata, cause } = error;
+  const message = error.message.replace(/^Stream\w+Writes/, item.outgoing.method.name);
+  const details = { reason, applied, retryable, retryAfterMs, connectionFailure, metadata, cause };
+  const own =
+    message === error.message ? error : new SessionAuthorityError({ ...details, message });
+  item.reject(withAppliedUnknown(own, item.mayHaveApplied));
 }
 
 /**

@@ -18,6 +18,7 @@ import {
 } from "../base/errors.js";
 import { startCallSpan } from "../telemetry/tracing/spans.js";
 import { expiredInQueue, type ItemBacklog, type PendingItem, QUEUE_COUNT } from "./item-backlog.js";
+import { withAppliedUnknown } from "./retry.js";
 import { connectionLost } from "./revocation-calls.js";
 import { fromItemStatus, neverConnected } from "./service-error.js";
 import { type CallContext, timeoutError, toCallError } from "./unary-call.js";
@@ -158,10 +159,9 @@ export class ItemStream {
       if (this.#state !== "ended") this.#fail(error);
     });
     this.#call.on("end", () => {
-      this.end(
-        connectionLost(context.method.name, "the authority closed the stream"),
-        Code.UNAVAILABLE,
-      );
+      const error = connectionLost(context.method.name, "the authority closed the stream");
+      // A proxy may end a stream without a response after it has forwarded the items.
+      this.end(withAppliedUnknown(error, this.#outstandingItems.size > 0), Code.UNAVAILABLE);
     });
     this.#ageCheckTimer = this.#scheduleAgeCheck();
   }
@@ -357,6 +357,7 @@ export class ItemStream {
       this.#lastResponseAtMs <= sentAtMs && item.deadlineAtMs - sentAtMs >= deadlineMs / 2;
     if (isPeerUnresponsive) {
       sentItem.channelCall.recordTimeout(this.#address);
+      if (this.#state === "open") this.#silentAtMs = this.#context.retries.clock.monotonicMs();
       // The next stream goes to the next authority instance.
       this.retire();
     }

@@ -10,6 +10,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import type { InstanceOptions } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { freePort } from "../../kit/process/free-port.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { deferred } from "../../unit/client/support/fake-transport.js";
@@ -58,6 +59,13 @@ async function startProxy(upstream: string) {
 
 function ignore(): void {
   // A reset stream is expected here.
+}
+
+function bufferRequest(stream: ServerHttp2Stream, forward: Forward): true {
+  const chunks: Buffer[] = [];
+  stream.on("data", (chunk: Buffer) => chunks.push(chunk));
+  stream.on("end", () => forward().end(Buffer.concat(chunks)));
+  return true;
 }
 
 function endWith(stream: ServerHttp2Stream, code: status): true {
@@ -219,16 +227,51 @@ describe("a refused write stream (P-117)", () => {
 
   it("is given up behind a proxy that buffers whole requests, and no write fails", async () => {
     const { sdk, proxy } = await start();
-    proxy.interfere = (stream, forward) => {
-      const chunks: Buffer[] = [];
-      stream.on("data", (chunk: Buffer) => chunks.push(chunk));
-      stream.on("end", () => forward().end(Buffer.concat(chunks)));
-      return true;
-    };
+    proxy.interfere = bufferRequest;
 
     while (!proxy.methods.includes("CreateSession")) await sdk.create({ subject: "ada" });
 
     expect(proxy.methods[0]).toBe(ISSUER);
+  });
+
+  it("is given up behind such a proxy if the deadline is shorter than the wait for it", async () => {
+    const { sdk, proxy } = await start({ deadlineMs: 300 });
+    proxy.interfere = bufferRequest;
+
+    while (!proxy.methods.includes("CreateSession"))
+      await sdk.create({ subject: "ada" }).catch(ignore);
+
+    expect(proxy.methods[0]).toBe(ISSUER);
+  });
+
+  it("does not make queued writes wait for such a proxy again", async () => {
+    const { sdk, proxy } = await start();
+    proxy.interfere = bufferRequest;
+
+    await Promise.all(Array.from({ length: 50 }, (_, n) => sdk.create({ subject: `user-${n}` })));
+
+    expect(proxy.methods).toContain("CreateSession");
+  });
+
+  it("that a proxy ends without a response applies its write once", async () => {
+    const { sdk, proxy, intercept } = await start();
+    proxy.interfere = (stream, forward) => {
+      intercept.after = (method) => {
+        if (method === "create" && !stream.headersSent) endWith(stream, status.OK);
+      };
+      stream.pipe(forward(true));
+      return true;
+    };
+
+    const { session } = await sdk.create({ subject: "ada" });
+
+    expect((await sdk.list("ada")).sessions).toMatchObject([{ sessionId: session.sessionId }]);
+  });
+
+  it("that cannot connect fails each write under the name of its own method", async () => {
+    const sdk = deployment.sdk(`127.0.0.1:${await freePort()}`);
+
+    await expect(sdk.create({ subject: "ada" })).rejects.toThrow(/^CreateSession failed/);
   });
 });
 
