@@ -43,8 +43,7 @@ local command
 
 -- Returns the history with the current facts first, and without the oldest beyond `most`. An
 -- entry is its version, its instant, the length of its facts, and these.
-local function extend_history(s, most)
-  local earlier = s.history or ''
+local function extend_history(s, earlier, most)
   local kept, bytes = 1, 0
   while kept < most and bytes < #earlier do
     local _, _, length, facts_at = struct.unpack('<ddI4', earlier, bytes + 1)
@@ -79,7 +78,7 @@ end
 
 local function update_session(item, key)
   command = item
-  local s = load_for_change(key)
+  local s, earlier = load_for_change(key, 'history')
   if is_foreign(s, command.precondition) then
     return { 'NOT_FOUND' }
   end
@@ -107,7 +106,7 @@ local function update_session(item, key)
   if not (facts or command.idle) then
     return updated(s, place(), command.presented)
   end
-  local history = facts and command.history > 0 and extend_history(s, command.history)
+  local history = facts and command.history > 0 and extend_history(s, earlier or '', command.history)
   local idle, ceiling
   if command.idle then
     idle, ceiling = allowed_idle(s, command.idle)
@@ -120,7 +119,7 @@ local function update_session(item, key)
   end
   if history then
     redis.call('HSET', s.key, 'history', history)
-  elseif facts and s.history then
+  elseif facts and earlier then
     redis.call('HDEL', s.key, 'history')
   end
   if facts then

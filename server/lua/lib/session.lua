@@ -50,13 +50,15 @@ local function load_session(key, ...)
   }, v
 end
 
--- Reads a record with the fields that an event, an audit entry and an update need.
-local function load_for_change(key)
-  local s, v = load_session(key, 'tenant_id', 'subject_id', 'history')
-  if s then
-    s.tenant_id, s.subject_id, s.history = v[19], v[20], v[21]
+-- Reads a record with the fields that an event and an audit entry need. Also returns the value of
+-- one further field, if the caller names it.
+local function load_for_change(key, ...)
+  local s, v = load_session(key, 'tenant_id', 'subject_id', ...)
+  if not s then
+    return nil
   end
-  return s
+  s.tenant_id, s.subject_id = v[19], v[20]
+  return s, v[21]
 end
 
 local function written_end(s)

@@ -223,6 +223,20 @@ describe("the size of a batch", () => {
     expect(calls("create_session")).toBeGreaterThan(1);
     expect(await readTrail(world)).toHaveLength(12);
   });
+
+  it("stays above one for the items that did not start", async () => {
+    const { world, calls } = await openMetered();
+    const subjects = times(32, (index) => ({
+      subject: `user-${index}`,
+      policy: { maxSessionsPerSubject: 1 },
+    }));
+    await Promise.all(subjects.map((subject) => world.create(subject)));
+    const before = calls("create_session");
+
+    await Promise.all(subjects.map((subject) => world.create(subject)));
+
+    expect(calls("create_session") - before).toBeLessThanOrEqual(8);
+  });
 });
 
 describe("batched writes", () => {

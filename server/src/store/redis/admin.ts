@@ -9,6 +9,7 @@ import {
 } from "../statistics.js";
 import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-metrics.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
+import { tenantDigest } from "./scripts/keys.js";
 import { readCounts, ReplyList } from "./scripts/reply.js";
 
 /** Sets the incident mode of a partition. */
@@ -57,7 +58,7 @@ export async function readStatistics(
       attempt: "read statistics",
       weight: days,
       keys: [runner.keys.head(partition)],
-      args: [firstDay, days, tenantId === "" ? "" : runner.keys.tenant(tenantId)],
+      args: [firstDay, days, tenantId === "" ? "" : tenantDigest(tenantId)],
     }),
   );
   const counted = Math.max(0, reply.number(0));

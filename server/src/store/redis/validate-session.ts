@@ -9,6 +9,7 @@ import type { PartitionCall, ScriptRunner } from "./connection/script-runner.js"
 import { batchPerTurn, type Queued } from "./connection/turn-batches.js";
 import type { HeldRecords } from "./held-records.js";
 import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.js";
+import { tenantDigest } from "./scripts/keys.js";
 import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./scripts/reply.js";
 
 /*
@@ -92,7 +93,7 @@ function toScriptCall(
     if (commandOptions !== undefined) (optionsByIndex ??= {})[keys.length] = commandOptions;
     keys.push(runner.keys.session(partition, command.sessionId));
     packedRequests +=
-      digestOf(command) + runner.keys.tenant(command.tenantId) + (command.touch ? "1" : "0");
+      digestOf(command) + tenantDigest(command.tenantId) + (command.touch ? "1" : "0");
   }
   const args = [packedRequests, optionsByIndex === undefined ? "" : JSON.stringify(optionsByIndex)];
   const batchSize = requests.length;
@@ -251,10 +252,10 @@ async function sendTouchBatch(
     args: [
       touches.map(({ tokenDigest }) => tokenDigest).join(""),
       // The leading "-" keeps an empty tenant list from being read as "any tenant".
-      tenantIds === undefined ? "" : ["-", ...tenantIds.map(keys.tenant)].join(" "),
+      tenantIds === undefined ? "" : ["-", ...tenantIds.map(tenantDigest)].join(" "),
       ...touches.map(({ idleForMs, tenantId }) => {
         const ageMs = Math.max(0, Math.trunc(idleForMs));
-        return tenantId === undefined ? ageMs : `${ageMs} ${keys.tenant(tenantId)}`;
+        return tenantId === undefined ? ageMs : `${ageMs} ${tenantDigest(tenantId)}`;
       }),
     ],
   });

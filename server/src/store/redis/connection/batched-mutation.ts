@@ -19,6 +19,7 @@ interface BatchedCommand {
   readonly sessionId: string;
   readonly data?: Buffer | undefined;
   readonly privateData?: Buffer | undefined;
+  readonly basis?: { readonly storedData: Buffer } | undefined;
 }
 
 interface BatchedMutation<Command, Result> {
@@ -58,10 +59,9 @@ export function batchMutations<Command extends BatchedCommand, Result>(
     });
     return calls.slice(replies.length);
   });
-  return (command) =>
-    enqueue(
-      partitionOf(command.sessionId),
-      command,
-      (command.data?.length ?? 0) + (command.privateData?.length ?? 0),
-    );
+  return (command) => enqueue(partitionOf(command.sessionId), command, bytesOf(command));
+}
+
+function bytesOf({ data, privateData, basis }: BatchedCommand): number {
+  return (data?.length ?? 0) + (privateData?.length ?? 0) + (basis?.storedData.length ?? 0);
 }

@@ -21,7 +21,8 @@ export interface Queued<Item, Result> {
 
 /**
  * Runs one script for a batch, and settles its calls. Returns the calls that it left unsettled,
- * which are then sent individually. If it rejects, so does every call of the batch.
+ * which are sent again in batches as large as the settled part, or individually if that is empty. If
+ * it rejects, so does every call of the batch.
  */
 type SendBatch<Item, Result> = (
   partition: number,
@@ -49,7 +50,9 @@ export function batchPerTurn<Item, Result>(
     for (const call of calls) traces.push(...call.traces);
     withTraces(traces, () => sendBatch(partition, calls)).then(
       (unsettled) => {
-        for (const call of unsettled) send(partition, [call]);
+        const size = Math.max(1, calls.length - unsettled.length);
+        for (let at = 0; at < unsettled.length; at += size)
+          send(partition, unsettled.slice(at, at + size));
       },
       (error: unknown) => {
         for (const { reject } of calls) reject(error);

@@ -39,11 +39,6 @@ export interface KeySpace {
   index(partition: number, subject: string): string;
   /** The key of the index of the session ids that have a label. `label` is the label's digest. */
   label(partition: number, label: string): string;
-  /**
-   * Returns the digest that represents a tenant in Redis. It does not use `this`, so it can be
-   * passed as a callback.
-   */
-  readonly tenant: (tenantId: string) => string;
   /** The Pub/Sub channel that announces which partition has new events. */
   readonly notificationChannel: string;
 }
@@ -74,7 +69,6 @@ export function createKeySpace(namespace: string): KeySpace {
     session: (partition, sessionId) => `${prefix(partition)}s:${sessionId}`,
     index: (partition, subject) => `${prefix(partition)}u:${subject}`,
     label: (partition, label) => `${prefix(partition)}l:${label}`,
-    tenant: tenantDigest,
     notificationChannel: `${namespace}nudge`,
   };
 }
