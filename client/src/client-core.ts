@@ -48,6 +48,8 @@ export class ClientCore {
   readonly #counters = createValidationCounters();
   readonly #warned = new Set<string>();
   #closing: Promise<void> | undefined;
+  /** Most clients use one tenant, and need not copy their options for each call. */
+  #latestCalls: TenantCalls | undefined;
 
   constructor(options: ResolvedOptions) {
     const { clock, randomness, logger, deadlineMs, clientName, instanceId } = options;
@@ -105,7 +107,8 @@ export class ClientCore {
 
   /** Creates the helper for one tenant's calls. It holds no resources and needs no closing. */
   callsOf(tenantId: string): TenantCalls {
-    return new TenantCalls({
+    if (this.#latestCalls?.options.tenantId === tenantId) return this.#latestCalls;
+    this.#latestCalls = new TenantCalls({
       options: { ...this.#options, tenantId },
       transport: this.#transport,
       cache: this.#cache,
@@ -114,6 +117,7 @@ export class ClientCore {
       onChanges: this.#onChanges,
       warned: this.#warned,
     });
+    return this.#latestCalls;
   }
 
   /**

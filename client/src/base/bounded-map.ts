@@ -7,6 +7,11 @@ export class BoundedMap<K, V> {
   readonly #entries = new Map<K, V>();
   readonly #capacity: number;
   readonly #onEvict: (value: V, key: K) => void;
+  /**
+   * The position of the oldest entry during a series of evictions. A new iterator would skip all
+   * deleted slots again. An idle one would retain every table that the map has replaced.
+   */
+  #oldest: Iterator<[K, V], undefined> | undefined;
 
   /** Creates an empty map. With a capacity of 0, every entry is evicted as soon as it is set. */
   constructor(capacity: number, onEvict: (value: V, key: K) => void) {
@@ -26,14 +31,16 @@ export class BoundedMap<K, V> {
     this.#entries.delete(key);
     this.#entries.set(key, value);
     if (this.#entries.size > this.#capacity) this.#evictOldest();
+    else this.#oldest = undefined;
   }
 
   /** Marks an existing key as the newest. Does nothing if the key is absent. */
   refresh(key: K, value: V): void {
-    if (this.#entries.delete(key)) this.#entries.set(key, value);
+    if (this.delete(key)) this.#entries.set(key, value);
   }
 
   delete(key: K): boolean {
+    this.#oldest = undefined;
     return this.#entries.delete(key);
   }
 
@@ -42,14 +49,14 @@ export class BoundedMap<K, V> {
   }
 
   clear(): void {
+    this.#oldest = undefined;
     this.#entries.clear();
   }
 
   #evictOldest(): void {
-    for (const [key, value] of this.#entries) {
-      this.#entries.delete(key);
-      this.#onEvict(value, key);
-      return;
-    }
+    const entry = (this.#oldest ??= this.#entries.entries()).next().value;
+    if (entry === undefined) return;
+    this.#entries.delete(entry[0]);
+    this.#onEvict(entry[1], entry[0]);
   }
 }

@@ -1,4 +1,4 @@
-import { randomBytes, randomUUID } from "node:crypto";
+import { randomFillSync, randomUUID } from "node:crypto";
 
 /** The SDK's source of randomness. Tests can supply their own to get repeatable results. */
 export interface Randomness {
@@ -10,8 +10,25 @@ export interface Randomness {
   secret(): Buffer;
 }
 
+/** Random bytes for many calls, because each call of the generator has a high fixed cost. */
+const pool = Buffer.alloc(4_096);
+let used = pool.length;
+
+/** Returns up to 4,096 cryptographically secure random bytes. */
+export function pooledRandomBytes(length: number): Buffer {
+  if (used + length > pool.length) {
+    randomFillSync(pool);
+    used = 0;
+  }
+  used += length;
+  // A copy, because a view would expose the neighbouring secrets through its `buffer`.
+  const bytes = Buffer.alloc(length);
+  pool.copy(bytes, 0, used - length, used);
+  return bytes;
+}
+
 export const systemRandomness: Randomness = {
   fraction: () => Math.random(),
   requestId: () => randomUUID(),
-  secret: () => randomBytes(32),
+  secret: () => pooledRandomBytes(32),
 };

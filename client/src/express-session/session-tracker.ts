@@ -1,6 +1,7 @@
 import type { Request } from "express";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
+import { pooledRandomBytes } from "../base/random.js";
 import type { Session } from "../base/session.js";
 import { reachBySite } from "../web/cookie-reach.js";
 import { SessionRefusal } from "../web/refusal.js";
@@ -9,7 +10,6 @@ import type { VisitState } from "../web/visit-state.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
-import { randomId } from "./random-id.js";
 import type { SharedValues } from "./request-values.js";
 import { decodeSettings, type Draft, isSameDraft, subjectOf, toDraft } from "./session-data.js";
 import { NO_SESSION, type SessionDirectory } from "./session-directory.js";
@@ -21,6 +21,11 @@ import { StoredSession } from "./stored-session.js";
 interface SessionRequest {
   session?: SessionObject | null;
   sessionID?: string;
+}
+
+/** Returns a new `req.sessionID`, in express-session's format. */
+function randomId(): string {
+  return pooledRandomBytes(24).toString("base64url");
 }
 
 /** Provides `req.session` for one request, and decides when to save it. */

@@ -66,7 +66,7 @@ export class Revocations {
     const fields = this.#commonFields(options);
     const call = this.#trackPropagation(
       this.#calls.transport.revoke(
-        { ...this.#calls.owner(options), target: resolved.target, ...fields },
+        { target: resolved.target, ...this.#calls.owner(options), ...fields },
         this.#callOptions(options),
       ),
     );

@@ -35,7 +35,8 @@ export async function revokeSession(
     return NOT_FOUND_RESPONSE;
   }
   const command = {
-    ...target,
+    sessionId: target.sessionId,
+    presentedDigest: target.presentedDigest,
     precondition: preconditionOf(caller, request),
     cause: causeOf(request),
     request: requestRecord({

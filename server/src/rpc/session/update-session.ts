@@ -90,7 +90,7 @@ async function change(
   const optimistic = changeOfHeld(context, request);
   if (optimistic !== undefined) {
     call.check();
-    const result = await context.store.update({ ...shared, ...optimistic });
+    const result = await context.store.update(Object.assign({}, shared, optimistic));
     // Any other result wrote nothing, and only a read can tell the caller why.
     if (result.kind === "updated") return respond(context, request, { result });
   }
