@@ -53,9 +53,13 @@ function headlineTable(results: Results): string {
       `${figure("sdk/cached", "validate")} per second`,
     ],
     ["Time for a revocation to reach all of 1,000 SDK clients", delays.join(", ")],
-    ...["pages", "logins"].map((kind) => [
-      `Express ${kind} per second, relative to express-session`,
-      `${figure("sdk/express", `Rate of ${kind} with the adapter, relative to ${kind} with express-session`)} ×`,
+    ...Object.entries({
+      reads: "Pages that read the session",
+      changes: "Pages that change one key",
+      logins: "Logins",
+    }).map(([part, label]) => [
+      `${label}, per second, relative to express-session`,
+      `${figure("sdk/replacement", `Rate of ${part} with the replacement, relative to express-session`)} ×`,
     ]),
   ];
   return `${markdownTable(["Measurement", "Result"], rows)}\n\nMeasured on ${[...machines].join("; ")}.`;

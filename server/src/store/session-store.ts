@@ -64,9 +64,7 @@ export interface SessionStore {
    * once `isAwaited` returns false.
    */
   create(command: CreateCommand, isAwaited?: () => boolean): Promise<CreateResult>;
-  /**
-   * Validates one token, and records activity if it is valid and `touch` is set.
-   */
+  /** Validates one token, and records activity if it is valid and `touch` is set. */
   validate(command: ValidateCommand): Promise<ValidateReply>;
   /**
    * Records activity for sessions of one partition, and returns their outcomes in order. If

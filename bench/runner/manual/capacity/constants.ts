@@ -4,6 +4,7 @@ import { mediansOf, type Results } from "../../report/results.js";
 export const SOURCES = [
   "ghz/calls",
   "sdk/cold-cache",
+  "sdk/writes",
   "fleet/fan-out",
   "fleet/sync-load",
   "long/soak",
@@ -13,8 +14,9 @@ export const SOURCES = [
 export const SYMBOLS = {
   miss: ["µs", "Authority CPU for an SDK's cache miss, alone in its stream message"],
   validate: ["µs", "Authority CPU for a unary validation that records session activity"],
-  create: ["µs", "Authority CPU for a creation that evicts an older session"],
-  revoke: ["µs", "Authority CPU for a revocation"],
+  create: ["µs", "Authority CPU for a unary creation that evicts an older session"],
+  revoke: ["µs", "Authority CPU for a unary revocation"],
+  update: ["µs", "Authority CPU for an SDK's update with `invalidateCaches`, at 64 concurrent calls"],
   message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
   sync: [
     "µs",
@@ -24,6 +26,7 @@ export const SYMBOLS = {
   redisValidate: ["µs", "Redis CPU for a validation that records session activity"],
   redisCreate: ["µs", "Redis CPU for a creation that evicts an older session"],
   redisRevoke: ["µs", "Redis CPU for a revocation"],
+  redisUpdate: ["µs", "Redis CPU for an update, at 64 concurrent calls and with an append-only file"],
   redisPulls: ["cores", "Redis CPU for one instance's reads of the revocation log"],
   session: ["B", "Redis memory for a session with a device and 200 B of attributes"],
   request: [
@@ -40,6 +43,7 @@ export type Constants = Readonly<Record<keyof typeof SYMBOLS, number>>;
 
 export function readConstants(results: Results): Constants {
   const calls = mediansOf(results, "ghz/calls");
+  const writes = mediansOf(results, "sdk/writes");
   const fanOut = mediansOf(results, "fleet/fan-out");
   const syncs = mediansOf(results, "fleet/sync-load");
   function bytes(part: string): number {
@@ -65,12 +69,14 @@ export function readConstants(results: Results): Constants {
     validate: calls("validate-uniform: CPU of server"),
     create: calls("create: CPU of server"),
     revoke: calls("revoke: CPU of server"),
+    update: writes("update: CPU of server"),
     message: fanOut("SDKs, 1000: CPU of server"),
     sync,
     pulls: Math.max(0, usPerSecond(many, "server") - sync * syncs(many)) / 1e6,
     redisValidate: calls("validate-uniform: CPU of Redis"),
     redisCreate: calls("create: CPU of Redis"),
     redisRevoke: calls("revoke: CPU of Redis"),
+    redisUpdate: writes("update: CPU of Redis"),
     redisPulls: Math.max(usPerSecond(few, "Redis"), usPerSecond(many, "Redis")) / 1e6,
     session: bytes("after 10 minutes") - bytes("audit entry"),
     request: bytes("when created") - bytes("after 10 minutes"),
