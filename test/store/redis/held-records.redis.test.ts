@@ -31,10 +31,11 @@ function attributes(values: Record<string, string>): Map<string, string> {
 }
 
 describe("an update of a held record", () => {
-  it("takes one script after a creation, an update or a validation", async () => {
+  it("takes one script after a creation, an update or a read", async () => {
     const { holder, other, scripts, sessionId } = await twoInstances();
     const foreign = await other.create();
-    await holder.validate(foreign.token);
+    await holder.get({ sessionId: foreign.session?.sessionId ?? "" });
+    scripts.length = 0;
 
     await holder.update({ sessionId, set: attributes({ b: "2" }) });
     await holder.update({ sessionId, set: attributes({ c: "3" }), expectedVersion: 2n });
@@ -123,7 +124,7 @@ describe("the store", () => {
     await world.openGeneration();
 
     expect(await updateHeld(world, heldBy(world, session))).toBe("version-conflict");
-    await world.validate(session);
+    await world.store.sessions.read(session.sessionId);
     expect(await updateHeld(world, heldBy(world, session))).toBe("updated");
   });
 

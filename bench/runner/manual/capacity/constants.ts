@@ -16,7 +16,10 @@ export const SYMBOLS = {
   validate: ["µs", "Authority CPU for a unary validation that records session activity"],
   create: ["µs", "Authority CPU for a unary creation that evicts an older session"],
   revoke: ["µs", "Authority CPU for a unary revocation"],
-  update: ["µs", "Authority CPU for an SDK's update with `invalidateCaches`, at 64 concurrent calls"],
+  update: [
+    "µs",
+    "Authority CPU for an SDK's update with `invalidateCaches`, at 64 concurrent calls",
+  ],
   message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
   sync: [
     "µs",
@@ -26,7 +29,10 @@ export const SYMBOLS = {
   redisValidate: ["µs", "Redis CPU for a validation that records session activity"],
   redisCreate: ["µs", "Redis CPU for a creation that evicts an older session"],
   redisRevoke: ["µs", "Redis CPU for a revocation"],
-  redisUpdate: ["µs", "Redis CPU for an update, at 64 concurrent calls and with an append-only file"],
+  redisUpdate: [
+    "µs",
+    "Redis CPU for an update, at 64 concurrent calls and with an append-only file",
+  ],
   redisPulls: ["cores", "Redis CPU for one instance's reads of the revocation log"],
   session: ["B", "Redis memory for a session with a device and 200 B of attributes"],
   request: [

@@ -317,7 +317,7 @@ class RedisStore implements Store {
     const held = this.#held;
     return {
       create: createBatchingCreator(runner, held),
-      validate: createBatchingValidator(runner, held),
+      validate: createBatchingValidator(runner),
       touch: (partition, touches, tenantIds) =>
         touchSessions(runner, { partition, touches, tenantIds }),
       read: async (sessionId, precondition, options) => {

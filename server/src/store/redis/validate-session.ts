@@ -7,7 +7,6 @@ import { StoreBehindError } from "../store-error.js";
 import { isRefusal } from "./connection/redis-error.js";
 import type { PartitionCall, ScriptRunner } from "./connection/script-runner.js";
 import { batchPerTurn, type Queued } from "./connection/turn-batches.js";
-import type { HeldRecords } from "./held-records.js";
 import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.js";
 import { tenantDigest } from "./scripts/keys.js";
 import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./scripts/reply.js";
@@ -33,17 +32,16 @@ const PLACEHOLDER_DIGEST = "0".repeat(DIGEST_CHARS);
 /** Returns the store's `validate` function, which batches the calls of one event loop turn. */
 export function createBatchingValidator(
   runner: ScriptRunner,
-  held: HeldRecords,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
   const enqueue = batchPerTurn<ValidateCommand, ValidateReply>(runner, (partition, requests) =>
-    sendBatch({ runner, held }, partition, requests),
+    sendBatch(runner, partition, requests),
   );
   return (command) => enqueue(partitionOf(command.sessionId), command);
 }
 
 /** Runs one script for a batch, and settles its requests or returns them to be sent individually. */
 async function sendBatch(
-  { runner, held }: { readonly runner: ScriptRunner; readonly held: HeldRecords },
+  runner: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
 ): Promise<readonly QueuedValidation[]> {
@@ -60,20 +58,14 @@ async function sendBatch(
       : splitBatchOnError(code),
   );
   if (reply === null && requests.length > 1) return requests;
-  resolveAll(requests, new ReplyList(reply), held);
+  resolveAll(requests, new ReplyList(reply));
   return [];
 }
 
-function resolveAll(
-  requests: readonly QueuedValidation[],
-  replies: ReplyList,
-  held: HeldRecords,
-): void {
+function resolveAll(requests: readonly QueuedValidation[], replies: ReplyList): void {
   requests.forEach(({ item: command, resolve, reject }, index) => {
     try {
-      const result = decodeResult(command.sessionId, replies.bytes(index));
-      if (result.record !== undefined) held.hold(result.record, result.asOf.generation);
-      resolve(result);
+      resolve(decodeResult(command.sessionId, replies.bytes(index)));
     } catch (error) {
       reject(error);
     }
