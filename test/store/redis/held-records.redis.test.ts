@@ -34,7 +34,7 @@ describe("an update of a held record", () => {
   it("takes one script after a creation, an update or a read", async () => {
     const { holder, other, scripts, sessionId } = await twoInstances();
     const foreign = await other.create();
-    await holder.get({ sessionId: foreign.session?.sessionId ?? "" });
+    await holder.get(foreign.session?.sessionId ?? "");
     scripts.length = 0;
 
     await holder.update({ sessionId, set: attributes({ b: "2" }) });
