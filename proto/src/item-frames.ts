@@ -1,7 +1,7 @@
-// Encodes and decodes the messages of StreamValidations and of the three write streams.
+// Encodes and decodes the messages of the item streams, such as StreamValidations.
 //
 // These messages differ only in the types of their items' requests and responses. The functions here
-// leave those encoded, so one implementation serves all four streams, each item has a known size,
+// leave those encoded, so one implementation serves all of them, each item has a known size,
 // and an item that cannot be decoded fails alone.
 
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
@@ -28,7 +28,7 @@ export interface ResultFrames {
   retiring: boolean;
 }
 
-/** For each unary method that a stream carries, the number of its field in the stream's items. */
+/** For each kind of request that a stream carries, the number of its field in the stream's items. */
 export const ITEM_FIELDS = {
   validateSession: 2,
   createSession: 5,
@@ -37,6 +37,8 @@ export const ITEM_FIELDS = {
   revokeSession: 5,
   revokeSubjectSessions: 6,
   touchSessions: 5,
+  sync: 5,
+  renewal: 6,
 } as const;
 
 /** The number of the field that holds a failed item's `google.rpc.Status`. */

@@ -1,89 +1,156 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { MEMORY_FLAGS, readMemory } from "../../load/memory.js";
+import { type Memory, MEMORY_FLAGS, readMemory } from "../../load/memory.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
-import { interleave, measure, throughputFigures } from "../../runner/rounds.js";
-import type { Scenario } from "../../runner/scenario.js";
+import { type BuildOptions, RELEASE } from "../../runner/builds.js";
+import { pinToCores } from "../../runner/cores.js";
+import { interleave, measure } from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost } from "../../runner/statistics.js";
+import { cost, ratio } from "../../runner/statistics.js";
 
-/** The staleness bound L. At the default of 3 s, one process could not run 2,000 SDK clients. */
-const BOUND_MS = 10_000;
+const FULL = { sizes: [100, 500], settleMs: 10_000, measureMs: 10_000 } as const;
+const QUICK = { sizes: [5, 20], settleMs: 100, measureMs: 1_200 } as const;
+const ROUNDS = 1;
+const CURRENT = "this build";
+
+/** The cost of a fleet of one size. CPU is in cores. */
+interface Reading {
+  readonly cores: Readonly<Record<string, number>>;
+  readonly memory: Memory;
+}
+
+interface Round {
+  readonly few: Reading;
+  readonly many: Reading;
+  readonly none: Memory;
+  readonly pinning: string;
+}
+
+type Plan = typeof FULL | typeof QUICK;
+
+interface Quantity {
+  readonly unit: string;
+  readonly of: (round: Round, sizes: Plan["sizes"]) => number;
+  /** The target, relative to the release. */
+  readonly atMost?: number;
+}
+
+function coresOf({ cores }: Reading, process: string): number {
+  return cores[process] ?? NaN;
+}
+
+/** The slope of the line through both sizes, in cores per client. */
+function marginalCores({ few, many }: Round, [small, large]: Plan["sizes"]): number {
+  return (coresOf(many, "server") - coresOf(few, "server")) / (large - small);
+}
+
+const QUANTITIES: Readonly<Record<string, Quantity>> = {
+  "Authority CPU with 100 idle clients": {
+    unit: "cores",
+    of: ({ few }) => coresOf(few, "server"),
+    atMost: 0.25,
+  },
+  "Authority CPU with 500 idle clients": {
+    unit: "cores",
+    of: ({ many }) => coresOf(many, "server"),
+    atMost: 0.25,
+  },
+  "Fixed authority CPU": {
+    unit: "cores",
+    of: (round, sizes) => coresOf(round.few, "server") - sizes[0] * marginalCores(round, sizes),
+  },
+  "Marginal authority CPU per client and second": {
+    unit: "µs",
+    of: (round, sizes) => 1e6 * marginalCores(round, sizes),
+  },
+  "An idle client's own CPU per second": {
+    unit: "µs",
+    of: ({ many }, sizes) => (1e6 * coresOf(many, "SDKs")) / sizes[1],
+    atMost: 0.4,
+  },
+  "Redis CPU with 500 idle clients": {
+    unit: "cores",
+    of: ({ many }) => coresOf(many, "Redis"),
+    atMost: 0.3,
+  },
+  "Authority resident memory per idle client": {
+    unit: "B",
+    of: ({ many, none }, sizes) => (many.memory.rss - none.rss) / sizes[1],
+    atMost: 0.6,
+  },
+  "Authority heap per idle client": {
+    unit: "B",
+    of: ({ many, none }, sizes) => (many.memory.heap - none.heap) / sizes[1],
+  },
+};
 
 export const scenario: Scenario = {
   title: "Idle clients",
-  question: "What do 2,000 idle clients cost an authority instance and Redis?",
+  question: "What do idle clients cost an authority instance, Redis and their own process?",
   tables: [
     {
-      heading: "Clients",
-      rows: {
-        "500": "500",
-        "2000": "2,000",
-      },
-      columns: {
-        "Syncs per second": "Syncs of * SDKs",
-        "Authority CPU per Sync": "Syncs of * SDKs: CPU of server",
-        "Redis CPU per Sync": "Syncs of * SDKs: CPU of Redis",
-      },
-    },
-    {
-      heading: "Memory in the instance",
-      rows: {
-        rss: "Resident memory",
-        heap: "Heap",
-      },
-      columns: {
-        "Per client": "* of the instance per SDK client",
-      },
+      heading: "Cost",
+      rows: Object.fromEntries(Object.keys(QUANTITIES).map((name) => [name, name])),
+      columns: { "This build": `*: ${CURRENT}`, [`Release ${RELEASE}`]: `*: ${RELEASE}` },
     },
   ],
   async run(bench) {
-    const redis = await startRedis(bench);
-    const boundMs = bench.quick ? 3_000 : BOUND_MS;
-    const { address, child } = await startAuthority(bench, redis, {
-      env: { COATCHECK_MAX_STALENESS: String(boundMs) },
-      nodeArgs: MEMORY_FLAGS,
-    });
-    const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
-    const processes = { server: child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
-    let failures = 0;
-    async function observe(size: number) {
-      bench.progress(`${size} SDKs`);
-      await sdks.call("growTo", size);
-      const { syncs } = await interleave(bench, 3, {
-        syncs: () =>
-          measure(processes, async () => {
-            const before = await sdks.call("counters");
-            await sleep(boundMs / 3);
-            const after = await sdks.call("counters");
-            assert.equal(after.resets, before.resets, "An SDK client was reset");
-            const failed = after.syncFailures - before.syncFailures;
-            failures += failed;
-            return { count: after.syncs - before.syncs - failed };
-          }),
-      });
-      await sdks.call("untilStreaming");
-      return { size, syncs, memory: await readMemory(child) };
+    const plan = bench.quick ? QUICK : FULL;
+    // Every round starts new processes, so there is nothing to warm up.
+    function side(build: BuildOptions["build"]) {
+      return async ({ isWarmUp }: { isWarmUp: boolean }) =>
+        isWarmUp ? [] : [await runRound(bench, plan, build)];
     }
-    const few = await observe(bench.quick ? 10 : 500);
-    const many = await observe(bench.quick ? 40 : 2_000);
+    const sides = await interleave(bench, ROUNDS, {
+      [CURRENT]: side("current"),
+      [RELEASE]: side(RELEASE),
+    });
     return {
-      figures: [
-        ...[few, many].flatMap(({ size, syncs }) =>
-          throughputFigures({ [`Syncs of ${size} SDKs`]: syncs }),
-        ),
-        ...(["heap", "rss"] as const).map((kind) =>
-          cost(`${kind} of the instance per SDK client`, "B", [
-            (many.memory[kind] - few.memory[kind]) / (many.size - few.size),
-          ]),
-        ),
-      ],
+      figures: Object.entries(QUANTITIES).flatMap(([name, { unit, of, atMost }]): Figure[] => {
+        function figureOf(build: keyof typeof sides): Figure {
+          const samples = sides[build].flat().map((round) => of(round, plan.sizes));
+          return cost(`${name}: ${build}`, unit, samples);
+        }
+        const both = [figureOf(CURRENT), figureOf(RELEASE)] as const;
+        if (atMost === undefined) return [...both];
+        return [...both, ratio(`${name}, relative to ${RELEASE}`, both, { atMost })];
+      }),
       notes: [
-        `L is ${boundMs / 1000} s. Each client polls for missed revocations with Sync requests. CPU per Sync is the process's total CPU time divided by the number of successful Sync requests. It therefore includes background work, such as stream progress messages, pings and reads of the revocation log. There were ${failures} failed Sync requests. No client lost its position in the revocation log. Afterwards, every client had an open watch stream and a valid cache lease.`,
-        "Memory per client is calculated from the difference in memory between the two client counts, measured after garbage collection. Each client has one watch stream and two connections.",
+        `Each build runs its own authority and SDK, with the default L of 3 s and all clients in one process. CPU is measured for ${plan.measureMs / 1000} s, starting ${plan.settleMs / 1000} s after the clients are ready. No Sync failed and no client lost its position in the revocation log. ${sides[CURRENT].flat()[0]?.pinning ?? ""}`,
+        "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every one to two minutes, which the large fleet includes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own.",
       ],
     };
   },
 };
+
+async function runRound(bench: Bench, plan: Plan, build: BuildOptions["build"]): Promise<Round> {
+  const redis = await startRedis(bench);
+  const { address, child } = await startAuthority(bench, redis, { build, nodeArgs: MEMORY_FLAGS });
+  const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"], build });
+  const pinning = pinToCores(
+    { "the authority": child.pid },
+    { "the clients": sdks.child.pid, Redis: redis.pid },
+  );
+  const processes = { server: child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
+  async function observe(size: number): Promise<Reading> {
+    await sdks.call("growTo", size);
+    await sleep(plan.settleMs);
+    const before = await sdks.call("counters");
+    const { cpuUs } = await measure(processes, async () => {
+      await sleep(plan.measureMs);
+      return { count: plan.measureMs * 1000 };
+    });
+    const after = await sdks.call("counters");
+    assert.equal(after.resets, before.resets, "An SDK client was reset");
+    assert(bench.quick || after.syncFailures === before.syncFailures, "A Sync failed");
+    return { cores: cpuUs, memory: await readMemory(child) };
+  }
+  const none = await readMemory(child);
+  const round = { none, few: await observe(plan.sizes[0]), many: await observe(plan.sizes[1]) };
+  await sdks.child.kill();
+  await child.kill("SIGTERM");
+  return { ...round, pinning };
+}

@@ -132,8 +132,8 @@ export interface SessionClientOptions {
    */
   readonly inFlightMax?: number;
   /**
-   * Whether cache misses and the frequent writes share gRPC streams, which costs much less CPU than
-   * a call for each. With `false`, each is a unary call. Defaults to `true`.
+   * Whether cache misses, the frequent writes and Syncs use gRPC streams, which costs much less CPU
+   * than a call for each. With `false`, each is a unary call. Defaults to `true`.
    */
   readonly batching?: boolean;
   /** Receives state changes and warnings, never tokens. By default, the client logs nothing. */

@@ -84,6 +84,9 @@ export class CacheSynchronizer {
       restoreStaleReport: ({ staleAcceptCount }) => {
         this.#addStaleAccepts(staleAcceptCount);
       },
+      onEventsMissed: () => {
+        this.#stream.expectMessage();
+      },
       onSyncFinished: () => {
         this.#reportState();
         options.onSynced();

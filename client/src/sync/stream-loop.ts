@@ -17,6 +17,8 @@ interface StreamAttempt {
   /** The stream, once `transport.watch` has returned it. */
   stream: WatchStream | undefined;
   phase: AttemptState;
+  /** The time from which the stream has owed a message, if it does. */
+  silentSinceMs?: number | undefined;
 }
 
 /**
@@ -57,6 +59,18 @@ export class StreamLoop {
     this.#scheduleReopen(startOverPauseMs(this.#context.randomness));
   }
 
+  /**
+   * Records that a Sync has overtaken the stream. A stream that was also overtaken at least L ago,
+   * and has been silent since, is replaced, because its connection may be dead (P-129).
+   */
+  expectMessage(): void {
+    const attempt = this.#currentAttempt;
+    if (attempt === undefined) return;
+    const nowMs = this.#context.clock.monotonicMs();
+    attempt.silentSinceMs ??= nowMs;
+    if (nowMs - attempt.silentSinceMs >= this.#context.boundMs()) this.#scheduleReopen(0);
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#reopenTimer?.cancel();
@@ -70,7 +84,7 @@ export class StreamLoop {
       this.#endAttempt(this.#previousAttempt);
       this.#previousAttempt = this.#currentAttempt;
     }
-    const call = this.#context.watchCall();
+    const call = { ...this.#context.watchCall(), sparseProgress: true };
     const attempt: StreamAttempt = {
       hasLogPosition: call.position.length > 0,
       stream: undefined,
@@ -91,6 +105,7 @@ export class StreamLoop {
 
   #onMessage(attempt: StreamAttempt, message: WatchMessage): void {
     const { cache, clock, randomness } = this.#context;
+    attempt.silentSinceMs = undefined;
     if (message.kind === "opened") {
       if (!this.#context.checkSource(message)) return;
       attempt.phase = { state: "open", openedAtMs: clock.monotonicMs() };

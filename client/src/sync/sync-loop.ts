@@ -24,6 +24,8 @@ interface SyncLoopHooks {
   takeStaleReport(): StaleAcceptReport;
   /** Restores a report whose Sync failed, so that the next Sync includes it. */
   restoreStaleReport(report: StaleAcceptReport): void;
+  /** Called when a Sync has delivered events before the watch stream did. */
+  onEventsMissed(): void;
   /** Called when a Sync was applied or failed. */
   onSyncFinished(): void;
 }
@@ -45,6 +47,8 @@ export class SyncLoop {
   readonly #hooks: SyncLoopHooks;
   readonly #backoff: Backoff;
   #state: SyncState = { state: "idle" };
+  /** False if the next Sync is the first, a retry or part of catching up (P-40). */
+  #isRoutine = false;
 
   constructor(context: SyncContext, hooks: SyncLoopHooks) {
     this.#context = context;
@@ -66,8 +70,9 @@ export class SyncLoop {
     this.#state = { state: "closed" };
   }
 
-  #scheduleSync(delayMs: number): void {
+  #scheduleSync(delayMs: number, isRoutine = false): void {
     if (this.#state.state === "closed") return;
+    this.#isRoutine = isRoutine;
     this.#cancelTimer();
     const timer = this.#context.clock.setTimer(Math.max(0, delayMs), () => {
       this.#sync().catch((thrown: unknown) => {
@@ -104,6 +109,7 @@ export class SyncLoop {
       position: request.position,
       staleAllowed: staleReport.allowsStaleResults,
       staleAccepts: staleReport.staleAcceptCount,
+      mayWait: this.#isRoutine,
     };
     try {
       return await this.#context.transport.sync(call, { deadlineMs: this.#deadlineMs() });
@@ -121,10 +127,11 @@ export class SyncLoop {
     this.#context.updateBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);
+    if (changes.events.length > 0) this.#hooks.onEventsMissed();
     // Fetch the remaining events immediately, but only if this Sync made progress.
     const isCatchingUp = hasMoreEvents && !isSamePosition(previousPosition, cache.position());
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
-    this.#scheduleSync(isCatchingUp ? 0 : this.#intervalMs() - elapsedMs);
+    this.#scheduleSync(isCatchingUp ? 0 : this.#intervalMs() - elapsedMs, !isCatchingUp);
   }
 
   #onSyncFailure(request: PendingSync, error: SessionAuthorityError): void {

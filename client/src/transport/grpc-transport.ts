@@ -43,6 +43,7 @@ import {
   toValidateRequest,
 } from "./session-messages.js";
 import { METHODS, validationStream, writeStream } from "./streamed-calls.js";
+import { SyncStreams } from "./sync-stream.js";
 import type { CallOptions, GetCall, RevokeReply, Transport, ValidateCall } from "./transport.js";
 import { type CallContext, callOnce, callWithRetries } from "./unary-call.js";
 import { fromHistory, fromPrivate, fromSession } from "./wire-session.js";
@@ -62,6 +63,7 @@ export function createGrpcTransport(
     },
   });
   const { calls, watch } = routes;
+  const syncStreams = options.batching ? new SyncStreams(routes.syncs) : undefined;
 
   return {
     ...validateCalls(calls),
@@ -72,9 +74,11 @@ export function createGrpcTransport(
     sync: async (call, { deadlineMs }) => {
       const reply = await sendSync(routes.syncs, call, {
         deadlineMs,
+        streams: syncStreams,
         nextSignal: () => (syncInFlight = new AbortController()).signal,
       });
       routes.recordSyncSuccess();
+      syncStreams?.maintain();
       return reply;
     },
     watch: (call, listener) => {

@@ -10,6 +10,7 @@ import {
   toSyncRequest,
   toWatchRequest,
 } from "./revocation-messages.js";
+import type { SyncStreams } from "./sync-stream.js";
 import type { SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.js";
 import { type CallContext, callOnce, toCallError } from "./unary-call.js";
 
@@ -19,27 +20,33 @@ const DEAD_CONNECTION_MESSAGE =
 
 interface SyncOptions {
   readonly deadlineMs: number;
+  /** Undefined if every Sync is a unary call. */
+  readonly streams: SyncStreams | undefined;
   /** Returns the signal of one attempt, which is aborted if its connection is given up as dead. */
   readonly nextSignal: () => AbortSignal;
 }
 
 /**
- * Sends one Sync. If its channel is replaced meanwhile, the Sync is repeated once on the new one,
- * within the same deadline. The lease still counts from the first attempt, which is safe.
+ * Sends one Sync. If its stream ends or its channel is replaced meanwhile, the Sync is repeated as
+ * a unary call, within the same deadline. The lease still counts from the first attempt, which is
+ * safe.
  */
 export async function sendSync(
   context: CallContext<RevocationServiceClient>,
   call: SyncCall,
-  { deadlineMs, nextSignal }: SyncOptions,
+  { deadlineMs, streams, nextSignal }: SyncOptions,
 ): Promise<SyncReply> {
   const { clock } = context.retries;
   const endsAtMs = clock.monotonicMs() + deadlineMs;
   for (let remainingMs = deadlineMs, isRetry = false; ; isRetry = true) {
-    const signal = nextSignal();
+    let signal: AbortSignal | undefined;
     try {
+      const reply = await streams?.ready?.send(call, remainingMs);
+      if (reply !== undefined) return reply;
+      signal = nextSignal();
       return await callOnce(
         context,
-        { deadlineMs: remainingMs, signal },
+        { deadlineMs: Math.max(1, endsAtMs - clock.monotonicMs()), signal },
         {
           method: "SyncRevocations",
           send: (client, ...rest) => client.syncRevocations(toSyncRequest(call), ...rest),
@@ -47,7 +54,7 @@ export async function sendSync(
         },
       );
     } catch (thrown) {
-      const isLost = signal.aborted;
+      const isLost = signal?.aborted === true;
       const error = isLost
         ? connectionLost("SyncRevocations", DEAD_CONNECTION_MESSAGE)
         : toSessionAuthorityError(thrown);

@@ -29,6 +29,7 @@ export function toWatchRequest(call: WatchCall): wire.WatchRevocationsRequest {
     clientName: call.clientName,
     instanceId: call.instanceId,
     sdkVersion: call.sdkVersion,
+    sparseProgress: call.sparseProgress ?? false,
   };
 }
 
@@ -37,6 +38,7 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
     ...toWatchRequest(call),
     staleAllowed: call.staleAllowed,
     staleAccepts: BigInt(call.staleAccepts),
+    mayWait: call.mayWait ?? false,
   };
 }
 

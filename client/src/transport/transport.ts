@@ -340,6 +340,8 @@ export interface WatchCall {
   readonly clientName: string;
   readonly instanceId: string;
   readonly sdkVersion: string;
+  /** True if the client also sends Syncs, and so needs few progress messages on a stream. */
+  readonly sparseProgress?: boolean;
 }
 
 /** A request for all events after a log position. */
@@ -348,6 +350,8 @@ export interface SyncCall extends WatchCall {
   readonly staleAllowed: boolean;
   /** The number of stale results that were returned since the previous Sync. */
   readonly staleAccepts: number;
+  /** True for a routine renewal, which may wait briefly to share a read of the log with others. */
+  readonly mayWait?: boolean;
 }
 
 /** The callbacks of a watch stream. None is called after `onEnd`. */

@@ -2572,7 +2572,13 @@ export const AdminServiceClient = coatcheck_v1_admin_service.AdminServiceClient 
 export { ErrorReason } from "./coatcheck/v1/error_reason.js";
 
 /** Selects the stream's starting position and tenants. */
-export interface WatchRevocationsRequest {
+export interface WatchRevocationsRequest extends Added<{
+  /**
+   * Asks for a routine Progress message only every 20 seconds, which keeps proxies from closing an
+   * idle stream. Set it if the client also sends Syncs, because they move its position too.
+   */
+  sparseProgress: boolean;
+}> {
   /**
    * The revisions to resume after, at most one per partition. An omitted partition starts at its
    * newest revision. If the authority cannot resume from a requested revision, it sends a Reset
@@ -2758,7 +2764,14 @@ export interface AllTarget {
 export const AllTarget = coatcheck_v1_revocation_service.AllTarget as MessageFns<AllTarget>;
 
 /** Requests the events after the client's position. */
-export interface SyncRevocationsRequest {
+export interface SyncRevocationsRequest extends Added<{
+  /**
+   * Lets the authority wait for its next periodic read of the log, which many requests then share.
+   * It waits at most a twentieth of the staleness bound, and a fifth of the call's timeout. Set it
+   * for a routine renewal, but not to start, to catch up or to retry.
+   */
+  mayWait: boolean;
+}> {
   /** The last revision that the client applied, at most one per partition. */
   position: Revision[];
   /** The tenants whose events to return, at most 64. Empty means all of the caller's tenants. */
@@ -2785,7 +2798,14 @@ export interface SyncRevocationsRequest {
 export const SyncRevocationsRequest = coatcheck_v1_revocation_service.SyncRevocationsRequest as MessageFns<SyncRevocationsRequest>;
 
 /** The events that the client has missed, and the newest revision of each partition. */
-export interface SyncRevocationsResponse {
+export interface SyncRevocationsResponse extends Added<{
+  /**
+   * Set only in the result of a `renewal` item. If bit p (with the value 2^p) is set, partition p's
+   * newest revision, read after the request arrived, equals the position of the request. Such a
+   * partition is not listed in `ranges` or `heads`.
+   */
+  unchangedPartitions: number;
+}> {
   /** The ranges of log revisions that this response covers. */
   ranges: Range[];
   /**
@@ -2818,6 +2838,64 @@ export interface SyncRevocationsResponse {
 }
 export const SyncRevocationsResponse = coatcheck_v1_revocation_service.SyncRevocationsResponse as MessageFns<SyncRevocationsResponse>;
 
+/** Syncs on a StreamSyncs stream. */
+export interface StreamSyncsRequest {
+  /** Normally one item. */
+  items: StreamSyncsRequest_Item[];
+}
+export const StreamSyncsRequest = coatcheck_v1_revocation_service.StreamSyncsRequest as MessageFns<StreamSyncsRequest>;
+
+/** One Sync. */
+export interface StreamSyncsRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id: number;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs: number;
+  /** Required. The form of the Sync. */
+  request:
+    /** A complete request, as for SyncRevocations. */
+    | { $case: "sync"; value: SyncRevocationsRequest }
+    /**
+     * The short form, which continues the previous item. That item's id must be one lower, and
+     * its result must have been a success. `position` lists only the partitions in which the
+     * client has moved since that item's request. The tenants, the deployment and the names stay
+     * the same, and their fields are ignored.
+     */
+    | { $case: "renewal"; value: SyncRevocationsRequest }
+    | undefined;
+}
+export const StreamSyncsRequest_Item = coatcheck_v1_revocation_service.StreamSyncsRequest_Item as MessageFns<StreamSyncsRequest_Item>;
+
+/** Results of Syncs on a StreamSyncs stream. The first response has none, and confirms the stream. */
+export interface StreamSyncsResponse {
+  /** The results that have become ready since the previous response. */
+  items: StreamSyncsResponse_Item[];
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit: number;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring: boolean;
+}
+export const StreamSyncsResponse = coatcheck_v1_revocation_service.StreamSyncsResponse as MessageFns<StreamSyncsResponse>;
+
+/** The result of one Sync. */
+export interface StreamSyncsResponse_Item {
+  /** The id of the request item. */
+  id: number;
+  /** The result has the form of the request. */
+  result:
+    /** The error, if this item failed. */
+    | { $case: "status"; value: Status }
+    /** A complete response, as from SyncRevocations. */
+    | { $case: "sync"; value: SyncRevocationsResponse }
+    /**
+     * The short form. It has `unchanged_partitions` and always states `max_staleness`. It omits
+     * `deployment_id` and `coverage`, because the item fails if either has changed.
+     */
+    | { $case: "renewal"; value: SyncRevocationsResponse }
+    | undefined;
+}
+export const StreamSyncsResponse_Item = coatcheck_v1_revocation_service.StreamSyncsResponse_Item as MessageFns<StreamSyncsResponse_Item>;
+
 export { ResetReason } from "./coatcheck/v1/revocation_service.js";
 
 export { RevocationEventKind } from "./coatcheck/v1/revocation_service.js";
@@ -2825,10 +2903,13 @@ export { RevocationEventKind } from "./coatcheck/v1/revocation_service.js";
 export type RevocationServiceService = {
   readonly watchRevocations: ServiceMethod<"/coatcheck.v1.RevocationService/WatchRevocations", WatchRevocationsRequest, WatchRevocationsResponse, true>;
   readonly syncRevocations: ServiceMethod<"/coatcheck.v1.RevocationService/SyncRevocations", SyncRevocationsRequest, SyncRevocationsResponse, false>;
+  readonly streamSyncs: ServiceMethod<"/coatcheck.v1.RevocationService/StreamSyncs", StreamSyncsRequest, StreamSyncsResponse, true, true>;
 };
 export const RevocationServiceService = coatcheck_v1_revocation_service.RevocationServiceService as RevocationServiceService;
 
-export interface RevocationServiceServer extends grpc.UntypedServiceImplementation {
+export interface RevocationServiceServer extends grpc.UntypedServiceImplementation, Added<{
+  streamSyncs: grpc.handleBidiStreamingCall<StreamSyncsRequest, StreamSyncsResponse>;
+}> {
   watchRevocations: grpc.handleServerStreamingCall<WatchRevocationsRequest, WatchRevocationsResponse>;
   syncRevocations: grpc.handleUnaryCall<SyncRevocationsRequest, SyncRevocationsResponse>;
 }
@@ -2843,8 +2924,8 @@ export interface RevocationServiceServer extends grpc.UntypedServiceImplementati
 export interface RevocationServiceClient extends grpc.Client {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
-   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
-   * position received.
+   * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
+   * received.
    */
   watchRevocations(request: WatchRevocationsRequest, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   watchRevocations(request: WatchRevocationsRequest, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
@@ -2857,6 +2938,12 @@ export interface RevocationServiceClient extends grpc.Client {
   syncRevocations(request: SyncRevocationsRequest, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   syncRevocations(request: SyncRevocationsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   syncRevocations(request: SyncRevocationsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
+  /**
+   * Carries one client's SyncRevocations calls as items, in a short form if little has changed.
+   * It follows the rules of StreamValidations. Only the result of an item renews a lease.
+   */
+  streamSyncs(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
+  streamSyncs(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
 }
 export const RevocationServiceClient = coatcheck_v1_revocation_service.RevocationServiceClient as ClientClass<RevocationServiceClient, RevocationServiceService>;
 

@@ -50,12 +50,13 @@ function addServices(server: Server, context: AuthorityContext, options: Authori
   const { pipeline, store, counters, propagation } = context;
   const revocations = revocationContext(context);
   const sessions = sessionContext(context);
-  const { streamValidations, ...writeStreams } = createStreamMethods(sessions, {
+  const streams = {
     pipeline,
     streams: context.itemStreams,
     backpressure: context.overloadControl.backpressure,
     shedder: context.overloadControl.shedder,
-  });
+  };
+  const { streamValidations, ...writeStreams } = createStreamMethods(sessions, streams);
   server.addService(catchDecodeErrors(sessionServiceDefinition), {
     ...createSessionService(sessions, pipeline),
     ...createMigrationHandlers(sessions, pipeline),
@@ -65,7 +66,7 @@ function addServices(server: Server, context: AuthorityContext, options: Authori
   });
   server.addService(
     catchDecodeErrors(revocationServiceDefinition),
-    createRevocationService(revocations, pipeline),
+    createRevocationService(revocations, streams),
   );
   server.addService(
     catchDecodeErrors(AdminServiceService),

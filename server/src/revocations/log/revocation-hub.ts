@@ -16,7 +16,7 @@ import type { WatchOptions } from "./watch-options.js";
  *   it carries this instance's own events, and they continue the ring buffer, it needs no pull.
  * - A timer bounds the delay if all notifications are lost. It pulls all partitions in one turn of
  *   the event loop, so that a pipelining store sends them in one write.
- * - A Sync needs the current head.
+ * - A Sync needs the current head. Routine Syncs wait for the timer, and so cause no further pull.
  *
  * Watchers are woken as soon as there are new events, and `stream/stream-pacer.ts` decides when
  * each of them writes.
@@ -27,6 +27,15 @@ interface HubContext {
   readonly clock: Clock;
   readonly codec: WatchCodec;
   readonly options: WatchOptions;
+}
+
+/** The heads that a pull of all partitions has read in time, by partition. */
+export type Heads = ReadonlyMap<number, Revision>;
+
+/** The Syncs that wait for the next poll. */
+interface PollWaiters {
+  readonly heads: Promise<Heads>;
+  readonly pull: () => void;
 }
 
 /** Follows all partitions and tells watchers when there are new events. */
@@ -43,6 +52,7 @@ export class RevocationHub {
   readonly #context: HubContext;
   readonly #listeners = new Set<() => void>();
   #pullTimer: Timer | undefined;
+  #pollWaiters: PollWaiters | undefined;
   #unsubscribe: (() => void) | undefined;
 
   constructor(context: HubContext) {
@@ -77,6 +87,7 @@ export class RevocationHub {
     for (const tail of this.tails) {
       tail.stop();
     }
+    this.#pollWaiters?.pull();
   }
 
   /** Lists the ms since each partition's last successful pull; Infinity before the first. */
@@ -108,11 +119,30 @@ export class RevocationHub {
    * Reads each partition's head with a pull that starts after this call. A partition is omitted if
    * its pull fails or takes longer than `timeoutMs`.
    */
-  async pullHeads(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
+  async pullHeads(timeoutMs: number): Promise<Heads> {
     return await collectWithTimeout(
       this.tails.map(async (tail) => await tail.freshHead()),
       { clock: this.#context.clock, timeoutMs },
     );
+  }
+
+  /**
+   * Works like `pullHeads`, but shares the next poll. `timeoutMs` includes the wait for it. Returns
+   * undefined if that wait could exceed `waitMaxMs`.
+   */
+  pollHeads(waitMaxMs: number, timeoutMs: number): Promise<Heads> | undefined {
+    const { pullIntervalMs } = this.#context.options;
+    if (pullIntervalMs > waitMaxMs) return undefined;
+    if (this.#pollWaiters === undefined) {
+      let resolveHeads: (heads: Promise<Heads>) => void;
+      this.#pollWaiters = {
+        heads: new Promise((resolve) => (resolveHeads = resolve)),
+        pull: () => {
+          resolveHeads(this.pullHeads(timeoutMs - pullIntervalMs));
+        },
+      };
+    }
+    return this.#pollWaiters.heads;
   }
 
   /** Calls `listener` whenever a partition has new events. Returns a function that unsubscribes. */
@@ -124,10 +154,14 @@ export class RevocationHub {
   }
 
   #pullAll(): void {
+    // A Sync that arrives from now on must wait for the next poll (P-101).
+    const waiters = this.#pollWaiters;
+    this.#pollWaiters = undefined;
     for (const tail of this.tails) {
       tail.abandonStalledPull(this.#context.options.maxStalenessMs);
-      tail.requestPull();
+      if (waiters === undefined) tail.requestPull();
     }
+    waiters?.pull();
     const { clock, options } = this.#context;
     this.#pullTimer = clock.setTimer(options.pullIntervalMs, () => {
       this.#pullAll();

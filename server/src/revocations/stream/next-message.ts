@@ -4,13 +4,13 @@ import type { FrameRequest, FrameResult } from "../log/event-frame.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "../log/watch-options.js";
 import {
-  announcedPosition,
   type BatchPart,
   type CursorChange,
   type FollowingCursor,
   hasJoined,
   joinTail,
   type PartitionCursor,
+  positionOf,
   type RingView,
   type StreamMessage,
   type StreamState,
@@ -77,7 +77,7 @@ export function nextMessage(
     case "closed":
       return { kind: "wait", untilMs: Infinity, changes: NO_CHANGES };
     case "opening":
-      return send({ kind: "opened", position: announcedPosition(state.cursors) });
+      return send({ kind: "opened", position: positionOf(state.cursors, "announced") });
     case "ready": {
       const message =
         goaway(state) ??

@@ -93,6 +93,8 @@ export interface StreamState {
   readonly filter: TenantFilter;
   /** The staleness bound L in ms. */
   readonly maxStalenessMs: number;
+  /** The time between routine Progress messages, in ms. */
+  readonly progressIntervalMs: number;
   /** The cursors, indexed by partition. */
   readonly cursors: PartitionCursor[];
   phase: StreamPhase;
@@ -115,17 +117,24 @@ export type RingView = Pick<EventRing, "head" | "locate"> | undefined;
 // The retry delay after a failed log read. It equals the default pull interval.
 const READ_RETRY_MS = 100;
 
+// Proxies commonly close a stream after 30 or 60 s without a message.
+const SPARSE_PROGRESS_MS = 20_000;
+
 /** Creates the state of a stream that follows no partition yet. */
 export function createStreamState(start: {
   readonly filter: TenantFilter;
   readonly position: ReadonlyMap<number, Revision>;
   readonly maxStalenessMs: number;
+  readonly hasSparseProgress?: boolean | undefined;
   /** The time at which the client will be asked to reconnect. */
   readonly ageAtMs: number;
 }): StreamState {
   return {
     filter: start.filter,
     maxStalenessMs: start.maxStalenessMs,
+    // Use L/4, to leave a margin for late timers within the promised Progress interval of L/3.
+    progressIntervalMs:
+      start.hasSparseProgress === true ? SPARSE_PROGRESS_MS : start.maxStalenessMs / 4,
     cursors: Array.from({ length: PARTITION_COUNT }, (_, partition) => ({
       kind: "absent",
       clientRevision: start.position.get(partition),
@@ -138,8 +147,11 @@ export function createStreamState(start: {
   };
 }
 
-/** Returns the client's position: the last revision announced in each followed partition. */
-export function announcedPosition(cursors: readonly PartitionCursor[]): readonly Revision[] {
+/** Returns the last revision that was announced, or scanned, in each followed partition. */
+export function positionOf(
+  cursors: readonly PartitionCursor[],
+  progress: "announced" | "scanned",
+): readonly Revision[] {
   return cursors.flatMap((cursor) => {
     switch (cursor.kind) {
       case "absent":
@@ -148,7 +160,7 @@ export function announcedPosition(cursors: readonly PartitionCursor[]): readonly
         return [cursor.at];
       case "following":
       case "reading":
-        return [cursor.announced];
+        return [cursor[progress]];
     }
   });
 }
@@ -291,9 +303,8 @@ export function plannedEndMs(closePlan: ClosePlan): number {
 
 const READY: StreamPhase = { kind: "ready" };
 
-// Use L/4, to leave a margin for late timers within the promised Progress interval of L/3.
 function postponeProgress(state: StreamState, nowMs: number): void {
-  state.progressAtMs = nowMs + state.maxStalenessMs / 4;
+  state.progressAtMs = nowMs + state.progressIntervalMs;
 }
 
 /** Moves both `announced` and `scanned` of a partition's cursor to `through`. */

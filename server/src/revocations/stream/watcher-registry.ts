@@ -1,3 +1,4 @@
+import type { Timer } from "../../base/clock.js";
 import type { Revision } from "../../session/revision.js";
 import { memoizingCodec } from "./memoizing-codec.js";
 import { StreamPacer } from "./stream-pacer.js";
@@ -29,7 +30,7 @@ interface WatcherSummary {
   readonly state: WatcherState;
   /** The time since it opened, in ms. */
   readonly ageMs: number;
-  /** The last revision sent to the client in each partition. */
+  /** For each partition, the revision up to which the client was sent all of its events. */
   readonly position: readonly Revision[];
   /** The number of events not yet sent, counting only partitions in the current generation. */
   readonly lagEvents: number;
@@ -50,6 +51,9 @@ const GOLDEN_RATIO = 0.618_033_988_75;
 /** The minimum time between two reports of a lost store to all watchers, in ms. */
 const STORE_LOST_INTERVAL_MS = 1000;
 
+/** The interval at which the connections of all watchers are checked for their age, in ms. */
+const CONNECTION_CHECK_MS = 500;
+
 /** Tracks an authority instance's watchers, to limit their number and drain them at shutdown. */
 export class WatcherRegistry {
   readonly counters: WatcherCounters = {
@@ -62,6 +66,7 @@ export class WatcherRegistry {
   readonly #streaming = new Map<string, number>();
   #isDraining = false;
   #storeLostAtMs = -Infinity;
+  #connectionTimer: Timer | undefined;
   #onEmpty: (() => void)[] = [];
 
   constructor(context: WatcherContext) {
@@ -116,6 +121,7 @@ export class WatcherRegistry {
     this.#watchers.set(watcher, { number, openedAtMs: this.#context.clock.monotonicMs() });
     const key = clientKey(start.identity);
     this.#streaming.set(key, (this.#streaming.get(key) ?? 0) + 1);
+    this.#connectionTimer ??= this.#scheduleConnectionCheck();
     try {
       return await watcher.run();
     } finally {
@@ -167,6 +173,13 @@ export class WatcherRegistry {
     }));
   }
 
+  #scheduleConnectionCheck(): Timer {
+    return this.#context.clock.setTimer(CONNECTION_CHECK_MS, () => {
+      this.#connectionTimer = this.#scheduleConnectionCheck();
+      for (const watcher of this.#watchers.keys()) watcher.checkConnection();
+    });
+  }
+
   #remove(watcher: Watcher): void {
     const { state } = watcher;
     if (state.state === "closed") {
@@ -178,6 +191,8 @@ export class WatcherRegistry {
     if (left === 0) this.#streaming.delete(key);
     else this.#streaming.set(key, left);
     if (this.#watchers.size === 0) {
+      this.#connectionTimer?.cancel();
+      this.#connectionTimer = undefined;
       const waiting = this.#onEmpty;
       this.#onEmpty = [];
       for (const resolve of waiting) {

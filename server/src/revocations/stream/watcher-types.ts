@@ -47,6 +47,8 @@ export interface WatchStart {
   readonly filter: TenantFilter;
   readonly position: ReadonlyMap<number, Revision>;
   readonly deploymentId: string;
+  /** True if the client needs Progress messages only to keep the stream open (P-98). */
+  readonly hasSparseProgress?: boolean;
 }
 
 /** The output side of one client's watch stream. */

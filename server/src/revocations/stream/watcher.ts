@@ -10,7 +10,6 @@ import { nextMessage, type NextStep } from "./next-message.js";
 import { nextDeadlineMs, passedDeadline } from "./stream-deadlines.js";
 import type { StreamPacer } from "./stream-pacer.js";
 import {
-  announcedPosition,
   requestReconnect,
   changeCursors,
   closeStream,
@@ -19,6 +18,7 @@ import {
   finishReading,
   finishWriting,
   joinAtStart,
+  positionOf,
   startWriting,
   type StreamMessage,
   type StreamState,
@@ -90,6 +90,7 @@ export class Watcher {
       filter: watchStart.filter,
       position: watchStart.position,
       maxStalenessMs: options.maxStalenessMs,
+      hasSparseProgress: watchStart.hasSparseProgress,
       ageAtMs: clock.monotonicMs() + options.watchAgeMaxMs * (1 - watchStart.ageJitter / 10),
     });
   }
@@ -110,9 +111,9 @@ export class Watcher {
     }
   }
 
-  /** The last revision sent to the client in each partition that it follows. */
+  /** For each followed partition, the revision up to which the client was sent all of its events. */
   get position(): readonly Revision[] {
-    return announcedPosition(this.#state.cursors);
+    return positionOf(this.#state.cursors, "scanned");
   }
 
   /**
@@ -149,6 +150,11 @@ export class Watcher {
       this.#deadlineAlarm.set(nextDeadlineMs(this.#state));
       this.#wakeWriteLoop();
     }
+  }
+
+  /** Asks the client to reconnect if its connection is too old, however young the stream is. */
+  checkConnection(): void {
+    if (this.#sink.isRetiring) this.goaway(this.#context.options.reconnectWithinMs);
   }
 
   /** Sends a Progress message without ranges, which prompts the client to probe this instance. */
@@ -195,17 +201,11 @@ export class Watcher {
   }
 
   #nextStep(): NextStep {
-    const { hub, options } = this.#context;
-    // A young stream may be on an old connection, so check the connection's age too. This runs
-    // before every message, and therefore at least once per Progress interval.
-    if (this.#sink.isRetiring) {
-      this.goaway(options.reconnectWithinMs);
-    }
     if (this.#mustReportStoreOutage && this.#state.phase.kind === "ready") {
       this.#mustReportStoreOutage = false;
       return { kind: "write", message: { kind: "progress", ranges: [] }, changes: [] };
     }
-    const nextStep = nextMessage(this.#state, hub.tails, this.#nowMs());
+    const nextStep = nextMessage(this.#state, this.#context.hub.tails, this.#nowMs());
     changeCursors(this.#state, nextStep.changes, this.#nowMs());
     for (const change of nextStep.changes) {
       this.#onCursorChange(change);

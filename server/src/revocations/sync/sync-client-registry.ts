@@ -18,6 +18,9 @@ const CLIENTS_MAX = 10_000;
 /** The maximum per caller, so that one caller that invents ids cannot fill the table. */
 const CLIENTS_PER_CALLER_MAX = 2500;
 
+/** The clients that one eviction checks for a stream. In a large fleet, every Sync evicts one. */
+const EVICTION_CHECKS_MAX = 32;
+
 /** How long a client is tracked after its last Sync, in ms. */
 const IDLE_MS_MAX = 60_000;
 
@@ -113,12 +116,14 @@ export class SyncClientRegistry {
   /** Evicts the least recently seen client, preferring one that has no stream. */
   #evictOne(clients: Clients): void {
     let evictedKey: string | undefined;
+    let checked = 0;
     for (const key of clients.keys()) {
       evictedKey ??= key;
       if (!this.#isStreaming(key)) {
         evictedKey = key;
         break;
       }
+      if (++checked === EVICTION_CHECKS_MAX) break;
     }
     if (evictedKey !== undefined) this.#delete(clients, evictedKey);
   }

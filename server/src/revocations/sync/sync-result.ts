@@ -4,7 +4,7 @@ import { StoreUnavailableError } from "../../store/store-error.js";
 import { entriesAfter } from "../log/event-frame.js";
 import type { RingEntry } from "../log/event-ring.js";
 import type { PartitionTail } from "../log/partition-tail.js";
-import { collectWithTimeout, type RevocationHub } from "../log/revocation-hub.js";
+import { collectWithTimeout, type Heads, type RevocationHub } from "../log/revocation-hub.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import type { EventRange, ResetReason } from "../log/watch-codec.js";
 import { SYNC_EVENTS_MAX } from "../log/watch-options.js";
@@ -29,10 +29,14 @@ interface SyncRequest {
   readonly identity: { readonly caller: string };
   readonly position: ReadonlyMap<number, Revision>;
   readonly filter: TenantFilter;
+  /** The longest time for which the client is willing to wait for the next poll, in ms. */
+  readonly waitMaxMs?: number;
+  /** True if partitions whose head equals the position are reported only in `unchanged`. */
+  readonly isRenewal?: boolean;
 }
 
 interface SyncContext {
-  readonly hub: Pick<RevocationHub, "tails" | "counters">;
+  readonly hub: Pick<RevocationHub, "tails" | "counters" | "pollHeads">;
   readonly clock: Clock;
   /** The staleness bound L in ms. A partition that takes longer than L/6 is omitted. */
   readonly maxStalenessMs: number;
@@ -45,7 +49,11 @@ export interface SyncResult {
   readonly events: readonly Uint8Array[];
   readonly heads: readonly Revision[];
   readonly resets: ReadonlyMap<ResetReason, readonly Revision[]>;
+  /** For a renewal, a bit for each partition whose head equals the client's position (P-127). */
+  readonly unchanged: number;
 }
+
+const NO_PARTITIONS = { ranges: [], events: [], heads: [], resets: new Map() };
 
 interface PartitionResult {
   readonly head: Revision;
@@ -64,30 +72,60 @@ export async function buildSyncResult(
   { hub, clock, maxStalenessMs }: SyncContext,
   request: SyncRequest,
 ): Promise<SyncResult> {
-  const results = await collectWithTimeout(
-    hub.tails.map(async (tail) => await syncPartition(tail, request)),
-    { clock, timeoutMs: maxStalenessMs / 6 },
+  const polledHeads = hub.pollHeads(
+    Math.min(request.waitMaxMs ?? 0, maxStalenessMs / 20),
+    maxStalenessMs / 6,
   );
-  if (results.size === 0) {
+  const heads = polledHeads && (await polledHeads);
+  if (heads?.size === hub.tails.length && isAllUnchanged(heads, request)) {
+    return { ...NO_PARTITIONS, unchanged: 2 ** heads.size - 1 };
+  }
+  const results = await collectWithTimeout(
+    hub.tails.map(async (tail) => {
+      const head = heads === undefined ? await tail.freshHead() : heads.get(tail.partition);
+      return head && (await syncPartition(tail, head, request));
+    }),
+    // A frozen partition uses up the poll's time. Others may still have to read older events.
+    { clock, timeoutMs: maxStalenessMs / (heads === undefined ? 6 : 30) },
+  );
+  if ((heads ?? results).size === 0) {
     throw new StoreUnavailableError(
       "Cannot serve the Sync: no partition could be read in time",
       "no",
     );
   }
+  let unchanged = 0;
+  const changedResults: PartitionResult[] = [];
   // Use partition order rather than arrival order, so that the response is deterministic.
-  const orderedResults = hub.tails.map((_, index) => results.get(index));
-  const result = mergePartitions(orderedResults.filter((entry) => entry !== undefined));
+  for (const partition of hub.tails.keys()) {
+    const result = results.get(partition);
+    if (result === undefined) continue;
+    if (result.resetReason === undefined && isUnchanged(result.head, request)) {
+      unchanged |= 1 << partition;
+    } else changedResults.push(result);
+  }
+  const result = { ...mergePartitions(changedResults), unchanged };
   for (const [reason, resetHeads] of result.resets) {
     hub.counters.resets[reason] += resetHeads.length;
   }
   return result;
 }
 
+function isUnchanged(head: Revision, { position, isRenewal = false }: SyncRequest): boolean {
+  const clientRevision = position.get(head.partition);
+  return isRenewal && clientRevision !== undefined && compareRevisions(clientRevision, head) === 0;
+}
+
+function isAllUnchanged(heads: Heads, request: SyncRequest): boolean {
+  for (const head of heads.values()) if (!isUnchanged(head, request)) return false;
+  return true;
+}
+
 async function syncPartition(
   tail: PartitionTail,
+  head: Revision,
   { identity, position, filter }: SyncRequest,
 ): Promise<PartitionResult | undefined> {
-  const head = await tail.freshHead();
   const clientRevision = position.get(tail.partition);
   if (clientRevision === undefined) {
     return { head, fromExclusive: head, lastRevision: head, entries: [], resetReason: undefined };
@@ -146,7 +184,7 @@ async function readBacklog(tail: PartitionTail, from: Revision, caller: string):
   return { lastRevision, entries, reset: undefined };
 }
 
-function mergePartitions(results: readonly PartitionResult[]): SyncResult {
+function mergePartitions(results: readonly PartitionResult[]): Omit<SyncResult, "unchanged"> {
   const ranges: EventRange[] = [];
   const events: Uint8Array[] = [];
   const heads: Revision[] = [];

@@ -171,6 +171,7 @@ export const RPC_METHODS: MethodTable = {
   },
   watchRevocations: { roles: ["validator", "admin"], tenants: "filter" },
   syncRevocations: { roles: ["validator"], tenants: "filter", shed: "sync", weight: 1 },
+  streamSyncs: { roles: ["validator"], tenants: "items" },
   // The statistics of each day are read from 16 partitions in sequence.
   getStats: {
     roles: OBSERVERS,

@@ -19,6 +19,12 @@ import type { PipelineContext } from "./pipeline-context.js";
  * the item under that method, so that operators see all of a method's calls in one place.
  */
 
+/** The context that the handler of an item receives. */
+export interface ItemCall extends AdmittedCall {
+  /** The item's id on its stream. */
+  readonly id: number;
+}
+
 /** A unary method whose calls a stream carries. */
 export interface ItemMethod<Request = unknown, Response = unknown> {
   readonly path: string;
@@ -27,7 +33,7 @@ export interface ItemMethod<Request = unknown, Response = unknown> {
   /** The number of the field that holds an item's request, and its response. */
   readonly field: number;
   readonly decode: (bytes: Uint8Array) => Request;
-  handle(request: Request, call: AdmittedCall): Promise<Response>;
+  handle(request: Request, call: ItemCall): Promise<Response>;
   encode(response: Response): Uint8Array;
 }
 
@@ -45,7 +51,7 @@ export interface ItemSource {
 }
 
 /** Implements `AdmittedCall` for a stream item, and sends the item's result. */
-export class AdmittedItem implements AdmittedCall {
+export class AdmittedItem implements ItemCall {
   readonly caller: Caller;
   readonly callerKey: string;
   readonly origin: AuditOrigin;
@@ -70,6 +76,10 @@ export class AdmittedItem implements AdmittedCall {
     this.#frame = frame;
     this.#method = method;
     this.#deadlineAtMs = frame.timeoutMs === 0 ? Infinity : source.arrivedAtMs + frame.timeoutMs;
+  }
+
+  get id(): number {
+    return this.#frame.id;
   }
 
   /** The gRPC path of the item's unary method. */

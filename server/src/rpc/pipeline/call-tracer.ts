@@ -70,16 +70,15 @@ export class CallTracer {
 
   /** Starts the span of an authorized call. Returns undefined if the call is not sampled. */
   start(call: TracedCall): CallSpan | undefined {
-    const path = call.getPath();
-    // Every SDK sends a Sync each second in the background, which would crowd out all other traces.
-    if (path === RevocationServiceService.syncRevocations.path) return undefined;
-    const span = this.startSpan(path, call.metadata.get("traceparent")[0]);
+    const span = this.startSpan(call.getPath(), call.metadata.get("traceparent")[0]);
     if (span !== undefined) this.#spans.set(call, span);
     return span;
   }
 
   /** Like `start`, for an item of a stream. The caller must end the span. */
   startSpan(path: string, traceparent: unknown): CallSpan | undefined {
+    // Every SDK sends a Sync each second in the background, which would crowd out all other traces.
+    if (path === RevocationServiceService.syncRevocations.path) return undefined;
     if (!this.#hasCapacity()) return undefined;
     const { tracer } = this.#options;
     const method = path.slice(1);

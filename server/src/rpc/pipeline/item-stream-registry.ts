@@ -18,7 +18,7 @@ interface RegistryOptions {
   readonly limits: { readonly connectionsMax: number; readonly connectionsPerCallerMax: number };
 }
 
-/** Tracks the open validation and write streams: it limits their number, flushes and retires them. */
+/** Tracks the open item streams: it limits their number, flushes and retires them. */
 export class ItemStreamRegistry {
   readonly clock: Clock;
   readonly #limits: RegistryOptions["limits"];

@@ -8,7 +8,7 @@ import { encodeStreamResponse, type ItemResult } from "../wire/item-results.js";
 import { RpcError, toServiceError } from "../wire/status.js";
 
 /*
- * Sends the results of one validation stream or write stream, and ends the call (P-120).
+ * Sends the results of one item stream, and ends the call (P-120).
  *
  * One response is written at a time. Results that become ready meanwhile wait here, stay
  * outstanding and count as held bytes. A client that does not read therefore reaches the limit on

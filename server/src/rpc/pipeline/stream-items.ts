@@ -1,5 +1,5 @@
 import { decodeRequestFrames, type RequestFrame } from "@coatcheck/proto";
-import type { handleBidiStreamingCall } from "@grpc/grpc-js";
+import type { handleBidiStreamingCall, MethodDefinition } from "@grpc/grpc-js";
 
 import type { Caller } from "../../configuration/callers/caller.js";
 import { callerKey } from "../../overload/limits/caller-key.js";
@@ -25,8 +25,8 @@ import {
 import type { PipelineContext } from "./pipeline-context.js";
 
 /*
- * Accepts a validation stream or write stream, and reads its items (P-120). The stream itself is
- * measured only until it is accepted, because its lifetime is not a latency.
+ * Accepts an item stream, and reads its items (P-120). The stream itself is measured only
+ * until it is accepted, because its lifetime is not a latency.
  */
 
 /** The message size that counts as one item in the call queue. */
@@ -41,8 +41,8 @@ export interface StreamContext {
 
 /** What one streaming method carries. */
 interface StreamMethod {
-  /** The unary methods. An item without a request is counted under the first. */
-  readonly methods: readonly [ItemMethod, ...ItemMethod[]];
+  /** Returns the methods of a new stream. An item without a request is counted under the first. */
+  readonly methods: () => readonly [ItemMethod, ...ItemMethod[]];
   /**
    * The number of unary calls that an item counts as in the call queue. Items with `priority`
    * bypass that queue and the concurrency budget, as unary revocations do (P-119).
@@ -77,6 +77,23 @@ export function streamItems(
   };
 }
 
+/** Defines a streaming method whose messages grpc-js passes through, as `streamItems` needs. */
+export function withoutCodec(
+  method: Pick<MethodDefinition<Buffer, Buffer>, "path" | "requestStream" | "responseStream">,
+): MethodDefinition<Buffer, Buffer> {
+  return {
+    ...method,
+    requestSerialize: unchanged,
+    requestDeserialize: unchanged,
+    responseSerialize: unchanged,
+    responseDeserialize: unchanged,
+  };
+}
+
+function unchanged(bytes: Buffer): Buffer {
+  return bytes;
+}
+
 function identityOf(call: ItemStreamCall, caller: Caller): CallerIdentity {
   return { caller, callerKey: callerKey(caller, call.getPeer()) };
 }
@@ -87,7 +104,8 @@ class StreamItemReader {
   readonly #pipeline: PipelineContext;
   readonly #call: ItemStreamCall;
   readonly #stream: ItemStream;
-  readonly #method: StreamMethod;
+  readonly #queueCost: StreamMethod["queueCost"];
+  readonly #methods: ReturnType<StreamMethod["methods"]>;
   readonly #methodsByField: ReadonlyMap<number, ItemMethod>;
   #identity: CallerIdentity;
   #lastItemId = 0;
@@ -101,8 +119,9 @@ class StreamItemReader {
     this.#pipeline = context.pipeline;
     this.#call = openStream.call;
     this.#stream = openStream.stream;
-    this.#method = openStream.method;
-    this.#methodsByField = new Map(this.#method.methods.map((method) => [method.field, method]));
+    this.#queueCost = openStream.method.queueCost;
+    this.#methods = openStream.method.methods();
+    this.#methodsByField = new Map(this.#methods.map((method) => [method.field, method]));
     this.#identity = identity;
   }
 
@@ -140,7 +159,7 @@ class StreamItemReader {
     }
     if (frames.length === 0) return;
     const { backpressure, shedder } = this.#context;
-    const { methods, queueCost } = this.#method;
+    const queueCost = this.#queueCost;
     this.#stream.acceptItems(frames.length);
     const source: ItemSource = {
       pipeline: this.#pipeline,
@@ -152,7 +171,7 @@ class StreamItemReader {
     const itemOf = (frame: RequestFrame): AdmittedItem =>
       new AdmittedItem(source, this.#identity, {
         frame,
-        method: this.#methodsByField.get(frame.field) ?? methods[0],
+        method: this.#methodsByField.get(frame.field) ?? this.#methods[0],
       });
     function serveItems(): boolean {
       for (const frame of frames) itemOf(frame).serve();

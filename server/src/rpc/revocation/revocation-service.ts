@@ -5,14 +5,20 @@ import {
   type WatchRevocationsRequest,
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
-import type { handleServerStreamingCall, handleUnaryCall, UntypedHandleCall } from "@grpc/grpc-js";
+import type {
+  handleBidiStreamingCall,
+  handleServerStreamingCall,
+  handleUnaryCall,
+  UntypedHandleCall,
+} from "@grpc/grpc-js";
 
-import type { PipelineContext } from "../pipeline/pipeline-context.js";
 import { stream } from "../pipeline/server-stream.js";
+import { type StreamContext, streamItems, withoutCodec } from "../pipeline/stream-items.js";
 import { unary } from "../pipeline/unary.js";
 import { RefusalLog } from "./refusal-log.js";
 import type { RevocationContext } from "./revocation-context.js";
-import { syncRevocations } from "./sync-revocations.js";
+import { SyncStreamItems } from "./stream-syncs.js";
+import { parseSync, serveSync } from "./sync-revocations.js";
 import { watchRevocations } from "./watch-revocations.js";
 
 /** The handlers, keyed by method name. */
@@ -26,6 +32,7 @@ interface RevocationHandlers {
     SyncRevocationsRequest,
     SyncRevocationsResponse | Buffer
   >;
+  readonly streamSyncs: handleBidiStreamingCall<Buffer, Buffer>;
 }
 
 /**
@@ -47,13 +54,15 @@ export const revocationServiceDefinition = {
         ? message
         : Buffer.from(SyncRevocationsResponse.encode(message).finish()),
   },
+  streamSyncs: withoutCodec(RevocationServiceService.streamSyncs),
 };
 
 /** Creates the handlers of RevocationService; register them with `revocationServiceDefinition`. */
 export function createRevocationService(
   context: RevocationContext,
-  calls: PipelineContext,
+  streams: StreamContext,
 ): RevocationHandlers {
+  const calls = streams.pipeline;
   const refusals = new RefusalLog(calls.clock, calls.log);
   return {
     watchRevocations: stream(calls, async (request: WatchRevocationsRequest, admitted) => {
@@ -66,11 +75,12 @@ export function createRevocationService(
     }),
     syncRevocations: unary(
       calls,
-      async (
-        request: SyncRevocationsRequest,
-        { caller },
-      ): Promise<SyncRevocationsResponse | Buffer> =>
-        await syncRevocations(context, request, caller),
+      async (request: SyncRevocationsRequest, call): Promise<SyncRevocationsResponse | Buffer> =>
+        await serveSync(context, { sync: await parseSync(context, request, call), request }, call),
     ),
+    streamSyncs: streamItems(streams, {
+      methods: () => new SyncStreamItems(context).methods(),
+      queueCost: "priority",
+    }),
   };
 }

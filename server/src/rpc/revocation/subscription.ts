@@ -18,7 +18,7 @@ import { RpcError } from "../wire/status.js";
  */
 
 /** The validated identity, tenant filter and log position of a watch or Sync request. */
-interface Subscription {
+export interface Subscription {
   readonly identity: WatcherIdentity;
   readonly filter: TenantFilter;
   readonly position: ReadonlyMap<number, Revision>;
@@ -42,14 +42,26 @@ export function parseSubscription(
   request: PositionedRequest,
   bounds: PositionBounds,
 ): Subscription {
+  const position = parsePosition(request, bounds);
+  return {
+    identity: {
+      caller: bounds.caller.name,
+      clientName: request.clientName,
+      instanceId: request.instanceId,
+      sdkVersion: request.sdkVersion,
+    },
+    filter: createTenantFilter(tenantsToWatch(bounds.caller, request.tenantIds)),
+    position,
+  };
+}
+
+/** Checks the rules of a request, and returns its position. */
+export function parsePosition(
+  request: PositionedRequest,
+  bounds: PositionBounds,
+): ReadonlyMap<number, Revision> {
   enforceRules(SUBSCRIPTION_RULES, request);
-  if (request.position.length > 0 && request.deploymentId !== bounds.deploymentId) {
-    throw new RpcError(
-      "WRONG_DEPLOYMENT",
-      "Cannot resume: deployment_id does not match this deployment; retry without a position",
-      { metadata: { field: "deployment_id" } },
-    );
-  }
+  if (request.position.length > 0) requireDeployment(request.deploymentId, bounds.deploymentId);
   const generationMax = largestGeneration(bounds);
   const position = new Map<number, Revision>();
   for (const revision of request.position.map(fromWireRevision)) {
@@ -61,16 +73,17 @@ export function parseSubscription(
     }
     position.set(revision.partition, revision);
   }
-  return {
-    identity: {
-      caller: bounds.caller.name,
-      clientName: request.clientName,
-      instanceId: request.instanceId,
-      sdkVersion: request.sdkVersion,
-    },
-    filter: createTenantFilter(tenantsToWatch(bounds.caller, request.tenantIds)),
-    position,
-  };
+  return position;
+}
+
+/** Throws WRONG_DEPLOYMENT if a position comes from another deployment. */
+export function requireDeployment(claimed: string, actual: string): void {
+  if (claimed === actual) return;
+  throw new RpcError(
+    "WRONG_DEPLOYMENT",
+    "Cannot resume: deployment_id does not match this deployment; retry without a position",
+    { metadata: { field: "deployment_id" } },
+  );
 }
 
 function largestGeneration({ clock, heads }: PositionBounds): number {

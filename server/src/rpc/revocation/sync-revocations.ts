@@ -1,51 +1,67 @@
 import type { SyncRevocationsRequest } from "@coatcheck/proto";
 
-import type { Caller } from "../../configuration/callers/caller.js";
-import { buildSyncResult, type SyncResult } from "../../revocations/sync/sync-result.js";
-import type { Revision } from "../../session/revision.js";
+import { buildSyncResult } from "../../revocations/sync/sync-result.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { SYNC_RULES } from "../validation/watch-rules.js";
 import { encodeSyncResponse } from "../wire/event-codec.js";
 import type { RevocationContext } from "./revocation-context.js";
-import { parseSubscription } from "./subscription.js";
+import { parseSubscription, type Subscription } from "./subscription.js";
 
-/** Handles SyncRevocations and returns the encoded response. */
-export async function syncRevocations(
+/** A Sync whose request has been validated. */
+export interface ParsedSync extends Subscription {
+  readonly deploymentId: string;
+  /** True for the short form of a stream. */
+  readonly isRenewal: boolean;
+}
+
+/** Validates a complete Sync request. */
+export async function parseSync(
   context: RevocationContext,
   request: SyncRevocationsRequest,
-  caller: Caller,
-): Promise<Buffer> {
-  const { hub, clock, maxStalenessMs, counters, incidents, syncClients } = context;
+  { caller }: Pick<AdmittedCall, "caller">,
+): Promise<ParsedSync> {
+  const { hub, clock } = context;
   enforceRules(SYNC_RULES, request);
   const deploymentId = await context.deploymentId();
-  const subscription = parseSubscription(request, {
-    clock,
-    deploymentId,
-    heads: hub.heads(),
-    caller,
-  });
+  const bounds = { clock, deploymentId, heads: hub.heads(), caller };
+  return { ...parseSubscription(request, bounds), deploymentId, isRenewal: false };
+}
+
+/** Serves a Sync in either form, and returns the encoded response. */
+export async function serveSync(
+  { hub, clock, maxStalenessMs, counters, incidents, syncClients }: RevocationContext,
+  { sync, request }: { readonly sync: ParsedSync; readonly request: SyncRevocationsRequest },
+  call: Pick<AdmittedCall, "leftMs">,
+): Promise<Buffer> {
+  const { identity, filter, position, isRenewal } = sync;
   // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
   // that timeout unchanged, so the configured bound is used in that case.
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
-  const result = await buildSyncResult({ hub, clock, maxStalenessMs: boundMs }, subscription);
+  // The timeout reveals a client whose own bound is lower.
+  const waitMaxMs = request.mayWait === true ? call.leftMs() / 5 : 0;
+  const result = await buildSyncResult(
+    { hub, clock, maxStalenessMs: boundMs },
+    { identity, filter, position, isRenewal, waitMaxMs },
+  );
+  const staleAccepts = Number(request.staleAccepts);
   counters.syncs += 1;
-  counters.staleAccepts += Number(request.staleAccepts);
+  counters.staleAccepts += staleAccepts;
+  // The client's position after it has applied the response.
+  const reached = result.ranges.map(({ through }) => through);
+  for (const revision of position.values()) {
+    if ((result.unchanged & (1 << revision.partition)) !== 0) reached.push(revision);
+  }
   syncClients.record({
-    identity: subscription.identity,
-    position: positionOf(result),
+    identity,
+    position: reached,
     staleAllowed: request.staleAllowed,
-    staleAccepts: Number(request.staleAccepts),
+    staleAccepts,
   });
-  const coverage = request.tenantIds.length === 0 ? subscription.filter.coverage : undefined;
-  // Read the bound again, because the pulls for this response may have changed the incident mode.
   return encodeSyncResponse(result, {
-    deploymentId,
-    coverage,
+    deploymentId: isRenewal ? "" : sync.deploymentId,
+    coverage: isRenewal || request.tenantIds.length > 0 ? undefined : filter.coverage,
+    // Read the bound again, because the pulls for this response may have changed the incident mode.
     maxStalenessMs: incidents.maxStalenessMs,
   });
-}
-
-/** Returns the client's log position after it has applied the response. */
-function positionOf({ ranges }: SyncResult): readonly Revision[] {
-  return ranges.map(({ through }) => through);
 }

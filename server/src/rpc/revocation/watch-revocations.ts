@@ -29,7 +29,11 @@ export async function watchRevocations(
     });
     const cause = await context.streams.hold(
       { key: streamKey, caller: caller.name, capacity: watchers.capacity },
-      async () => await watchers.serve({ ...subscription, deploymentId }, sink),
+      async () =>
+        await watchers.serve(
+          { ...subscription, deploymentId, hasSparseProgress: request.sparseProgress === true },
+          sink,
+        ),
     );
     throw endOf(cause);
   } catch (error) {

@@ -12,11 +12,12 @@ import {
   type ValidateSessionRequest,
   ValidateSessionResponse,
 } from "@coatcheck/proto";
-import type { handleUnaryCall, MethodDefinition } from "@grpc/grpc-js";
+import type { handleUnaryCall } from "@grpc/grpc-js";
 
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { withTracedStore } from "../pipeline/call-tracer.js";
 import type { PipelineContext } from "../pipeline/pipeline-context.js";
+import { withoutCodec } from "../pipeline/stream-items.js";
 import { unary, type UnaryHandler } from "../pipeline/unary.js";
 import { tenantOfRotation, withProviderLogin } from "../provider/provider-login.js";
 import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js";
@@ -81,22 +82,6 @@ export const sessionServiceDefinition = {
   streamValidatorWrites: withoutCodec(SessionServiceService.streamValidatorWrites),
 };
 
-function withoutCodec(
-  method: Pick<MethodDefinition<Buffer, Buffer>, "path" | "requestStream" | "responseStream">,
-): MethodDefinition<Buffer, Buffer> {
-  return {
-    ...method,
-    requestSerialize: unchanged,
-    requestDeserialize: unchanged,
-    responseSerialize: unchanged,
-    responseDeserialize: unchanged,
-  };
-}
-
-function unchanged(bytes: Buffer): Buffer {
-  return bytes;
-}
-
 type RequestOf<Name extends keyof SessionServiceService> = ReturnType<
   SessionServiceService[Name]["requestDeserialize"]
 >;
@@ -106,7 +91,7 @@ type ResponseOf<Name extends keyof SessionServiceService> = ReturnType<
 
 /** The handlers of the methods that a stream can carry. A validation's response is already encoded. */
 export type SharedHandlers = {
-  readonly [Name in keyof typeof ITEM_FIELDS]: UnaryHandler<
+  readonly [Name in keyof typeof ITEM_FIELDS & keyof SessionServiceService]: UnaryHandler<
     RequestOf<Name>,
     Name extends "validateSession" ? Buffer : ResponseOf<Name>
   >;

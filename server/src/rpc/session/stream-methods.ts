@@ -43,11 +43,11 @@ export function createStreamMethods(
   }
   return {
     streamValidations: streamItems(context, {
-      methods: [item("validateSession", wire.ValidateSessionRequest)],
+      methods: () => [item("validateSession", wire.ValidateSessionRequest)],
       queueCost: VALIDATION_COST,
     }),
     streamIssuerWrites: streamItems(context, {
-      methods: [
+      methods: () => [
         item("createSession", wire.CreateSessionRequest, wire.CreateSessionResponse),
         item("updateSession", wire.UpdateSessionRequest, wire.UpdateSessionResponse),
         item("rotateSession", wire.RotateSessionRequest, wire.RotateSessionResponse),
@@ -55,7 +55,7 @@ export function createStreamMethods(
       queueCost: WRITE_COST,
     }),
     streamRevokerWrites: streamItems(context, {
-      methods: [
+      methods: () => [
         item("revokeSession", wire.RevokeSessionRequest, wire.RevokeSessionResponse),
         item(
           "revokeSubjectSessions",
@@ -66,7 +66,7 @@ export function createStreamMethods(
       queueCost: "priority",
     }),
     streamValidatorWrites: streamItems(context, {
-      methods: [item("touchSessions", wire.TouchSessionsRequest, wire.TouchSessionsResponse)],
+      methods: () => [item("touchSessions", wire.TouchSessionsRequest, wire.TouchSessionsResponse)],
       queueCost: WRITE_COST,
     }),
   };

@@ -12,7 +12,7 @@ import {
 } from "./field-rules.js";
 
 /** The fields that WatchRevocations and SyncRevocations share. */
-export type PositionedRequest = WatchRevocationsRequest;
+export type PositionedRequest = Omit<WatchRevocationsRequest, "sparseProgress">;
 
 const SAFE_INTEGERS = 2n ** 53n;
 /** The maximum number of tenants in one client's filter. Every event is checked against it. */
@@ -59,6 +59,7 @@ export const SUBSCRIPTION_RULES = rulesOf<PositionedRequest>({
 export const SYNC_RULES = rulesOf<Omit<SyncRevocationsRequest, keyof PositionedRequest>>({
   // Both true and false are valid.
   staleAllowed: [],
+  mayWait: [],
   // This count is only shown to operators, so any caller that may Sync is trusted to report it.
   staleAccepts: [
     mustBe("stale_accepts", "below 2^32", ({ staleAccepts }) => staleAccepts < STALE_ACCEPTS_END),

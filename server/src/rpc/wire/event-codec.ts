@@ -1,6 +1,7 @@
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import {
   type Coverage as WireCoverage,
+  encodeItem,
   type Revision as WireRevision,
   Range as WireRange,
   ResetReason as WireResetReason,
@@ -93,7 +94,7 @@ export function encodeSyncResponse(
     readonly coverage?: Coverage | undefined;
   },
 ): Buffer {
-  const rest = SyncRevocationsResponse.encode({
+  const rest = encodeItem(SyncRevocationsResponse, {
     ranges: response.ranges.map(toWireRange),
     events: [],
     heads: response.heads.map(toWireRevision),
@@ -104,7 +105,8 @@ export function encodeSyncResponse(
     maxStaleness: millisToDuration(grant.maxStalenessMs),
     deploymentId: grant.deploymentId,
     coverage: toWireCoverage(grant.coverage),
-  }).finish();
+    unchangedPartitions: response.unchanged,
+  });
   return Buffer.concat([rest, ...response.events]);
 }
 

@@ -10,9 +10,11 @@ import {
   type CallOptions,
   type ChannelCredentials,
   Client,
+  type ClientDuplexStream,
   type ClientOptions,
   type ClientReadableStream,
   type ClientUnaryCall,
+  type handleBidiStreamingCall,
   type handleServerStreamingCall,
   type handleUnaryCall,
   makeGenericClientConstructor,
@@ -22,6 +24,7 @@ import {
 } from "@grpc/grpc-js";
 import { Duration } from "../../google/protobuf/duration.js";
 import { Timestamp } from "../../google/protobuf/timestamp.js";
+import { Status } from "../../google/rpc/status.js";
 import { Range, Revision } from "./revision.js";
 import { InitiatingEntity, RevocationReason, RotationTrigger } from "./session.js";
 
@@ -91,7 +94,14 @@ export interface WatchRevocationsRequest {
     | string
     | undefined;
   /** The version of the client library, at most 64 bytes. */
-  sdkVersion?: string | undefined;
+  sdkVersion?:
+    | string
+    | undefined;
+  /**
+   * Asks for a routine Progress message only every 20 seconds, which keeps proxies from closing an
+   * idle stream. Set it if the client also sends Syncs, because they move its position too.
+   */
+  sparseProgress?: boolean | undefined;
 }
 
 /** One message on the watch stream. */
@@ -322,7 +332,15 @@ export interface SyncRevocationsRequest {
    * How many results older than the staleness bound the client accepted since its previous
    * SyncRevocations call.
    */
-  staleAccepts?: bigint | undefined;
+  staleAccepts?:
+    | bigint
+    | undefined;
+  /**
+   * Lets the authority wait for its next periodic read of the log, which many requests then share.
+   * It waits at most a twentieth of the staleness bound, and a fifth of the call's timeout. Set it
+   * for a routine renewal, but not to start, to catch up or to retry.
+   */
+  mayWait?: boolean | undefined;
 }
 
 /** The events that the client has missed, and the newest revision of each partition. */
@@ -367,11 +385,96 @@ export interface SyncRevocationsResponse {
    * The tenants whose events this response includes. Set only if the request's `tenant_ids` was
    * empty.
    */
-  coverage?: Coverage | undefined;
+  coverage?:
+    | Coverage
+    | undefined;
+  /**
+   * Set only in the result of a `renewal` item. If bit p (with the value 2^p) is set, partition p's
+   * newest revision, read after the request arrived, equals the position of the request. Such a
+   * partition is not listed in `ranges` or `heads`.
+   */
+  unchangedPartitions?: number | undefined;
+}
+
+/** Syncs on a StreamSyncs stream. */
+export interface StreamSyncsRequest {
+  /** Normally one item. */
+  items?: StreamSyncsRequest_Item[] | undefined;
+}
+
+/** One Sync. */
+export interface StreamSyncsRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id?:
+    | number
+    | undefined;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs?:
+    | number
+    | undefined;
+  /** Required. The form of the Sync. */
+  request?:
+    | //
+    /** A complete request, as for SyncRevocations. */
+    { $case: "sync"; value: SyncRevocationsRequest }
+    | //
+    /**
+     * The short form, which continues the previous item. That item's id must be one lower, and
+     * its result must have been a success. `position` lists only the partitions in which the
+     * client has moved since that item's request. The tenants, the deployment and the names stay
+     * the same, and their fields are ignored.
+     */
+    { $case: "renewal"; value: SyncRevocationsRequest }
+    | undefined;
+}
+
+/** Results of Syncs on a StreamSyncs stream. The first response has none, and confirms the stream. */
+export interface StreamSyncsResponse {
+  /** The results that have become ready since the previous response. */
+  items?:
+    | StreamSyncsResponse_Item[]
+    | undefined;
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit?:
+    | number
+    | undefined;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring?: boolean | undefined;
+}
+
+/** The result of one Sync. */
+export interface StreamSyncsResponse_Item {
+  /** The id of the request item. */
+  id?:
+    | number
+    | undefined;
+  /** The result has the form of the request. */
+  result?:
+    | //
+    /** The error, if this item failed. */
+    { $case: "status"; value: Status }
+    | //
+    /** A complete response, as from SyncRevocations. */
+    { $case: "sync"; value: SyncRevocationsResponse }
+    | //
+    /**
+     * The short form. It has `unchanged_partitions` and always states `max_staleness`. It omits
+     * `deployment_id` and `coverage`, because the item fails if either has changed.
+     */
+    { $case: "renewal"; value: SyncRevocationsResponse }
+    | undefined;
 }
 
 function createBaseWatchRevocationsRequest(): WatchRevocationsRequest {
-  return { position: [], tenantIds: [], deploymentId: "", clientName: "", instanceId: "", sdkVersion: "" };
+  return {
+    position: [],
+    tenantIds: [],
+    deploymentId: "",
+    clientName: "",
+    instanceId: "",
+    sdkVersion: "",
+    sparseProgress: false,
+  };
 }
 
 export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
@@ -397,6 +500,9 @@ export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
     }
     if (message.sdkVersion !== undefined && message.sdkVersion !== "") {
       writer.uint32(50).string(message.sdkVersion);
+    }
+    if (message.sparseProgress !== undefined && message.sparseProgress !== false) {
+      writer.uint32(56).bool(message.sparseProgress);
     }
     return writer;
   },
@@ -468,6 +574,14 @@ export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
             message.sdkVersion = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.sparseProgress = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -491,6 +605,7 @@ export const WatchRevocationsRequest: MessageFns<WatchRevocationsRequest> = {
     message.clientName = object.clientName ?? "";
     message.instanceId = object.instanceId ?? "";
     message.sdkVersion = object.sdkVersion ?? "";
+    message.sparseProgress = object.sparseProgress ?? false;
     return message;
   },
 };
@@ -1554,6 +1669,7 @@ function createBaseSyncRevocationsRequest(): SyncRevocationsRequest {
     sdkVersion: "",
     staleAllowed: false,
     staleAccepts: 0n,
+    mayWait: false,
   };
 }
 
@@ -1589,6 +1705,9 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
         throw new globalThis.Error("value provided for field message.staleAccepts of type uint64 too large");
       }
       writer.uint32(64).uint64(message.staleAccepts);
+    }
+    if (message.mayWait !== undefined && message.mayWait !== false) {
+      writer.uint32(72).bool(message.mayWait);
     }
     return writer;
   },
@@ -1676,6 +1795,14 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
             message.staleAccepts = reader.uint64() as bigint;
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.mayWait = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1703,6 +1830,7 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
     message.staleAccepts = (object.staleAccepts !== undefined && object.staleAccepts !== null)
       ? BigInt(object.staleAccepts)
       : 0n;
+    message.mayWait = object.mayWait ?? false;
     return message;
   },
 };
@@ -1716,6 +1844,7 @@ function createBaseSyncRevocationsResponse(): SyncRevocationsResponse {
     maxStaleness: undefined,
     deploymentId: "",
     coverage: undefined,
+    unchangedPartitions: 0,
   };
 }
 
@@ -1749,6 +1878,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     }
     if (message.coverage !== undefined) {
       Coverage.encode(message.coverage, writer.uint32(58).fork()).join();
+    }
+    if (message.unchangedPartitions !== undefined && message.unchangedPartitions !== 0) {
+      writer.uint32(64).uint32(message.unchangedPartitions);
     }
     return writer;
   },
@@ -1834,6 +1966,14 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
             message.coverage = Coverage.decode(reader, reader.uint32());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.unchangedPartitions = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1862,6 +2002,366 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     message.coverage = (object.coverage !== undefined && object.coverage !== null)
       ? Coverage.fromPartial(object.coverage)
       : undefined;
+    message.unchangedPartitions = object.unchangedPartitions ?? 0;
+    return message;
+  },
+};
+
+function createBaseStreamSyncsRequest(): StreamSyncsRequest {
+  return { items: [] };
+}
+
+export const StreamSyncsRequest: MessageFns<StreamSyncsRequest> = {
+  encode(message: StreamSyncsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamSyncsRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamSyncsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamSyncsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamSyncsRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamSyncsRequest>): StreamSyncsRequest {
+    return StreamSyncsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamSyncsRequest>): StreamSyncsRequest {
+    const message = createBaseStreamSyncsRequest();
+    message.items = object.items?.map((e) => StreamSyncsRequest_Item.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStreamSyncsRequest_Item(): StreamSyncsRequest_Item {
+  return { id: 0, timeoutMs: 0, request: undefined };
+}
+
+export const StreamSyncsRequest_Item: MessageFns<StreamSyncsRequest_Item> = {
+  encode(message: StreamSyncsRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.timeoutMs !== undefined && message.timeoutMs !== 0) {
+      writer.uint32(24).uint32(message.timeoutMs);
+    }
+    switch (message.request?.$case) {
+      case "sync":
+        SyncRevocationsRequest.encode(message.request.value, writer.uint32(42).fork()).join();
+        break;
+      case "renewal":
+        SyncRevocationsRequest.encode(message.request.value, writer.uint32(50).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamSyncsRequest_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamSyncsRequest_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeoutMs = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.request = { $case: "sync", value: SyncRevocationsRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.request = { $case: "renewal", value: SyncRevocationsRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamSyncsRequest_Item>): StreamSyncsRequest_Item {
+    return StreamSyncsRequest_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamSyncsRequest_Item>): StreamSyncsRequest_Item {
+    const message = createBaseStreamSyncsRequest_Item();
+    message.id = object.id ?? 0;
+    message.timeoutMs = object.timeoutMs ?? 0;
+    switch (object.request?.$case) {
+      case "sync": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "sync", value: SyncRevocationsRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "renewal": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "renewal", value: SyncRevocationsRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamSyncsResponse(): StreamSyncsResponse {
+  return { items: [], credit: 0, retiring: false };
+}
+
+export const StreamSyncsResponse: MessageFns<StreamSyncsResponse> = {
+  encode(message: StreamSyncsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamSyncsResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.credit !== undefined && message.credit !== 0) {
+      writer.uint32(16).uint32(message.credit);
+    }
+    if (message.retiring !== undefined && message.retiring !== false) {
+      writer.uint32(24).bool(message.retiring);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamSyncsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamSyncsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamSyncsResponse_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.credit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.retiring = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamSyncsResponse>): StreamSyncsResponse {
+    return StreamSyncsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamSyncsResponse>): StreamSyncsResponse {
+    const message = createBaseStreamSyncsResponse();
+    message.items = object.items?.map((e) => StreamSyncsResponse_Item.fromPartial(e)) || [];
+    message.credit = object.credit ?? 0;
+    message.retiring = object.retiring ?? false;
+    return message;
+  },
+};
+
+function createBaseStreamSyncsResponse_Item(): StreamSyncsResponse_Item {
+  return { id: 0, result: undefined };
+}
+
+export const StreamSyncsResponse_Item: MessageFns<StreamSyncsResponse_Item> = {
+  encode(message: StreamSyncsResponse_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.result?.$case) {
+      case "status":
+        Status.encode(message.result.value, writer.uint32(26).fork()).join();
+        break;
+      case "sync":
+        SyncRevocationsResponse.encode(message.result.value, writer.uint32(42).fork()).join();
+        break;
+      case "renewal":
+        SyncRevocationsResponse.encode(message.result.value, writer.uint32(50).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamSyncsResponse_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamSyncsResponse_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.result = { $case: "status", value: Status.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.result = { $case: "sync", value: SyncRevocationsResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.result = { $case: "renewal", value: SyncRevocationsResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamSyncsResponse_Item>): StreamSyncsResponse_Item {
+    return StreamSyncsResponse_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamSyncsResponse_Item>): StreamSyncsResponse_Item {
+    const message = createBaseStreamSyncsResponse_Item();
+    message.id = object.id ?? 0;
+    switch (object.result?.$case) {
+      case "status": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "status", value: Status.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "sync": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "sync", value: SyncRevocationsResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "renewal": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "renewal", value: SyncRevocationsResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+    }
     return message;
   },
 };
@@ -1877,8 +2377,8 @@ export type RevocationServiceService = typeof RevocationServiceService;
 export const RevocationServiceService = {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
-   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
-   * position received.
+   * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
+   * received.
    */
   watchRevocations: {
     path: "/coatcheck.v1.RevocationService/WatchRevocations" as const,
@@ -1908,13 +2408,26 @@ export const RevocationServiceService = {
       Buffer.from(SyncRevocationsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SyncRevocationsResponse => SyncRevocationsResponse.decode(value),
   },
+  /**
+   * Carries one client's SyncRevocations calls as items, in a short form if little has changed.
+   * It follows the rules of StreamValidations. Only the result of an item renews a lease.
+   */
+  streamSyncs: {
+    path: "/coatcheck.v1.RevocationService/StreamSyncs" as const,
+    requestStream: true as const,
+    responseStream: true as const,
+    requestSerialize: (value: StreamSyncsRequest): Buffer => Buffer.from(StreamSyncsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StreamSyncsRequest => StreamSyncsRequest.decode(value),
+    responseSerialize: (value: StreamSyncsResponse): Buffer => Buffer.from(StreamSyncsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StreamSyncsResponse => StreamSyncsResponse.decode(value),
+  },
 } as const;
 
 export interface RevocationServiceServer extends UntypedServiceImplementation {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
-   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
-   * position received.
+   * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
+   * received.
    */
   watchRevocations: handleServerStreamingCall<WatchRevocationsRequest, WatchRevocationsResponse>;
   /**
@@ -1924,13 +2437,18 @@ export interface RevocationServiceServer extends UntypedServiceImplementation {
    * call, with or without an open stream.
    */
   syncRevocations: handleUnaryCall<SyncRevocationsRequest, SyncRevocationsResponse>;
+  /**
+   * Carries one client's SyncRevocations calls as items, in a short form if little has changed.
+   * It follows the rules of StreamValidations. Only the result of an item renews a lease.
+   */
+  streamSyncs: handleBidiStreamingCall<StreamSyncsRequest, StreamSyncsResponse>;
 }
 
 export interface RevocationServiceClient extends Client {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
-   * is up to date; only SyncRevocations does. Whenever the stream ends, reopen it from the last
-   * position received.
+   * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
+   * received.
    */
   watchRevocations(
     request: WatchRevocationsRequest,
@@ -1962,6 +2480,16 @@ export interface RevocationServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SyncRevocationsResponse) => void,
   ): ClientUnaryCall;
+  /**
+   * Carries one client's SyncRevocations calls as items, in a short form if little has changed.
+   * It follows the rules of StreamValidations. Only the result of an item renews a lease.
+   */
+  streamSyncs(): ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
+  streamSyncs(options: Partial<CallOptions>): ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
+  streamSyncs(
+    metadata: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
 }
 
 export const RevocationServiceClient = makeGenericClientConstructor(

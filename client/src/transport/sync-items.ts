@@ -1,0 +1,88 @@
+import * as wire from "@coatcheck/proto";
+
+import { unusableReply } from "../base/errors.js";
+import type { SyncReply } from "../base/event.js";
+import { isSameRevision, type Revision } from "../base/revision.js";
+import { fromSyncResponse, toSyncRequest } from "./revocation-messages.js";
+import { fromItemStatus } from "./service-error.js";
+import type { SyncCall } from "./transport.js";
+
+/** The fields that the short form of a request leaves out. */
+const OMITTED = { tenantIds: [], deploymentId: "", clientName: "", instanceId: "", sdkVersion: "" };
+
+/** An item that succeeded, and the parts of its result that a renewal's result omits. */
+interface CompletedSync extends Pick<SyncReply, "deploymentId" | "coverage"> {
+  readonly call: SyncCall;
+}
+
+interface OutstandingSync {
+  readonly call: SyncCall;
+  /** The item that this one continues, if it is a renewal. */
+  readonly previous: CompletedSync | undefined;
+}
+
+/**
+ * Encodes the Syncs of one stream, in the short form if possible, and restores their complete
+ * results (P-127). One item is outstanding at a time.
+ */
+export class SyncItems {
+  #lastId = 0;
+  #outstanding: OutstandingSync | undefined;
+  #previous: CompletedSync | undefined;
+
+  /** True if the last item has no result yet. */
+  get isWaiting(): boolean {
+    return this.#outstanding !== undefined;
+  }
+
+  /** Returns the next item. */
+  request(call: SyncCall, timeoutMs: number): wire.RequestFrame {
+    const moved = this.#previous && movedSince(this.#previous, call);
+    this.#outstanding = { call, previous: moved && this.#previous };
+    this.#previous = undefined;
+    const request = toSyncRequest(moved ? { ...call, ...OMITTED, position: moved } : call);
+    return {
+      id: ++this.#lastId,
+      field: moved ? wire.ITEM_FIELDS.renewal : wire.ITEM_FIELDS.sync,
+      bytes: wire.encodeItem(wire.SyncRevocationsRequest, request),
+      timeoutMs: Math.ceil(timeoutMs),
+      traceparent: "",
+    };
+  }
+
+  /** Returns the reply to the outstanding item. Throws its error, or if the result is not for it. */
+  read({ id, field, bytes }: wire.ResultFrame): SyncReply {
+    if (this.#outstanding === undefined || id !== this.#lastId) {
+      throw unusableReply(`no item with the id ${id} is outstanding`);
+    }
+    const { call, previous } = this.#outstanding;
+    this.#outstanding = undefined;
+    if (field === wire.ITEM_STATUS_FIELD) {
+      throw fromItemStatus("SyncRevocations", wire.Status.decode(bytes));
+    }
+    if (field !== (previous ? wire.ITEM_FIELDS.renewal : wire.ITEM_FIELDS.sync)) {
+      throw unusableReply("the result of a Sync does not have the form of its request");
+    }
+    const response = wire.SyncRevocationsResponse.decode(bytes);
+    const reply = fromSyncResponse(response);
+    const { deploymentId, coverage } = previous ?? reply;
+    this.#previous = { call, deploymentId, coverage };
+    if (previous === undefined) return reply;
+    const bits = response.unchangedPartitions ?? 0;
+    const unchanged = call.position.filter(({ partition }) => (bits & (1 << partition)) !== 0);
+    return { ...reply, heads: reply.heads.concat(unchanged), deploymentId, coverage };
+  }
+}
+
+/** Returns the revisions that are new in `call`, or undefined if anything else has changed. */
+function movedSince(previous: CompletedSync, call: SyncCall): Revision[] | undefined {
+  const before = previous.call;
+  const isContinued =
+    call.deploymentId === previous.deploymentId &&
+    call.tenantIds === before.tenantIds &&
+    before.position.length === call.position.length &&
+    before.position.every(({ partition }, index) => call.position[index]?.partition === partition);
+  return isContinued
+    ? call.position.filter((revision, index) => !isSameRevision(revision, before.position[index]))
+    : undefined;
+}

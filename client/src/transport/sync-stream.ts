@@ -1,0 +1,192 @@
+import {
+  decodeResultFrames,
+  encodeRequestFrames,
+  type ResultFrames,
+  type RevocationServiceClient,
+  RevocationServiceService,
+} from "@coatcheck/proto";
+import type { ClientDuplexStream } from "@grpc/grpc-js";
+
+import { type SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import type { SyncReply } from "../base/event.js";
+import { SyncItems } from "./sync-items.js";
+import type { SyncCall } from "./transport.js";
+import { type CallContext, timeoutError } from "./unary-call.js";
+
+/*
+ * Carries Syncs on a stream while all is well (P-128).
+ *
+ * A stream is opened after a Sync has succeeded, and is used only once the authority has confirmed
+ * it. Every other Sync is a unary call. An older authority or a proxy that blocks the stream thus
+ * never delays a Sync, and a retry reaches the next authority instance.
+ */
+
+type Context = CallContext<RevocationServiceClient>;
+
+/** A stream is replaced at a random age between this and twice this, so that streams spread. */
+const LIFETIME_MIN_MS = 60_000;
+
+/** nginx limits a whole request stream to 1 MB by default. */
+const SENT_BYTES_MAX = 524_288;
+
+/** The time that a new stream has for its first response. It doubles after each that had none. */
+const CONFIRM_MIN_MS = 2_000;
+const CONFIRM_MAX_MS = 64_000;
+
+/** Every length-delimited field of a result item is a result. */
+const RESULT_FIELDS = { has: () => true };
+
+/** Keeps a Sync stream open. */
+export class SyncStreams {
+  readonly #context: Context;
+  #stream: SyncStream | undefined;
+  #confirmWithinMs = CONFIRM_MIN_MS;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** The stream for the next Sync, or undefined if that must be a unary call. */
+  get ready(): SyncStream | undefined {
+    return this.#stream?.isReady === true ? this.#stream : undefined;
+  }
+
+  /** Opens a stream if there is no usable one, or if it is old. Call it after a successful Sync. */
+  maintain(): void {
+    const stream = this.#stream;
+    if (this.#context.open.isClosed) return;
+    if (stream?.isConfirmed === false) {
+      if (stream.ageMs < this.#confirmWithinMs) return;
+      this.#confirmWithinMs = Math.min(2 * this.#confirmWithinMs, CONFIRM_MAX_MS);
+    } else {
+      if (stream?.isReady === true && !stream.isOld) return;
+      this.#confirmWithinMs = CONFIRM_MIN_MS;
+    }
+    stream?.close();
+    this.#stream = new SyncStream(this.#context);
+  }
+}
+
+/** Receives the end of a Sync. Undefined means that the stream ended without its result. */
+type Settle = (outcome: SyncReply | SessionAuthorityError | undefined) => void;
+
+/** One StreamSyncs call. */
+class SyncStream {
+  readonly #context: Context;
+  readonly #client: RevocationServiceClient;
+  readonly #call: ClientDuplexStream<Buffer, ResultFrames>;
+  readonly #items = new SyncItems();
+  readonly #serviceKey: string | undefined;
+  readonly #openedAtMs: number;
+  readonly #lifetimeMs: number;
+  /** The address of the authority instance, from its first response on. */
+  #peer: string | undefined;
+  #state: "open" | "retiring" | "closed" = "open";
+  #sentBytes = 0;
+  #settle: Settle | undefined;
+
+  constructor(context: Context) {
+    const { clock, randomness } = context.retries;
+    this.#context = context;
+    this.#client = context.channel.client;
+    this.#serviceKey = context.serviceKey?.();
+    this.#openedAtMs = clock.monotonicMs();
+    this.#lifetimeMs = LIFETIME_MIN_MS * (1 + randomness.fraction());
+    this.#call = this.#client.makeBidiStreamRequest(
+      RevocationServiceService.streamSyncs.path,
+      (message: Buffer) => message,
+      (message) => decodeResultFrames(message, RESULT_FIELDS),
+    );
+    this.#call.on("data", (response: ResultFrames) => {
+      if (this.#state !== "closed") this.#receive(response);
+    });
+    // The unary call that follows reports the cause, if it persists.
+    this.#call.on("error", this.#cancel).on("end", this.#cancel);
+    context.open.add(this.#cancel);
+  }
+
+  get isConfirmed(): boolean {
+    return this.#peer !== undefined;
+  }
+
+  /** A stream whose Sync has timed out becomes ready again if the result still arrives. */
+  get isReady(): boolean {
+    const { channel, serviceKey } = this.#context;
+    return (
+      this.#state === "open" &&
+      this.isConfirmed &&
+      !this.#items.isWaiting &&
+      this.#client === channel.client &&
+      // eslint-disable-next-line no-restricted-syntax -- both are this client's own keys
+      this.#serviceKey === serviceKey?.()
+    );
+  }
+
+  get ageMs(): number {
+    return this.#context.retries.clock.monotonicMs() - this.#openedAtMs;
+  }
+
+  get isOld(): boolean {
+    return this.ageMs >= this.#lifetimeMs || this.#sentBytes >= SENT_BYTES_MAX;
+  }
+
+  /** Sends a Sync. Resolves with undefined if the stream ends before the result. */
+  async send(call: SyncCall, deadlineMs: number): Promise<SyncReply | undefined> {
+    const { channel, retries } = this.#context;
+    const channelCall = channel.call();
+    const peer = this.#peer ?? "";
+    return await new Promise((resolve, reject) => {
+      function onTimeout(): void {
+        channelCall.recordTimeout(peer);
+        reject(timeoutError("SyncRevocations", "unknown", deadlineMs));
+      }
+      const timer = retries.clock.setTimer(deadlineMs, onTimeout);
+      // After a timeout, the promise is settled. A late result then only shows that the peer lives.
+      this.#settle = (outcome) => {
+        this.#settle = undefined;
+        timer.cancel();
+        if (outcome !== undefined) channelCall.recordEnd(peer, null);
+        if (outcome instanceof Error) reject(outcome);
+        else resolve(outcome);
+      };
+      const message = encodeRequestFrames([this.#items.request(call, deadlineMs)]);
+      this.#sentBytes += message.length + 5;
+      this.#call.write(message);
+    });
+  }
+
+  /** Ends the stream. A healthy one is half-closed, because proxies log a cancellation as an error. */
+  close(): void {
+    if (this.#state === "closed" || !this.isConfirmed || this.#items.isWaiting) {
+      this.#cancel();
+      return;
+    }
+    this.#state = "closed";
+    this.#call.end();
+    this.#context.retries.clock.setTimer(CONFIRM_MIN_MS, this.#cancel);
+  }
+
+  readonly #cancel = (): void => {
+    this.#state = "closed";
+    this.#context.open.delete(this.#cancel);
+    this.#call.cancel();
+    this.#settle?.(undefined);
+  };
+
+  #receive({ items, retiring }: ResultFrames): void {
+    this.#peer ??= this.#call.getPeer();
+    if (retiring) this.#state = "retiring";
+    try {
+      for (const item of items) {
+        const reply = this.#items.read(item);
+        this.#settle?.(reply);
+      }
+    } catch (thrown) {
+      const error = toSessionAuthorityError(thrown);
+      // DRAINING asks for a complete request, which the unary call is.
+      this.#settle?.(error.reason === "draining" ? undefined : error);
+      this.#state = "retiring";
+    }
+    if (this.#state === "retiring" && this.#settle === undefined) this.close();
+  }
+}

@@ -1,0 +1,101 @@
+import { ITEM_FIELDS, RevocationServiceService, SyncRevocationsRequest } from "@coatcheck/proto";
+
+import type { Caller } from "../../configuration/callers/caller.js";
+import { hasSameAccess } from "../auth/authorization.js";
+import type { ItemCall, ItemMethod } from "../pipeline/admitted-item.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { SYNC_RULES } from "../validation/watch-rules.js";
+import { RpcError } from "../wire/status.js";
+import type { RevocationContext } from "./revocation-context.js";
+import { parsePosition, requireDeployment } from "./subscription.js";
+import { type ParsedSync, parseSync, serveSync } from "./sync-revocations.js";
+
+const { path } = RevocationServiceService.syncRevocations;
+
+/** The last item that succeeded, which a renewal continues. */
+interface PreviousSync {
+  readonly id: number;
+  readonly caller: Caller;
+  readonly tenantIds: string[];
+  readonly sync: ParsedSync;
+}
+
+/**
+ * Serves the items of one StreamSyncs stream, and remembers what a renewal leaves out (P-127).
+ *
+ * The client and the authority must agree on that state. A renewal is therefore accepted only
+ * directly after an item that succeeded, and it fails if anything that its result omits has changed.
+ */
+export class SyncStreamItems {
+  readonly #context: RevocationContext;
+  #previous: PreviousSync | undefined;
+
+  constructor(context: RevocationContext) {
+    this.#context = context;
+  }
+
+  /** Both forms are authorized, limited and measured as SyncRevocations. */
+  methods(): [ItemMethod, ItemMethod] {
+    const common = { path, name: path.slice(1), encode: (bytes: Buffer) => bytes };
+    return [
+      {
+        ...common,
+        field: ITEM_FIELDS.sync,
+        decode: (bytes) => SyncRevocationsRequest.decode(bytes),
+        handle: this.#sync.bind(this),
+      },
+      {
+        ...common,
+        field: ITEM_FIELDS.renewal,
+        decode: this.#decodeRenewal.bind(this),
+        handle: this.#renew.bind(this),
+      },
+    ];
+  }
+
+  /** Restores the fields that authorization and the position's rules need. */
+  #decodeRenewal(bytes: Uint8Array): SyncRevocationsRequest {
+    const request = SyncRevocationsRequest.decode(bytes);
+    request.tenantIds = this.#previous?.tenantIds ?? [];
+    request.deploymentId = this.#previous?.sync.deploymentId ?? "";
+    return request;
+  }
+
+  async #sync(request: SyncRevocationsRequest, call: ItemCall): Promise<Buffer> {
+    return await this.#serve(await parseSync(this.#context, request, call), request, call);
+  }
+
+  async #renew(request: SyncRevocationsRequest, call: ItemCall): Promise<Buffer> {
+    const { caller } = call;
+    const previous = this.#previous;
+    if (previous?.id !== call.id - 1) {
+      throw invalidField("items.renewal", "sent directly after an item that has succeeded");
+    }
+    const isSameCaller =
+      caller === previous.caller ||
+      (caller.name === previous.caller.name && hasSameAccess(request, previous.caller, caller));
+    if (!isSameCaller) {
+      throw new RpcError("DRAINING", "The caller's allowed tenants have changed; send a full Sync");
+    }
+    enforceRules(SYNC_RULES, request);
+    // A stream has one renewal at a time, so the limit on streams bounds the waiting ones.
+    if (request.mayWait === true) call.leave();
+    const { hub, clock } = this.#context;
+    const deploymentId = await this.#context.deploymentId();
+    requireDeployment(previous.sync.deploymentId, deploymentId);
+    let { position } = previous.sync;
+    if (request.position.length > 0) {
+      const moved = parsePosition(request, { clock, deploymentId, heads: hub.heads(), caller });
+      position = new Map([...position, ...moved]);
+    }
+    const { identity, filter } = previous.sync;
+    const sync = { identity, filter, position, deploymentId, isRenewal: true };
+    return await this.#serve(sync, request, call);
+  }
+
+  async #serve(sync: ParsedSync, request: SyncRevocationsRequest, call: ItemCall): Promise<Buffer> {
+    const response = await serveSync(this.#context, { sync, request }, call);
+    this.#previous = { id: call.id, caller: call.caller, tenantIds: request.tenantIds, sync };
+    return response;
+  }
+}
