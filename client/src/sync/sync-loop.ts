@@ -129,9 +129,19 @@ export class SyncLoop {
     this.#context.report(changes);
     if (changes.events.length > 0) this.#hooks.onEventsMissed();
     // Fetch the remaining events immediately, but only if this Sync made progress.
-    const isCatchingUp = hasMoreEvents && !isSamePosition(previousPosition, cache.position());
+    if (hasMoreEvents && !isSamePosition(previousPosition, cache.position())) {
+      this.#scheduleSync(0);
+      return;
+    }
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
-    this.#scheduleSync(isCatchingUp ? 0 : this.#intervalMs() - elapsedMs, !isCatchingUp);
+    this.#scheduleSync(this.#align(this.#intervalMs() - elapsedMs, reply), true);
+  }
+
+  /** Rounds a delay to the reply's grid, unless that would move it by more than L/60. */
+  #align(delayMs: number, { alignToMs = 0 }: SyncReply): number {
+    if (!(alignToMs > 0 && alignToMs <= this.#context.boundMs() / 30)) return delayMs;
+    const nowMs = this.#context.clock.wallMs();
+    return Math.round((nowMs + delayMs) / alignToMs) * alignToMs - nowMs;
   }
 
   #onSyncFailure(request: PendingSync, error: SessionAuthorityError): void {

@@ -12,7 +12,7 @@ import { limitsOf, type Settings } from "../configuration/settings.js";
 import { OverloadControl } from "../overload/overload-control.js";
 import { IncidentTracker } from "../revocations/log/incident-tracker.js";
 import { RevocationHub } from "../revocations/log/revocation-hub.js";
-import { resolveWatchOptions } from "../revocations/log/watch-options.js";
+import { POLLS_PER_BOUND, resolveWatchOptions } from "../revocations/log/watch-options.js";
 import { WatcherRegistry } from "../revocations/stream/watcher-registry.js";
 import { SyncClientRegistry } from "../revocations/sync/sync-client-registry.js";
 import { Authentication } from "../rpc/auth/authentication.js";
@@ -40,6 +40,8 @@ import { Durations } from "../telemetry/durations.js";
 import { CertificateFiles } from "../transport/certificate-files.js";
 import type { AuthorityOptions } from "./authority.js";
 import {
+  POLL_MAX_MS,
+  POLL_MIN_MS,
   READINESS_INTERVAL_MS,
   READY_WITHIN_MS,
   REVOCATION_WAITS_MAX,
@@ -241,6 +243,10 @@ function buildWatchComponents(
     clock,
     codec: codecWithCurrentBound(() => incidents.maxStalenessMs),
     options: resolveWatchOptions({
+      pullIntervalMs: Math.min(
+        Math.max(POLL_MIN_MS, maxStalenessMs / POLLS_PER_BOUND),
+        POLL_MAX_MS,
+      ),
       watchAgeMaxMs: WATCH_AGE_MAX_MS,
       watchersMax: limits.watchersMax,
       ringCapacity: limits.watchRingEvents,

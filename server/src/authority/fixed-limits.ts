@@ -55,6 +55,10 @@ export const AUDIT_GRACE_MS = 1000;
  */
 export const EXPORT_GRACE_MS = 2000;
 
+/** The revocation log is polled every L/15, within these limits. */
+export const POLL_MIN_MS = 100;
+export const POLL_MAX_MS = 200;
+
 /** An instance is ready only if it has read every partition's log within this time (S-47). */
 export const READY_WITHIN_MS = 1000;
 

@@ -17,8 +17,8 @@ import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
  */
 
 /**
- * Responses are cacheable only if the incident mode was read within this many ms, which is five
- * default pull intervals. A lower value would disable caching at every process pause. A higher one
+ * Responses are cacheable only if the incident mode was read within this many ms, which spans
+ * more than two polls. A lower value would disable caching at every process pause. A higher one
  * would add to the time that a new mode needs to take effect everywhere.
  */
 export const INCIDENT_MODE_MAX_AGE_MS = 500;

@@ -57,6 +57,9 @@ export interface WatchOptions {
   readonly reconnectWithinMs: number;
 }
 
+/** A Sync waits for the next poll only if the bound in effect spans this many polls (P-101). */
+export const POLLS_PER_BOUND = 15;
+
 /** The maximum number of events per message, so that one message does not delay others. */
 export const FRAME_EVENTS_MAX = 256;
 

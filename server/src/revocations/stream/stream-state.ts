@@ -114,7 +114,7 @@ export interface CursorChange {
 /** A partition's ring buffer of recent events, or undefined before the first pull. */
 export type RingView = Pick<EventRing, "head" | "locate"> | undefined;
 
-// The retry delay after a failed log read. It equals the default pull interval.
+// The retry delay after a failed log read.
 const READ_RETRY_MS = 100;
 
 // Proxies commonly close a stream after 30 or 60 s without a message.

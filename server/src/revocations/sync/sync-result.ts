@@ -7,7 +7,7 @@ import type { PartitionTail } from "../log/partition-tail.js";
 import { collectWithTimeout, type Heads, type RevocationHub } from "../log/revocation-hub.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import type { EventRange, ResetReason } from "../log/watch-codec.js";
-import { SYNC_EVENTS_MAX } from "../log/watch-options.js";
+import { POLLS_PER_BOUND, SYNC_EVENTS_MAX } from "../log/watch-options.js";
 
 /*
  * Computes the response to a Sync: the events that the client lacks, and each partition's head.
@@ -73,7 +73,7 @@ export async function buildSyncResult(
   request: SyncRequest,
 ): Promise<SyncResult> {
   const polledHeads = hub.pollHeads(
-    Math.min(request.waitMaxMs ?? 0, maxStalenessMs / 20),
+    Math.min(request.waitMaxMs ?? 0, maxStalenessMs / POLLS_PER_BOUND),
     maxStalenessMs / 6,
   );
   const heads = polledHeads && (await polledHeads);

@@ -39,7 +39,7 @@ export async function serveSync(
   // that timeout unchanged, so the configured bound is used in that case.
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
   // The timeout reveals a client whose own bound is lower.
-  const waitMaxMs = request.mayWait === true ? call.leftMs() / 5 : 0;
+  const waitMaxMs = request.mayWait === true ? call.leftMs() / 3 : 0;
   const result = await buildSyncResult(
     { hub, clock, maxStalenessMs: boundMs },
     { identity, filter, position, isRenewal, waitMaxMs },

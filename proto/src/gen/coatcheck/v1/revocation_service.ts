@@ -337,7 +337,7 @@ export interface SyncRevocationsRequest {
     | undefined;
   /**
    * Lets the authority wait for its next periodic read of the log, which many requests then share.
-   * It waits at most a twentieth of the staleness bound, and a fifth of the call's timeout. Set it
+   * It waits at most a fifteenth of the staleness bound, and a third of the call's timeout. Set it
    * for a routine renewal, but not to start, to catch up or to retry.
    */
   mayWait?: boolean | undefined;
