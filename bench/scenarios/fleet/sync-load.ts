@@ -11,7 +11,7 @@ import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
-const FULL = { sizes: [100, 500], settleMs: 10_000, measureMs: 10_000 } as const;
+const FULL = { sizes: [100, 500], settleMs: 25_000, measureMs: 20_000 } as const;
 const QUICK = { sizes: [5, 20], settleMs: 100, measureMs: 1_200 } as const;
 const ROUNDS = 1;
 const CURRENT = "this build";
@@ -120,7 +120,7 @@ export const scenario: Scenario = {
       }),
       notes: [
         `Each build runs its own authority and SDK, with the default L of 3 s and all clients in one process. CPU is measured for ${plan.measureMs / 1000} s, starting ${plan.settleMs / 1000} s after the clients are ready. No Sync failed and no client lost its position in the revocation log. ${sides[CURRENT].flat()[0]?.pinning ?? ""}`,
-        "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every one to two minutes, which the large fleet includes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own.",
+        "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every three to six minutes, which the large fleet includes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own.",
       ],
     };
   },

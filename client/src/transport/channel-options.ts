@@ -92,6 +92,9 @@ export const DEDICATED_CHANNEL: ChannelOptions = {
  */
 export const WIDE_WINDOW: ChannelOptions = { "grpc-node.flow_control_window": 1024 * 1024 };
 
+/** For a channel whose Syncs already notice a dead peer. Pings would wake the authority in vain. */
+export const NO_KEEPALIVE: ChannelOptions = { "grpc.keepalive_time_ms": -1 };
+
 /** The options of a channel with one connection of its own. */
 export const SINGLE_CHANNEL: ChannelOptions = {
   ...DEDICATED_CHANNEL,

@@ -12,6 +12,7 @@ import { inBackground } from "../telemetry/tracing/background.js";
 import {
   directChannel,
   DEDICATED_CHANNEL,
+  NO_KEEPALIVE,
   SHARED_CHANNEL,
   SINGLE_CHANNEL,
   START_IN_BACKGROUND,
@@ -92,6 +93,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
   const revocations = watchTarget === target ? watch : factory.open({ Class });
   const syncs = factory.open({
     Class: RevocationServiceClient,
+    extra: NO_KEEPALIVE,
     // Syncs are sent about once per second, so they are the first to notice that a peer is back.
     onResponse: (peer, sentAtMs) => {
       calls.channel.recordResponseElsewhere(peer, sentAtMs);

@@ -24,7 +24,7 @@ import { type CallContext, timeoutError } from "./unary-call.js";
 type Context = CallContext<RevocationServiceClient>;
 
 /** A stream is replaced at a random age between this and twice this, so that streams spread. */
-const LIFETIME_MIN_MS = 60_000;
+const LIFETIME_MIN_MS = 180_000;
 
 /** nginx limits a whole request stream to 1 MB by default. */
 const SENT_BYTES_MAX = 524_288;

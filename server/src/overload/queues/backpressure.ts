@@ -44,18 +44,16 @@ const FLOOD_CALLS = 1024;
 const STORE_FRACTION = 0.25;
 
 /**
- * How long the surplus calls of a connection are refused instead of held back, after its client has
- * cancelled a call while the connection was full. gRPC libraries send their oldest waiting call
- * first, so once their queue is as long as the deadline, every call expires just after it is sent.
- * Refusals empty that queue. They are not continued, because they cost capacity.
+ * The calls that are refused for each call that a client cancels while its connection is full. gRPC
+ * libraries send their oldest waiting call first, so once their queue is as long as the deadline,
+ * every call expires just after it is sent. Refusing the oldest lets newer ones through. The number
+ * is limited, because a refusal costs capacity and a call that expires in the client costs none.
  */
-const REFUSING_MS = 1000;
+const REFUSALS_PER_CANCELLATION = 8;
+const REFUSALS_MAX = 256;
 
-/**
- * With fewer slots, there are too many connections to refuse their surplus. Clients that retry at
- * once would fill every turn of the event loop with refusals.
- */
-const REFUSING_SLOTS_MIN = 4;
+/** How long after its last such cancellation a client counts as having a queue that is too long. */
+const CANCELLING_MS = 1000;
 
 const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -104,7 +102,8 @@ export class Backpressure {
     const session = stream.session as ServerHttp2Session;
     const limit = this.#streamLimits.get(session) ?? this.open(session);
     limit.callerKey = call.callerKey;
-    if (kind === "budgeted" && this.#isRefusing(limit) && this.#isOverShare(limit)) {
+    if (kind === "budgeted" && limit.refusalsLeft > 0 && this.#isCancelling(limit)) {
+      limit.refusalsLeft -= 1;
       call.refuse();
       return;
     }
@@ -157,6 +156,8 @@ export class Backpressure {
     this.#outstanding += slots;
     stream.on("close", () => {
       if (kind === "budgeted" && stream.rstCode === constants.NGHTTP2_CANCEL && limit.isFull) {
+        const before = this.#isCancelling(limit) ? limit.refusalsLeft : 0;
+        limit.refusalsLeft = Math.min(REFUSALS_MAX, before + REFUSALS_PER_CANCELLATION);
         limit.cancelledAtMs = this.#clock.monotonicMs();
       }
       limit.open[kind] -= 1;
@@ -202,21 +203,11 @@ export class Backpressure {
 
   #advertise(limit: StreamLimit, mayLower: boolean): void {
     const slots = Math.max(this.budget.slotsOf(limit.callerKey), limit.reads.size);
-    limit.advertise(this.#isRefusing(limit) ? 2 * slots : slots, mayLower);
+    limit.advertise(slots, mayLower);
   }
 
   #isCancelling({ cancelledAtMs }: StreamLimit): boolean {
-    return this.#clock.monotonicMs() - cancelledAtMs < REFUSING_MS;
-  }
-
-  #isRefusing(limit: StreamLimit): boolean {
-    return this.#isCancelling(limit) && this.budget.slotsOf(limit.callerKey) >= REFUSING_SLOTS_MIN;
-  }
-
-  /** Half of the connection's streams stay free, so that the client can send the surplus. */
-  #isOverShare({ open, callerKey }: StreamLimit): boolean {
-    const { streamsPerConnectionMax } = this.#limits;
-    return open.budgeted >= Math.min(this.budget.slotsOf(callerKey), streamsPerConnectionMax / 2);
+    return this.#clock.monotonicMs() - cancelledAtMs < CANCELLING_MS;
   }
 }
 

@@ -28,6 +28,8 @@ export class StreamLimit implements Consumer {
   callerKey = "";
   /** When the client last cancelled a call while the connection was full. */
   cancelledAtMs = -Infinity;
+  /** The number of calls that are still to be refused because of those cancellations. */
+  refusalsLeft = 0;
   readonly open: Record<CallKind, number> = { budgeted: 0, priority: 0, "long-lived": 0 };
   /** The kinds of calls that the connection has carried. */
   readonly carried = { budgeted: false, others: false };

@@ -55,6 +55,11 @@ interface SheddingCounters {
 // rejected clients do not all retry at once.
 const RETRY_MS = { min: 250, max: 750 };
 
+// Creating and encoding an error costs half as much as serving a call. So each class reuses this many
+// errors in turn, which differ in their retry delay.
+const RETRY_DELAYS = 16;
+const OVERLOADED: Partial<Record<SheddingClass, RpcError[]>> = {};
+
 // Caps the load from weight and delays just below the threshold at which Syncs are shed.
 const COST_RATIO_MAX = 0.94;
 
@@ -70,6 +75,7 @@ export class LoadShedder {
   readonly #callers = new Map<string, number>();
   #inFlight = 0;
   #weight = 0;
+  #shedCount = 0;
   #onIdle: (() => void)[] = [];
   /** How many of the leading `SHEDDING_CLASSES` are currently shed. */
   #level = 0;
@@ -131,11 +137,14 @@ export class LoadShedder {
   /** Counts a call as shed and returns its OVERLOADED error. */
   shed(path: string): RpcError {
     countOne(this.counters.shed, path.slice(1));
-    return new RpcError(
+    const sheddingClass = classOf(path);
+    this.#shedCount = (this.#shedCount + 1) % RETRY_DELAYS;
+    const errors = (OVERLOADED[sheddingClass] ??= []);
+    return (errors[this.#shedCount] ??= new RpcError(
       "OVERLOADED",
       "The authority instance is overloaded and did not process the call; retry after a delay",
-      { metadata: { shed: classOf(path) }, retryAfterMs: retryAfterMs() },
-    );
+      { metadata: { shed: sheddingClass }, retryAfterMs: retryAfterMs() },
+    ));
   }
 
   /**

@@ -1,4 +1,4 @@
-import { constants, type ServerHttp2Stream } from "node:http2";
+import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 
 import type { MetadataLimit } from "../../overload/limits/metadata-limit.js";
 import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
@@ -54,25 +54,44 @@ function refuse(
   { path, rpcError }: { readonly path: string; readonly rpcError: RpcError },
   meter: CallMeter,
 ): void {
-  const { code, details, metadata } = toServiceError(rpcError);
+  const { code, reason } = rpcError;
   // Record metrics only for known methods, because the caller controls the path.
   if (methodByPath(path) !== undefined) {
-    meter.finished({ method: path.slice(1), durationMs: 0, code, reason: rpcError.reason });
+    meter.finished({ method: path.slice(1), durationMs: 0, code, reason });
   }
-  stream.on("error", () => undefined);
-  stream.respond(
-    {
+  stream.on("error", ignore);
+  stream.respond(headersOf(rpcError), { endStream: true });
+  stream.resume();
+  if (answered.push(stream) === 1) setImmediate(closeAnswered);
+}
+
+/** The streams that were rejected in this turn of the event loop. */
+const answered: ServerHttp2Stream[] = [];
+
+/** Node 22 drops the response if the stream is closed in the same turn of the event loop. */
+function closeAnswered(): void {
+  for (const stream of answered.splice(0)) stream.close(constants.NGHTTP2_NO_ERROR);
+}
+
+/** The responses of errors that the load shedder reuses. */
+const responses = new WeakMap<RpcError, OutgoingHttpHeaders>();
+
+function headersOf(rpcError: RpcError): OutgoingHttpHeaders {
+  let headers = responses.get(rpcError);
+  if (headers === undefined) {
+    const { code, details, metadata } = toServiceError(rpcError);
+    headers = {
       [constants.HTTP2_HEADER_STATUS]: constants.HTTP_STATUS_OK,
       [constants.HTTP2_HEADER_CONTENT_TYPE]: "application/grpc+proto",
       "grpc-status": code,
       "grpc-message": encodeURI(details),
       ...metadata.toHttp2Headers(),
-    },
-    { endStream: true },
-  );
-  stream.resume();
-  // Node 22 drops the response if the stream is closed in the same turn of the event loop.
-  setImmediate(() => {
-    stream.close(constants.NGHTTP2_NO_ERROR);
-  });
+    };
+    responses.set(rpcError, headers);
+  }
+  return headers;
+}
+
+function ignore(): void {
+  // The stream closes after an error, which is all that matters here.
 }

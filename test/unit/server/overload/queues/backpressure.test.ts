@@ -156,44 +156,35 @@ describe("a connection with few slots whose call has waited in the queue", () =>
 });
 
 describe("a client that cancels a call on a full connection", () => {
-  it("has its surplus refused for a second, which empties its own queue", async () => {
+  /** Fills a connection, queues `waiting` more calls in its client, and cancels the first call. */
+  async function cancelOne(waiting) {
     const client = await open();
     const expired = client.request({ ":path": "/validate" }).on("error", () => undefined);
-    send(client, 255 + 500);
+    send(client, 255);
+    for (let index = 1; index <= waiting; index += 1) {
+      send(client, 1, { "grpc-timeout": `${index}H` });
+    }
     await eventually(() => started.length === 256);
-    expect(refused).toEqual([]);
-
-    expired.close(constants.NGHTTP2_CANCEL);
-    await eventually(() => refused.length > 0);
-    for (const { stream } of started.slice(1, 200)) stream.respond({}, { endStream: true });
-    await eventually(() => started.length + refused.length === 756);
-    expect(refused.length).toBeGreaterThan(400);
-
-    clock.advance(1000);
-    const before = started.length;
-    send(client, 100);
-    await eventually(() => started.length === before + 100);
-  });
-
-  it("is not refused if it has so few slots that refusals would crowd out other calls", async () => {
-    const limits = { ...resolveLimits({}, { hasCallers: false }), callsInFlightMax: 7 };
-    backpressure = new Backpressure(limits, clock);
-    const client = await open();
-    const expired = client.request({ ":path": "/validate" }).on("error", () => undefined);
-    send(client, 255 + 20);
-    await eventually(() => started.length === 256);
-    expect(await limitOf(client)).toBe(3);
-
-    // The cancellation must arrive while the connection is still full.
-    const closed = new Promise((resolve) => started[0]?.stream.once("close", resolve));
+    const closed = once(started[0].stream, "close");
     expired.close(constants.NGHTTP2_CANCEL);
     await closed;
-    await eventually(() => {
-      for (const { stream } of started.slice(1)) {
-        if (!stream.headersSent && !stream.destroyed) stream.respond({}, { endStream: true });
-      }
-      return started.length + refused.length === 276;
-    });
+    return client;
+  }
+
+  it("has the eight oldest calls of its own queue refused, and the next one started", async () => {
+    await cancelOne(20);
+
+    await eventually(() => started.length === 257);
+    expect(refused).toEqual(["1H", "2H", "3H", "4H", "5H", "6H", "7H", "8H"]);
+    expect(started[256]?.timeout).toBe("9H");
+  });
+
+  it("has no call refused a second later", async () => {
+    const client = await cancelOne(0);
+
+    clock.advance(1000);
+    send(client, 1);
+    await eventually(() => started.length === 257);
     expect(refused).toEqual([]);
   });
 });
