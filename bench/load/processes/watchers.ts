@@ -79,6 +79,11 @@ const calls = {
     );
     await calls.untilStreaming();
   },
+  /** Closes the SDKs beyond the given total. */
+  async shrinkTo(count: number) {
+    for (const sdk of sdks.splice(count)) await sdk.close();
+    watcherCount = sdks.length;
+  },
   /** Caches the sessions in some of the clients. */
   async cacheSessions(sessions: readonly SeededSession[]) {
     for (const sdk of cachingClients) await fillCache(sdk, sessions);

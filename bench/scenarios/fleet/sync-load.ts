@@ -11,8 +11,8 @@ import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
-const FULL = { sizes: [100, 500], settleMs: 25_000, measureMs: 20_000 } as const;
-const QUICK = { sizes: [5, 20], settleMs: 100, measureMs: 1_200 } as const;
+const FULL = { sizes: [100, 500], warmUpMs: 45_000, settleMs: 10_000, measureMs: 20_000 } as const;
+const QUICK = { sizes: [5, 20], warmUpMs: 100, settleMs: 100, measureMs: 1_200 } as const;
 const ROUNDS = 1;
 const CURRENT = "this build";
 
@@ -119,7 +119,7 @@ export const scenario: Scenario = {
         return [...both, ratio(`${name}, relative to ${RELEASE}`, both, { atMost })];
       }),
       notes: [
-        `Each build runs its own authority and SDK, with the default L of 3 s and all clients in one process. CPU is measured for ${plan.measureMs / 1000} s, starting ${plan.settleMs / 1000} s after the clients are ready. No Sync failed and no client lost its position in the revocation log. ${sides[CURRENT].flat()[0]?.pinning ?? ""}`,
+        `Each build runs its own authority and SDK, with the default L of 3 s and all clients in one process. The 500 clients run for ${plan.warmUpMs / 1000} s first, because V8 optimizes slowly at such a low load. CPU is then measured for ${plan.measureMs / 1000} s, which includes keepalive pings, and again after 400 clients have closed. No Sync failed and no client lost its position in the revocation log. ${sides[CURRENT].flat()[0]?.pinning ?? ""}`,
         "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every three to six minutes, which the large fleet includes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own.",
       ],
     };
@@ -135,9 +135,8 @@ async function runRound(bench: Bench, plan: Plan, build: BuildOptions["build"]):
     { "the clients": sdks.child.pid, Redis: redis.pid },
   );
   const processes = { server: child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
-  async function observe(size: number): Promise<Reading> {
-    await sdks.call("growTo", size);
-    await sleep(plan.settleMs);
+  async function observe(settleMs: number): Promise<Reading> {
+    await sleep(settleMs);
     const before = await sdks.call("counters");
     const { cpuUs } = await measure(processes, async () => {
       await sleep(plan.measureMs);
@@ -149,8 +148,11 @@ async function runRound(bench: Bench, plan: Plan, build: BuildOptions["build"]):
     return { cores: cpuUs, memory: await readMemory(child) };
   }
   const none = await readMemory(child);
-  const round = { none, few: await observe(plan.sizes[0]), many: await observe(plan.sizes[1]) };
+  await sdks.call("growTo", plan.sizes[1]);
+  const many = await observe(plan.warmUpMs);
+  await sdks.call("shrinkTo", plan.sizes[0]);
+  const few = await observe(plan.settleMs);
   await sdks.child.kill();
   await child.kill("SIGTERM");
-  return { ...round, pinning };
+  return { none, few, many, pinning };
 }

@@ -23,6 +23,9 @@ export const OUTSTANDING_ITEMS_MAX = 256;
 /** The maximum size of the results in one response, unless a single result is larger. */
 const RESPONSE_BYTES_MAX = 256 * 1024;
 
+/** A request message this small, such as a renewal, takes less memory than counting it would. */
+const UNCOUNTED_BYTES_MAX = 32;
+
 /** A stream retires after this time without items, before proxies time it out (nginx: 60 s). */
 const IDLE_TIMEOUT_MS = 30_000;
 
@@ -109,6 +112,7 @@ export class ItemStream {
 
   /** Counts a request message as held until the result is called. See `Transfer.retainMessage`. */
   retainMessage(bytes: number): (() => void) | undefined {
+    if (bytes <= UNCOUNTED_BYTES_MAX) return undefined;
     return this.#bufferedBytesTracker?.retainMessage(bytes);
   }
 

@@ -210,7 +210,8 @@ class RedisStore implements Store {
     this.sessions = this.#createSessions();
     this.#sweeper = new RevocationSweeper({
       clock: options.clock,
-      intervalMs: options.reapIntervalMs ?? 1_000,
+      // The check only finds sweeps that another instance left unfinished, so it can be rare.
+      intervalMs: options.reapIntervalMs ?? 5_000,
       sweep: (...step) => this.sessions.sweep(...step),
     });
   }
