@@ -160,9 +160,6 @@ export interface SyncReply {
    * The tenants whose events the response includes; undefined if the authority did not report them.
    */
   readonly coverage?: Tenants | undefined;
-  /**
-   * Set if Syncs cost the authority less when they arrive together. The SDK then sends the next one
-   * at a multiple of this many ms on the wall clock.
-   */
-  readonly alignToMs?: number;
+  /** The authority's advice on the time from this request to the next, in ms. It is no lease. */
+  readonly nextSyncMs?: number;
 }

@@ -134,14 +134,11 @@ export class SyncLoop {
       return;
     }
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
-    this.#scheduleSync(this.#align(this.#intervalMs() - elapsedMs, reply), true);
-  }
-
-  /** Rounds a delay to the reply's grid, unless that would move it by more than L/60. */
-  #align(delayMs: number, { alignToMs = 0 }: SyncReply): number {
-    if (!(alignToMs > 0 && alignToMs <= this.#context.boundMs() / 30)) return delayMs;
-    const nowMs = this.#context.clock.wallMs();
-    return Math.round((nowMs + delayMs) / alignToMs) * alignToMs - nowMs;
+    const { nextSyncMs = 0 } = reply;
+    const boundMs = this.#context.boundMs();
+    // Advice that suits another bound could waste calls, or leave no time for a retry.
+    const isSuitable = nextSyncMs >= boundMs / 5 && nextSyncMs <= boundMs * 0.37;
+    this.#scheduleSync((isSuitable ? nextSyncMs : this.#intervalMs()) - elapsedMs, true);
   }
 
   #onSyncFailure(request: PendingSync, error: SessionAuthorityError): void {

@@ -44,6 +44,7 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
 
 /** Decodes a Sync response. A response without a staleness bound grants no lease. */
 export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncReply {
+  const { nextSyncMs = 0 } = response;
   return {
     ranges: response.ranges.map(fromRange),
     events: response.events.map(fromEvent),
@@ -52,6 +53,7 @@ export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncRe
     maxStalenessMs: fromDuration(response.maxStaleness, 0),
     deploymentId: response.deploymentId,
     coverage: fromCoverage(response.coverage),
+    ...(nextSyncMs > 0 && { nextSyncMs }),
   };
 }
 

@@ -10,12 +10,6 @@ import type { SyncCall } from "./transport.js";
 /** The fields that the short form of a request leaves out. */
 const OMITTED = { tenantIds: [], deploymentId: "", clientName: "", instanceId: "", sdkVersion: "" };
 
-/**
- * An instance that wakes up for each renewal spends most of its time refilling the CPU's caches.
- * Clients with synchronized clocks therefore send together, ten times per second (P-40).
- */
-const ALIGN_TO_MS = 100;
-
 /** An item that succeeded, and the parts of its result that a renewal's result omits. */
 interface CompletedSync extends Pick<SyncReply, "deploymentId" | "coverage"> {
   readonly call: SyncCall;
@@ -76,8 +70,7 @@ export class SyncItems {
     if (previous === undefined) return reply;
     const bits = response.unchangedPartitions ?? 0;
     const unchanged = call.position.filter(({ partition }) => (bits & (1 << partition)) !== 0);
-    const heads = reply.heads.concat(unchanged);
-    return { ...reply, heads, deploymentId, coverage, alignToMs: ALIGN_TO_MS };
+    return { ...reply, heads: reply.heads.concat(unchanged), deploymentId, coverage };
   }
 }
 

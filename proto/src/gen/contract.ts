@@ -2805,6 +2805,11 @@ export interface SyncRevocationsResponse extends Added<{
    * partition is not listed in `ranges` or `heads`.
    */
   unchangedPartitions: number;
+  /**
+   * If not zero, the best time for the next Sync, in milliseconds after this request was sent. It
+   * would then arrive just before a periodic read of the log. This advice never extends a lease.
+   */
+  nextSyncMs: number;
 }> {
   /** The ranges of log revisions that this response covers. */
   ranges: Range[];

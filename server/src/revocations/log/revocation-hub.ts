@@ -32,9 +32,18 @@ interface HubContext {
 /** The heads that a pull of all partitions has read in time, by partition. */
 export type Heads = ReadonlyMap<number, Revision>;
 
-/** The Syncs that wait for the next poll. */
-interface PollWaiters {
+/** A poll that has not started yet. */
+export interface NextPoll {
   readonly heads: Promise<Heads>;
+  /** When it is due, on the monotonic clock. */
+  readonly atMs: number;
+  readonly intervalMs: number;
+  /** The number of Syncs that wait for it so far. */
+  syncs: number;
+}
+
+/** The next poll, once a Sync waits for it. */
+interface PollWaiters extends NextPoll {
   readonly pull: () => void;
 }
 
@@ -52,6 +61,7 @@ export class RevocationHub {
   readonly #context: HubContext;
   readonly #listeners = new Set<() => void>();
   #pullTimer: Timer | undefined;
+  #pollAtMs = 0;
   #pollWaiters: PollWaiters | undefined;
   #unsubscribe: (() => void) | undefined;
 
@@ -130,19 +140,23 @@ export class RevocationHub {
    * Works like `pullHeads`, but shares the next poll. `timeoutMs` includes the wait for it. Returns
    * undefined if that wait could exceed `waitMaxMs`.
    */
-  pollHeads(waitMaxMs: number, timeoutMs: number): Promise<Heads> | undefined {
+  pollHeads(waitMaxMs: number, timeoutMs: number): NextPoll | undefined {
     const { pullIntervalMs } = this.#context.options;
     if (pullIntervalMs > waitMaxMs) return undefined;
     if (this.#pollWaiters === undefined) {
       let resolveHeads: (heads: Promise<Heads>) => void;
       this.#pollWaiters = {
         heads: new Promise((resolve) => (resolveHeads = resolve)),
+        atMs: this.#pollAtMs,
+        intervalMs: pullIntervalMs,
+        syncs: 0,
         pull: () => {
           resolveHeads(this.pullHeads(timeoutMs - pullIntervalMs));
         },
       };
     }
-    return this.#pollWaiters.heads;
+    this.#pollWaiters.syncs += 1;
+    return this.#pollWaiters;
   }
 
   /** Calls `listener` whenever a partition has new events. Returns a function that unsubscribes. */
@@ -163,6 +177,7 @@ export class RevocationHub {
     }
     waiters?.pull();
     const { clock, options } = this.#context;
+    this.#pollAtMs = clock.monotonicMs() + options.pullIntervalMs;
     this.#pullTimer = clock.setTimer(options.pullIntervalMs, () => {
       this.#pullAll();
     });

@@ -4,7 +4,12 @@ import { StoreUnavailableError } from "../../store/store-error.js";
 import { entriesAfter } from "../log/event-frame.js";
 import type { RingEntry } from "../log/event-ring.js";
 import type { PartitionTail } from "../log/partition-tail.js";
-import { collectWithTimeout, type Heads, type RevocationHub } from "../log/revocation-hub.js";
+import {
+  collectWithTimeout,
+  type Heads,
+  type NextPoll,
+  type RevocationHub,
+} from "../log/revocation-hub.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import type { EventRange, ResetReason } from "../log/watch-codec.js";
 import { POLLS_PER_BOUND, SYNC_EVENTS_MAX } from "../log/watch-options.js";
@@ -51,9 +56,18 @@ export interface SyncResult {
   readonly resets: ReadonlyMap<ResetReason, readonly Revision[]>;
   /** For a renewal, a bit for each partition whose head equals the client's position (P-127). */
   readonly unchanged: number;
+  /** The advised time from this Sync to the next in ms, or 0 if there is no advice (P-40). */
+  readonly nextSyncMs: number;
 }
 
-const NO_PARTITIONS = { ranges: [], events: [], heads: [], resets: new Map() };
+const NONE = [] as const;
+const NO_RESETS: SyncResult["resets"] = new Map();
+
+/** How long before a poll a Sync should arrive, in ms. It allows for late timers and the network. */
+const ARRIVAL_MARGIN_MS = 20;
+
+/** One in this many of a poll's clients is moved to an earlier poll, so that a fleet spreads out. */
+const MOVED_ONE_IN = 10;
 
 interface PartitionResult {
   readonly head: Revision;
@@ -72,13 +86,21 @@ export async function buildSyncResult(
   { hub, clock, maxStalenessMs }: SyncContext,
   request: SyncRequest,
 ): Promise<SyncResult> {
-  const polledHeads = hub.pollHeads(
+  const poll = hub.pollHeads(
     Math.min(request.waitMaxMs ?? 0, maxStalenessMs / POLLS_PER_BOUND),
     maxStalenessMs / 6,
   );
-  const heads = polledHeads && (await polledHeads);
+  const nextSyncMs = poll ? adviseNextSync(poll, clock.monotonicMs(), maxStalenessMs) : 0;
+  const heads = poll && (await poll.heads);
   if (heads?.size === hub.tails.length && isAllUnchanged(heads, request)) {
-    return { ...NO_PARTITIONS, unchanged: 2 ** heads.size - 1 };
+    return {
+      ranges: NONE,
+      events: NONE,
+      heads: NONE,
+      resets: NO_RESETS,
+      unchanged: 2 ** heads.size - 1,
+      nextSyncMs,
+    };
   }
   const results = await collectWithTimeout(
     hub.tails.map(async (tail) => {
@@ -104,11 +126,25 @@ export async function buildSyncResult(
       unchanged |= 1 << partition;
     } else changedResults.push(result);
   }
-  const result = { ...mergePartitions(changedResults), unchanged };
+  const result = { ...mergePartitions(changedResults), unchanged, nextSyncMs };
   for (const [reason, resetHeads] of result.resets) {
     hub.counters.resets[reason] += resetHeads.length;
   }
   return result;
+}
+
+/**
+ * Returns the interval, near L/3, after which a client's next Sync arrives just before a poll. A
+ * process that wakes up for each Sync spends most of its time refilling the CPU's caches.
+ */
+function adviseNextSync(
+  { atMs, intervalMs, syncs }: NextPoll,
+  nowMs: number,
+  boundMs: number,
+): number {
+  const earlyMs = atMs - ARRIVAL_MARGIN_MS - nowMs;
+  const polls = Math.round((boundMs / 3 - earlyMs) / intervalMs);
+  return Math.round(earlyMs + intervalMs * (syncs % MOVED_ONE_IN === 0 ? polls - 1 : polls));
 }
 
 function isUnchanged(head: Revision, { position, isRenewal = false }: SyncRequest): boolean {
@@ -184,7 +220,9 @@ async function readBacklog(tail: PartitionTail, from: Revision, caller: string):
   return { lastRevision, entries, reset: undefined };
 }
 
-function mergePartitions(results: readonly PartitionResult[]): Omit<SyncResult, "unchanged"> {
+function mergePartitions(
+  results: readonly PartitionResult[],
+): Omit<SyncResult, "unchanged" | "nextSyncMs"> {
   const ranges: EventRange[] = [];
   const events: Uint8Array[] = [];
   const heads: Revision[] = [];

@@ -106,6 +106,7 @@ export function encodeSyncResponse(
     deploymentId: grant.deploymentId,
     coverage: toWireCoverage(grant.coverage),
     unchangedPartitions: response.unchanged,
+    nextSyncMs: response.nextSyncMs,
   });
   return Buffer.concat([rest, ...response.events]);
 }

@@ -393,7 +393,14 @@ export interface SyncRevocationsResponse {
    * newest revision, read after the request arrived, equals the position of the request. Such a
    * partition is not listed in `ranges` or `heads`.
    */
-  unchangedPartitions?: number | undefined;
+  unchangedPartitions?:
+    | number
+    | undefined;
+  /**
+   * If not zero, the best time for the next Sync, in milliseconds after this request was sent. It
+   * would then arrive just before a periodic read of the log. This advice never extends a lease.
+   */
+  nextSyncMs?: number | undefined;
 }
 
 /** Syncs on a StreamSyncs stream. */
@@ -1845,6 +1852,7 @@ function createBaseSyncRevocationsResponse(): SyncRevocationsResponse {
     deploymentId: "",
     coverage: undefined,
     unchangedPartitions: 0,
+    nextSyncMs: 0,
   };
 }
 
@@ -1881,6 +1889,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     }
     if (message.unchangedPartitions !== undefined && message.unchangedPartitions !== 0) {
       writer.uint32(64).uint32(message.unchangedPartitions);
+    }
+    if (message.nextSyncMs !== undefined && message.nextSyncMs !== 0) {
+      writer.uint32(72).uint32(message.nextSyncMs);
     }
     return writer;
   },
@@ -1974,6 +1985,14 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
             message.unchangedPartitions = reader.uint32();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.nextSyncMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2003,6 +2022,7 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
       ? Coverage.fromPartial(object.coverage)
       : undefined;
     message.unchangedPartitions = object.unchangedPartitions ?? 0;
+    message.nextSyncMs = object.nextSyncMs ?? 0;
     return message;
   },
 };
