@@ -7,7 +7,7 @@ import type { SessionClient } from "@coatcheck/client";
 
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { runConcurrently } from "../../runner/concurrency.js";
+import { paced, runConcurrently } from "../../runner/concurrency.js";
 import type { SeededSession } from "../../runner/seed.js";
 import { accepts, fillCache, openSdk } from "../sdk.js";
 import { openStream } from "../streams.js";
@@ -15,6 +15,8 @@ import { serveCalls } from "./serve-calls.js";
 
 /** The number of clients that cache a session. Every client receives its revocation. */
 const CACHING_CLIENTS = 10;
+/** The parts in which the SDKs are checked, so that a check does not delay their Syncs. */
+const SLICES = 10;
 const POLLING = { intervalMs: 100, timeoutMs: 240_000 };
 
 /** The arrival times of one revocation, on the clock that all processes share. */
@@ -110,6 +112,18 @@ const calls = {
         return isStreaming && state === "fresh";
       }, POLLING);
     }
+  },
+  /** Checks every SDK once a second. Returns how often one was not fresh, and the checks made. */
+  async checkFreshness(seconds: number) {
+    const counts = { checks: 0, notFresh: 0 };
+    await paced({ count: seconds * SLICES, perSecond: SLICES }, async (step) => {
+      for (let index = step % SLICES; index < sdks.length; index += SLICES) {
+        counts.checks += 1;
+        if (sdks[index]?.status().state !== "fresh") counts.notFresh += 1;
+      }
+      await Promise.resolve();
+    });
+    return counts;
   },
   /** Sums the counters of all SDKs. */
   counters() {

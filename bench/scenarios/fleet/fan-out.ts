@@ -8,6 +8,7 @@ import { startRemote } from "../../load/remote.js";
 import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { startBareServer } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
+import { type BuildOptions, RELEASE } from "../../runner/builds.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
@@ -67,25 +68,37 @@ export const scenario: Scenario = {
     const options = { env: MAX_STALENESS_ENV, limits: { connections_max: 20_000 } };
     const streamAuthority = await startAuthority(bench, await startRedis(bench), options);
     const sdkAuthority = await startAuthority(bench, await startRedis(bench), options);
-    const bare = await startWatchers(
+    const bare = await startWatchers(bench, await startBareServer(bench, streamAuthority), {
+      kind: "stream",
+    });
+    const streams = await startWatchers(bench, streamAuthority, { kind: "stream" });
+    const sdks = await startWatchers(bench, sdkAuthority, { kind: "sdk" });
+    const released = await startWatchers(
       bench,
-      await startBareServer(bench, streamAuthority),
-      "stream",
+      await startAuthority(bench, await startRedis(bench), { ...options, build: RELEASE }),
+      { kind: "sdk", build: RELEASE },
     );
-    const streams = await startWatchers(bench, streamAuthority, "stream");
-    const sdks = await startWatchers(bench, sdkAuthority, "sdk");
     const sizes = bench.quick ? QUICK_SIZES : SIZES;
     const figures: Figure[] = [];
     const points = [];
     for (const size of sizes) {
       const { watchers } = size;
       bench.progress(`${watchers} watchers`);
+      const target = watchers === 1_000 || bench.quick ? {} : undefined;
       const rounds = await interleave(bench, 3, {
         bare: ({ isWarmUp }) => bare(size, isWarmUp),
         streams: ({ isWarmUp }) => streams(size, isWarmUp),
         SDKs: ({ isWarmUp }) => sdks(size, isWarmUp),
+        released: async ({ isWarmUp }) => (target ? [await released(size, isWarmUp)] : []),
       });
-      const target = watchers === 1_000 || bench.quick ? {} : undefined;
+      if (target !== undefined) {
+        const times = [
+          timeToLast("SDKs", rounds.SDKs, 50),
+          timeToLast(RELEASE, rounds.released.flat(), 50),
+        ] as const;
+        const name = `Median time to reach ${formatNumber(watchers)} SDK clients, relative to release ${RELEASE}`;
+        figures.push(ratio(name, times, { atMost: 1.05 }));
+      }
       for (const side of ["streams", "SDKs"] as const) {
         const times = [
           timeToLast("bare", rounds.bare, 99),
@@ -131,9 +144,9 @@ async function startWatchers(
     child,
     session: recorded,
   }: Omit<AuthorityProcess, "port"> & { readonly session?: SeededSession },
-  kind: "stream" | "sdk",
+  { kind, build }: BuildOptions & { readonly kind: "stream" | "sdk" },
 ): Promise<(size: Size, isWarmUp: boolean) => Promise<Round>> {
-  const remote = await startRemote<Watchers>(bench, "watchers", { args: [address, kind] });
+  const remote = await startRemote<Watchers>(bench, "watchers", { args: [address, kind], build });
   return async ({ watchers, revocations }, isWarmUp) => {
     const length = isWarmUp ? Math.min(3 * revocations, 10_000 / watchers) : revocations;
     const sessions = recorded

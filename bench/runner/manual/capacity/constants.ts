@@ -7,6 +7,7 @@ export const SOURCES = [
   "sdk/writes",
   "fleet/fan-out",
   "fleet/sync-load",
+  "fleet/large",
   "long/soak",
 ] as const;
 
@@ -23,9 +24,12 @@ export const SYMBOLS = {
   message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
   sync: [
     "µs",
-    "Authority CPU for each additional Sync request, including the progress messages on the client's watch stream",
+    "Authority CPU for each additional Sync on a stream, including the client's keepalive pings",
   ],
-  pulls: ["cores", "CPU that each instance needs to read the revocation log at the maximum rate"],
+  pulls: [
+    "cores",
+    "CPU that each instance needs whatever the size of the fleet, mostly to poll the revocation log",
+  ],
   redisValidate: ["µs", "Redis CPU for a validation that records session activity"],
   redisCreate: ["µs", "Redis CPU for a creation that evicts an older session"],
   redisRevoke: ["µs", "Redis CPU for a revocation"],
@@ -40,7 +44,10 @@ export const SYMBOLS = {
     "Redis memory for the record that makes a session creation idempotent for ten minutes",
   ],
   audit: ["B", "Redis memory for one audit entry"],
-  watcher: ["B", "Resident memory in an instance for one service's stream and two connections"],
+  watcher: [
+    "B",
+    "Resident memory in an instance for one service's two streams and two connections",
+  ],
   entry: ["B", "Heap in a service for one cached session"],
   receive: ["µs", "CPU in a service to receive one stream message"],
 } as const;
@@ -51,25 +58,15 @@ export function readConstants(results: Results): Constants {
   const calls = mediansOf(results, "ghz/calls");
   const writes = mediansOf(results, "sdk/writes");
   const fanOut = mediansOf(results, "fleet/fan-out");
-  const syncs = mediansOf(results, "fleet/sync-load");
   function bytes(part: string): number {
     return mediansOf(
       results,
       "long/soak",
     )(`Redis memory per session with a device and 200 B: ${part}`);
   }
-  function usPerSecond(side: string, process: string): number {
-    return syncs(side) * syncs(`${side}: CPU of ${process}`);
+  function idle(quantity: string): number {
+    return mediansOf(results, "fleet/sync-load")(`${quantity}: this build`);
   }
-  // Fit a line through both sizes. Its slope is the cost of one Sync, and its intercept is the
-  // fixed cost of reading the log.
-  const [few, many] = ["Syncs of 500 SDKs", "Syncs of 2000 SDKs"];
-  const sync =
-    (usPerSecond(many, "server") - usPerSecond(few, "server")) / (syncs(many) - syncs(few));
-  if (!(sync > 0))
-    throw new Error(
-      "Cannot derive the cost of a Sync: in fleet/sync-load, 2,000 clients used no more CPU than 500. Run that scenario again on an idle machine",
-    );
   return {
     miss: mediansOf(results, "sdk/cold-cache")("this build: CPU of server"),
     validate: calls("validate-uniform: CPU of server"),
@@ -77,17 +74,18 @@ export function readConstants(results: Results): Constants {
     revoke: calls("revoke: CPU of server"),
     update: writes("update: CPU of server"),
     message: fanOut("SDKs, 1000: CPU of server"),
-    sync,
-    pulls: Math.max(0, usPerSecond(many, "server") - sync * syncs(many)) / 1e6,
+    // An idle client sends one Sync per second.
+    sync: idle("Marginal authority CPU per client and second"),
+    pulls: idle("Fixed authority CPU"),
     redisValidate: calls("validate-uniform: CPU of Redis"),
     redisCreate: calls("create: CPU of Redis"),
     redisRevoke: calls("revoke: CPU of Redis"),
     redisUpdate: writes("update: CPU of Redis"),
-    redisPulls: Math.max(usPerSecond(few, "Redis"), usPerSecond(many, "Redis")) / 1e6,
+    redisPulls: idle("Redis CPU with 500 idle clients"),
     session: bytes("after 10 minutes") - bytes("audit entry"),
     request: bytes("when created") - bytes("after 10 minutes"),
     audit: bytes("audit entry"),
-    watcher: syncs("rss of the instance per SDK client"),
+    watcher: idle("Authority resident memory per idle client"),
     entry: mediansOf(results, "sdk/cold-cache")("heap of a cached entry"),
     receive: fanOut("SDKs, 1000: CPU of watchers"),
   };

@@ -3,7 +3,7 @@ import { mediansOf, type Results } from "../../report/results.js";
 import { markdownTable } from "../../report/tables.js";
 import { percentile } from "../../statistics.js";
 import { type Constants, readConstants, SOURCES, SYMBOLS } from "./constants.js";
-import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
+import { BOUND_SECONDS, redisBytes, sizeDeployment, UTILISATION } from "./formulas.js";
 import { type Costs, simulate, type Fleet } from "./simulate.js";
 
 type Row = readonly (string | number)[];
@@ -23,6 +23,7 @@ export function capacityTables(results: Results): Readonly<Record<string, string
     constants: constantsTable(results, c),
     memory: memoryTable(c),
     instances: instancesTable(c),
+    fleets: fleetsTable(results, c),
     delay: delayTable(costs),
     check: checkTable(costs, fanOut),
   };
@@ -54,7 +55,7 @@ function memoryTable(c: Constants): string {
 
 function instancesTable(c: Constants): string {
   const rows = [1e4, 1e6, 1e7].flatMap((sessions) =>
-    [10, 100, 1_000, 10_000].map((services) => {
+    [100, 5_000, 100_000].map((services) => {
       const { calls, syncs, cores, instances, redisCores } = sizeDeployment(c, {
         sessions,
         services,
@@ -72,6 +73,35 @@ function instancesTable(c: Constants): string {
     "Redis cores",
   ];
   return table(head, rows);
+}
+
+/** The cost of fleets that only renew their leases. */
+function fleetsTable(results: Results, c: Constants): string {
+  const small = mediansOf(results, "fleet/sync-load");
+  const large = mediansOf(results, "fleet/large");
+  const megabytes = c.watcher / 1e6;
+  const cores = large("Authority CPU") * (100_000 / 5_000);
+  const instances = Math.ceil(cores / UTILISATION);
+  return table(
+    ["Idle services", "Instances", "Authority cores", "Authority memory for them (MB)", "Basis"],
+    [
+      [
+        100,
+        1,
+        small("Authority CPU with 100 idle clients: this build"),
+        100 * megabytes,
+        "CPU measured, memory scaled from 500",
+      ],
+      [5_000, 1, large("Authority CPU"), large("Authority memory for the clients"), "Measured"],
+      [
+        100_000,
+        instances,
+        cores,
+        20 * large("Authority memory for the clients"),
+        "Extrapolated from 5,000",
+      ],
+    ],
+  );
 }
 
 function delayTable(costs: Costs): string {

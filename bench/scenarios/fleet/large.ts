@@ -1,0 +1,89 @@
+import { MEMORY_FLAGS, readMemory } from "../../load/memory.js";
+import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
+import type { Watchers } from "../../load/processes/watchers.js";
+import { startRemote } from "../../load/remote.js";
+import { pinToCores } from "../../runner/cores.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { measure } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost, count } from "../../runner/statistics.js";
+
+const FULL = { clients: 5_000, rounds: 10, seconds: 60 };
+const QUICK = { clients: 20, rounds: 1, seconds: 2 };
+const CONNECTIONS_MAX = 15_000;
+const ROWS = [
+  "Authority CPU",
+  "Redis CPU",
+  "CPU of all clients",
+  "Authority memory for the clients",
+  "Syncs",
+  "Failed Syncs",
+];
+
+export const scenario: Scenario = {
+  title: "Five thousand idle clients",
+  question: "Do 5,000 idle clients stay fresh for ten minutes on one instance?",
+  tables: [
+    {
+      heading: "Measurement",
+      rows: Object.fromEntries(ROWS.map((name) => [name, name])),
+      columns: { Result: "*" },
+    },
+  ],
+  async run(bench) {
+    const { clients, rounds, seconds } = bench.quick ? QUICK : FULL;
+    const redis = await startRedis(bench);
+    const { address, child } = await startAuthority(bench, redis, {
+      limits: { ...(bench.quick ? {} : DEFAULT_LIMITS), connections_max: CONNECTIONS_MAX },
+      nodeArgs: MEMORY_FLAGS,
+    });
+    const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
+    const pinning = pinToCores(
+      { "the authority": child.pid, Redis: redis.pid },
+      { "the clients": sdks.child.pid },
+    );
+    const processes = { server: child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
+    const empty = await readMemory(child);
+    bench.progress(`starting ${clients} clients`);
+    await sdks.call("growTo", clients);
+    const before = await sdks.call("counters");
+    const results: { checks: number; notFresh: number; cpuUs: Record<string, number> }[] = [];
+    while (results.length < rounds) {
+      bench.progress(`round ${results.length + 1} of ${rounds}`);
+      results.push(
+        await measure(processes, async () => {
+          const startMs = performance.now();
+          const checks = await sdks.call("checkFreshness", seconds);
+          return { ...checks, count: (performance.now() - startMs) * 1000 };
+        }),
+      );
+    }
+    const after = await sdks.call("counters");
+    const full = await readMemory(child);
+    function total(name: "checks" | "notFresh"): number {
+      return results.reduce((sum, result) => sum + result[name], 0);
+    }
+    function cores(name: string): number[] {
+      return results.map(({ cpuUs }) => cpuUs[name] ?? NaN);
+    }
+    return {
+      figures: [
+        {
+          ...count("Checks that found a client not fresh", total("notFresh")),
+          target: { atMost: 0 },
+        },
+        cost("Authority CPU", "cores", cores("server")),
+        cost("Redis CPU", "cores", cores("Redis")),
+        cost("CPU of all clients", "cores", cores("SDKs")),
+        cost("Authority memory for the clients", "MB", [(full.rss - empty.rss) / 1e6]),
+        count("Syncs", after.syncs - before.syncs),
+        count("Failed Syncs", after.syncFailures - before.syncFailures),
+      ],
+      notes: [
+        `One process runs ${formatNumber(clients)} complete SDK clients with the default L of 3 s, and reads each one's state once a second (${total("checks").toLocaleString("en-US")} checks). ${pinning}`,
+        `The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and all share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
+      ],
+    };
+  },
+};
