@@ -54,7 +54,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Duration of incident mode", 7 * DAY_MS, "ms"],
   ],
   "rpc/pipeline/item-stream.ts": [
-    ["Outstanding items on a validation stream or write stream", 256],
+    ["Outstanding items on a validation, write or Sync stream", 256],
     ["Results in one response of such a stream", 262_144, "bytes"],
     ["Time without items after which such a stream retires", 30_000, "ms"],
     ["Time for a client to half-close a retiring stream", 1000, "ms"],

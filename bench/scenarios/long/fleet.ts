@@ -18,7 +18,7 @@ const COUNTS = {
   failedCalls: "Calls that failed and were repeated",
   cachedEntries: "Cache entries that a revocation had to end",
 } as const;
-const OTHER_ROWS = ["Latest acceptance after a revocation", "Until all are fresh after a fault"];
+const LATEST = "Latest acceptance after a revocation";
 
 export const scenario: Scenario = {
   title: "A fleet under faults",
@@ -26,7 +26,7 @@ export const scenario: Scenario = {
   tables: [
     {
       heading: "Measurement",
-      rows: Object.fromEntries([...Object.values(COUNTS), ...OTHER_ROWS].map((it) => [it, it])),
+      rows: Object.fromEntries([...Object.values(COUNTS), LATEST].map((it) => [it, it])),
       columns: { Result: "*" },
     },
     {
@@ -40,14 +40,11 @@ export const scenario: Scenario = {
     const { faults, fleet, steady } = await startFleet(bench, { clients, freezeMs });
     const startMs = performance.now();
     const points: { series: string; x: number; y: number }[] = [];
-    const recoveriesMs: number[] = [];
     for (let round = 0; round < rounds; round += 1) {
       const [name, inject] = faults[round % faults.length] ?? [];
       bench.progress(`round ${round + 1} of ${rounds}: ${name}`);
       if (!bench.quick || round < faults.length) await inject?.();
-      const healedAtMs = performance.now();
       await fleet.call("untilFresh");
-      recoveriesMs.push(performance.now() - healedAtMs);
       await sleep(Math.max(0, startMs + (round + 1) * roundMs - performance.now()));
       const memories = [await readMemory(steady), await readMemory(fleet.child)];
       const x = (performance.now() - startMs) / 60_000;
@@ -61,8 +58,7 @@ export const scenario: Scenario = {
         ...Object.entries(COUNTS).map(([key, name]) =>
           count(name, counts[key as keyof typeof COUNTS]),
         ),
-        cost("Latest acceptance after a revocation", "ms", [counts.lastAcceptanceMs]),
-        cost("Until all are fresh after a fault", "ms", recoveriesMs),
+        cost(LATEST, "ms", [counts.lastAcceptanceMs]),
         ...SERIES.flatMap((name) => {
           const line = points.filter(({ series }) => series === name);
           return [
@@ -81,7 +77,7 @@ export const scenario: Scenario = {
       ],
       violations: counts.lateAcceptances > 0 ? ["A cache accepted a session past the bound"] : [],
       notes: [
-        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. Every minute brings the next of these faults: ${faults.map(([name]) => name).join("; ")}. A freeze lasts ${freezeMs / 1000} s.`,
+        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. Every minute brings the next of these faults: ${faults.map(([name]) => name).join("; ")}. A freeze lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
         "Memory growth is the slope of a line fitted to the last two thirds of the run, for the instance that is never restarted and for the process with all clients. The clients' records of revoked sessions and the instance's event buffers are bounded, but do not fill up in this time.",
       ],
     };

@@ -96,8 +96,8 @@ export interface RedisStoreOptions extends StoreOptions, RepairSources {
    */
   readonly callsFirstMs?: number;
   /**
-   * The interval between reaper rounds, in ms, with ±20 % jitter. 0 disables the reaper. @default
-   * 1_000
+   * The interval between reaper rounds, in ms, with ±20 % jitter, and between the sweeper's checks.
+   * 0 disables both. @default 1_000 for the reaper, 5_000 for the sweeper
    */
   readonly reapIntervalMs?: number;
 }
