@@ -43,6 +43,9 @@ interface Round extends Throughput {
   readonly last: readonly number[];
 }
 
+/** The release runs only at the size that has a target. */
+const NO_ROUND: Round = { first: [], last: [], perSecond: NaN, cpuUs: {} };
+
 export const scenario: Scenario = {
   title: "Revocation fan-out",
   question:
@@ -89,12 +92,12 @@ export const scenario: Scenario = {
         bare: ({ isWarmUp }) => bare(size, isWarmUp),
         streams: ({ isWarmUp }) => streams(size, isWarmUp),
         SDKs: ({ isWarmUp }) => sdks(size, isWarmUp),
-        released: async ({ isWarmUp }) => (target ? [await released(size, isWarmUp)] : []),
+        released: async ({ isWarmUp }) => (target ? await released(size, isWarmUp) : NO_ROUND),
       });
       if (target !== undefined) {
         const times = [
           timeToLast("SDKs", rounds.SDKs, 50),
-          timeToLast(RELEASE, rounds.released.flat(), 50),
+          timeToLast(RELEASE, rounds.released, 50),
         ] as const;
         const name = `Median time to reach ${formatNumber(watchers)} SDK clients, relative to release ${RELEASE}`;
         figures.push(ratio(name, times, { atMost: 1.05 }));

@@ -8,14 +8,18 @@ import {
   preparePriorityCalls,
   PRIORITY_CALLS_PER_SECOND,
 } from "../../load/priority-calls.js";
+import { openSdk } from "../../load/sdk.js";
 import { pinToCores } from "../../runner/cores.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
+import { count } from "../../runner/statistics.js";
 
 const LOAD = "validate-hot";
 const CONNECTIONS = 32;
 const WORKERS = 512;
 const ROUNDS = 3;
+const SDKS = 10;
+const GOODPUT_WITH_TARGET = "A fixed rate of 1.5 × capacity: goodput";
 
 /** The ghz flags of each case, given the instance's capacity. */
 const CASES: Readonly<Record<string, (capacity: number) => string[]>> = {
@@ -61,6 +65,8 @@ export const scenario: Scenario = {
     const { server, Redis } = instance.processes;
     const cores = pinToCores({ "the authority": server }, { ghz: process.pid, Redis });
     await seedLoad(instance, LOAD, { sessions: await seedHotSet(bench, instance) });
+    const sdks = await Promise.all(Array.from({ length: SDKS }, () => openSdk(instance.address)));
+    for (const sdk of sdks) bench.defer(() => sdk.close());
     const sides = Object.entries(CASES).map(([name, flagsAt]) => {
       async function side({ isWarmUp }: { isWarmUp: boolean }): Promise<Record<Quantity, number>> {
         const seconds = bench.quick || isWarmUp ? 1 : 6;
@@ -72,16 +78,30 @@ export const scenario: Scenario = {
       return [name, side] as const;
     });
     const rounds = await interleave(bench, ROUNDS, Object.fromEntries(sides));
+    const unanswered = Object.values(rounds)
+      .flat()
+      .reduce((sum, round) => sum + round.unanswered, 0);
+    const failures = sdks.reduce((sum, sdk) => sum + sdk.status().counters.syncFailures, 0);
     return {
-      figures: Object.entries(rounds).flatMap(([name, results]) =>
-        (Object.keys(QUANTITIES) as Quantity[]).map((quantity): Figure => {
-          const samples = results.map((result) => result[quantity]);
-          return { name: `${name}: ${quantity}`, ...QUANTITIES[quantity], samples };
-        }),
-      ),
+      figures: [
+        {
+          ...count("Revocations and Syncs not answered under ghz, in all rounds", unanswered),
+          target: { atMost: 0 },
+        },
+        { ...count("Failed Syncs of SDK clients under ghz", failures), target: { atMost: 0 } },
+        ...Object.entries(rounds).flatMap(([name, results]) =>
+          (Object.keys(QUANTITIES) as Quantity[]).map((quantity): Figure => {
+            const samples = results.map((result) => result[quantity]);
+            const figure = { name: `${name}: ${quantity}`, ...QUANTITIES[quantity], samples };
+            return figure.name === GOODPUT_WITH_TARGET
+              ? { ...figure, target: { atLeast: 0.6 } }
+              : figure;
+          }),
+        ),
+      ],
       notes: [
         `ghz needs about as much CPU for a call as the authority, so it cannot overload an instance from one core. The instance is therefore slowed down with Node's \`--jitless\`. Its capacity is the rate that ghz reaches with 50 workers just before each load. ${cores}`,
-        `ghz uses ${CONNECTIONS} connections unless a row says otherwise, and a deadline of ${DEADLINE_MS / 1000} s, which includes a call's wait for a free stream. Goodput is measured over the last two thirds of the load. The lean generator sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second meanwhile, each on a connection of their own.`,
+        `ghz uses ${CONNECTIONS} connections unless a row says otherwise, and a deadline of ${DEADLINE_MS / 1000} s, which includes a call's wait for a free stream. Goodput is measured over the last two thirds of the load. The lean generator sends ${PRIORITY_CALLS_PER_SECOND} revocations and ${PRIORITY_CALLS_PER_SECOND} Sync requests per second meanwhile, each on a connection of their own. ${SDKS} idle SDK clients renew their leases over streams throughout, including the warm-up.`,
       ],
     };
   },

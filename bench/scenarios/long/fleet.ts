@@ -77,7 +77,7 @@ export const scenario: Scenario = {
       ],
       violations: counts.lateAcceptances > 0 ? ["A cache accepted a session past the bound"] : [],
       notes: [
-        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. Every minute brings the next of these faults: ${faults.map(([name]) => name).join("; ")}. A freeze lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
+        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. Every minute brings the next of these faults: ${faults.map(([name]) => name).join("; ")}. A freeze or a cut lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
         "Memory growth is the slope of a line fitted to the last two thirds of the run, for the instance that is never restarted and for the process with all clients. The clients' records of revoked sessions and the instance's event buffers are bounded, but do not fill up in this time.",
       ],
     };
@@ -90,7 +90,12 @@ async function startFleet(
 ) {
   const config = { appendonly: "yes", appendfsync: "always" };
   const redis = await deploymentOf(bench).startRedis({ config });
-  const steady = await startAuthority(bench, redis, { nodeArgs: MEMORY_FLAGS });
+  const link = await deploymentOf(bench).startProxy(redis);
+  const steady = await startAuthority(
+    bench,
+    { url: `redis://${link.address}` },
+    { nodeArgs: MEMORY_FLAGS },
+  );
   let other = await startAuthority(bench, redis);
   const args = [`ipv4:${steady.address},${other.address}`, String(clients)];
   const fleet = await startRemote<Logouts>(bench, "logouts", { args, nodeArgs: MEMORY_FLAGS });
@@ -98,6 +103,11 @@ async function startFleet(
     process.kill(pid, "SIGSTOP");
     await sleep(freezeMs);
     process.kill(pid, "SIGCONT");
+  }
+  async function cutOff(): Promise<void> {
+    link.blackhole();
+    await sleep(freezeMs);
+    link.heal();
   }
   async function restart(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     await other.child.kill(signal);
@@ -108,6 +118,7 @@ async function startFleet(
     ["an instance is killed and restarted", () => restart("SIGKILL")],
     ["Redis freezes", () => freeze(redis.pid)],
     ["an instance is drained and restarted", () => restart("SIGTERM")],
+    ["an instance is cut off from Redis", cutOff],
     ["the clients freeze", () => freeze(fleet.child.pid)],
     ["Redis is killed and restarted", () => redis.restart()],
   ];

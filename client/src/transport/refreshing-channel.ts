@@ -7,7 +7,8 @@
  * connects to added addresses, drains removed ones, and leaves all other connections and their
  * streams as they are.
  *
- * Calls trigger the lookups, so an unused channel causes none.
+ * Calls trigger the lookups, so an unused channel causes none. A channel that is used through one
+ * long stream asks to connect instead.
  */
 import { randomUUID } from "node:crypto";
 import { isIP } from "node:net";
@@ -75,12 +76,7 @@ class RefreshingChannel implements ChannelInterface {
   createCall(...args: Parameters<Channel["createCall"]>): ReturnType<Channel["createCall"]> {
     // This throws if the channel is closed.
     const call = this.#current.createCall(...args);
-    const { clock, randomness } = this.#timing;
-    const nowMs = clock.monotonicMs();
-    if (nowMs >= (this.#nextLookupAtMs ?? nowMs)) {
-      if (this.#nextLookupAtMs !== undefined) this.#refresh();
-      this.#nextLookupAtMs = nowMs + INTERVAL_MIN_MS + randomness.fraction() * INTERVAL_JITTER_MS;
-    }
+    this.#lookUpIfDue();
     return call;
   }
 
@@ -97,6 +93,7 @@ class RefreshingChannel implements ChannelInterface {
 
   /** @public Called through `ChannelInterface`. */
   getConnectivityState(tryToConnect: boolean): connectivityState {
+    if (tryToConnect && this.#nextLookupAtMs !== undefined) this.#lookUpIfDue();
     return this.#current.getConnectivityState(tryToConnect);
   }
 
@@ -108,6 +105,14 @@ class RefreshingChannel implements ChannelInterface {
   /** @public Required by `ChannelInterface`. */
   getChannelzRef(): ReturnType<Channel["getChannelzRef"]> {
     return this.#current.getChannelzRef();
+  }
+
+  #lookUpIfDue(): void {
+    const { clock, randomness } = this.#timing;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < (this.#nextLookupAtMs ?? nowMs)) return;
+    if (this.#nextLookupAtMs !== undefined) this.#refresh();
+    this.#nextLookupAtMs = nowMs + INTERVAL_MIN_MS + randomness.fraction() * INTERVAL_JITTER_MS;
   }
 
   #refresh(): void {

@@ -1,6 +1,8 @@
 import {
   decodeResultFrames,
   encodeRequestFrames,
+  ITEM_FIELDS,
+  ITEM_STATUS_FIELD,
   type ResultFrames,
   type RevocationServiceClient,
   RevocationServiceService,
@@ -33,8 +35,7 @@ const SENT_BYTES_MAX = 524_288;
 const CONFIRM_MIN_MS = 2_000;
 const CONFIRM_MAX_MS = 64_000;
 
-/** Every length-delimited field of a result item is a result. */
-const RESULT_FIELDS = { has: () => true };
+const RESULT_FIELDS = new Set([ITEM_STATUS_FIELD, ITEM_FIELDS.sync, ITEM_FIELDS.renewal]);
 
 /** Keeps a Sync stream open. */
 export class SyncStreams {
@@ -55,6 +56,8 @@ export class SyncStreams {
   maintain(): void {
     const stream = this.#stream;
     if (this.#context.open.isClosed) return;
+    // This lets a DNS name be looked up when that is due, so the next stream has current addresses.
+    this.#context.channel.client.getChannel().getConnectivityState(true);
     if (stream?.isConfirmed === false) {
       if (stream.ageMs < this.#confirmWithinMs) return;
       this.#confirmWithinMs = Math.min(2 * this.#confirmWithinMs, CONFIRM_MAX_MS);

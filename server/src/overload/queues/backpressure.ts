@@ -102,7 +102,12 @@ export class Backpressure {
     const session = stream.session as ServerHttp2Session;
     const limit = this.#streamLimits.get(session) ?? this.open(session);
     limit.callerKey = call.callerKey;
-    if (kind === "budgeted" && limit.refusalsLeft > 0 && this.#isCancelling(limit)) {
+    if (
+      kind === "budgeted" &&
+      limit.refusalsLeft > 0 &&
+      limit.isBusy &&
+      this.#isCancelling(limit)
+    ) {
       limit.refusalsLeft -= 1;
       call.refuse();
       return;

@@ -23,6 +23,9 @@ import { RefusedStreams } from "./refused-streams.js";
  */
 export type CallKind = "budgeted" | "priority" | "long-lived";
 
+/** This many calls can end together, so a client with waiting calls can have as many slots free. */
+const FEW_SLOTS = 16;
+
 /** The stream limit of one connection. */
 export class StreamLimit implements Consumer {
   callerKey = "";
@@ -63,6 +66,11 @@ export class StreamLimit implements Consumer {
   /** True if the client has as many calls open as it may. */
   get isFull(): boolean {
     return this.open.budgeted + this.open.priority + this.open["long-lived"] >= this.#advertised;
+  }
+
+  /** False if so many streams are free that no calls can be waiting in the client. */
+  get isBusy(): boolean {
+    return this.#advertised - this.open.budgeted <= Math.max(FEW_SLOTS, this.#advertised / 2);
   }
 
   /** True if the limit may still have to be raised, even if no further call arrives. */

@@ -32,9 +32,15 @@ interface HubContext {
 /** The heads that a pull of all partitions has read in time, by partition. */
 export type Heads = ReadonlyMap<number, Revision>;
 
+/** The pulls of one poll by partition, and the heads of those that finished quickly. */
+interface PollResult {
+  readonly pulls: readonly Promise<Revision>[];
+  readonly heads: Heads;
+}
+
 /** A poll that has not started yet. */
 export interface NextPoll {
-  readonly heads: Promise<Heads>;
+  readonly result: Promise<PollResult>;
   /** When it is due, on the monotonic clock. */
   readonly atMs: number;
   readonly intervalMs: number;
@@ -137,21 +143,24 @@ export class RevocationHub {
   }
 
   /**
-   * Works like `pullHeads`, but shares the next poll. `timeoutMs` includes the wait for it. Returns
-   * undefined if that wait could exceed `waitMaxMs`.
+   * Returns the next poll, whose pulls start after this call. Its result comes at most half an
+   * interval after that. Returns undefined if the wait for the poll could exceed `waitMaxMs`.
    */
-  pollHeads(waitMaxMs: number, timeoutMs: number): NextPoll | undefined {
-    const { pullIntervalMs } = this.#context.options;
+  pollHeads(waitMaxMs: number): NextPoll | undefined {
+    const { clock, options } = this.#context;
+    const { pullIntervalMs } = options;
     if (pullIntervalMs > waitMaxMs) return undefined;
     if (this.#pollWaiters === undefined) {
-      let resolveHeads: (heads: Promise<Heads>) => void;
+      let resolveResult: (result: Promise<PollResult>) => void;
       this.#pollWaiters = {
-        heads: new Promise((resolve) => (resolveHeads = resolve)),
+        result: new Promise((resolve) => (resolveResult = resolve)),
         atMs: this.#pollAtMs,
         intervalMs: pullIntervalMs,
         syncs: 0,
         pull: () => {
-          resolveHeads(this.pullHeads(timeoutMs - pullIntervalMs));
+          const pulls = this.tails.map((tail) => tail.freshHead());
+          const collected = collectWithTimeout(pulls, { clock, timeoutMs: pullIntervalMs / 2 });
+          resolveResult(collected.then((heads) => ({ pulls, heads })));
         },
       };
     }

@@ -36,6 +36,8 @@ interface SyncRequest {
   readonly filter: TenantFilter;
   /** The longest time for which the client is willing to wait for the next poll, in ms. */
   readonly waitMaxMs?: number;
+  /** Called if the request does wait for that poll. */
+  readonly onWait?: (() => void) | undefined;
   /** True if partitions whose head equals the position are reported only in `unchanged`. */
   readonly isRenewal?: boolean;
 }
@@ -86,12 +88,11 @@ export async function buildSyncResult(
   { hub, clock, maxStalenessMs }: SyncContext,
   request: SyncRequest,
 ): Promise<SyncResult> {
-  const poll = hub.pollHeads(
-    Math.min(request.waitMaxMs ?? 0, maxStalenessMs / POLLS_PER_BOUND),
-    maxStalenessMs / 6,
-  );
-  const nextSyncMs = poll ? adviseNextSync(poll, clock.monotonicMs(), maxStalenessMs) : 0;
-  const heads = poll && (await poll.heads);
+  const arrivedAtMs = clock.monotonicMs();
+  const poll = hub.pollHeads(Math.min(request.waitMaxMs ?? 0, maxStalenessMs / POLLS_PER_BOUND));
+  const nextSyncMs = poll ? adviseNextSync(poll, arrivedAtMs, maxStalenessMs) : 0;
+  if (poll !== undefined) request.onWait?.();
+  const { heads, pulls }: Partial<Awaited<NextPoll["result"]>> = poll ? await poll.result : {};
   if (heads?.size === hub.tails.length && isAllUnchanged(heads, request)) {
     return {
       ranges: NONE,
@@ -104,13 +105,12 @@ export async function buildSyncResult(
   }
   const results = await collectWithTimeout(
     hub.tails.map(async (tail) => {
-      const head = heads === undefined ? await tail.freshHead() : heads.get(tail.partition);
-      return head && (await syncPartition(tail, head, request));
+      const head = await (pulls?.[tail.partition] ?? tail.freshHead());
+      return await syncPartition(tail, head, request);
     }),
-    // A frozen partition uses up the poll's time. Others may still have to read older events.
-    { clock, timeoutMs: maxStalenessMs / (heads === undefined ? 6 : 30) },
+    { clock, timeoutMs: Math.max(0, arrivedAtMs + maxStalenessMs / 6 - clock.monotonicMs()) },
   );
-  if ((heads ?? results).size === 0) {
+  if (results.size === 0) {
     throw new StoreUnavailableError(
       "Cannot serve the Sync: no partition could be read in time",
       "no",

@@ -78,8 +78,6 @@ export class SyncStreamItems {
       throw new RpcError("DRAINING", "The caller's allowed tenants have changed; send a full Sync");
     }
     enforceRules(SYNC_RULES, request);
-    // A stream has one renewal at a time, so the limit on streams bounds the waiting ones.
-    if (request.mayWait === true) call.leave();
     const { hub, clock } = this.#context;
     const deploymentId = await this.#context.deploymentId();
     requireDeployment(previous.sync.deploymentId, deploymentId);

@@ -32,7 +32,7 @@ export async function parseSync(
 export async function serveSync(
   { hub, clock, maxStalenessMs, counters, incidents, syncClients }: RevocationContext,
   { sync, request }: { readonly sync: ParsedSync; readonly request: SyncRevocationsRequest },
-  call: Pick<AdmittedCall, "leftMs">,
+  call: Pick<AdmittedCall, "leftMs" | "leave">,
 ): Promise<Buffer> {
   const { identity, filter, position, isRenewal } = sync;
   // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
@@ -40,9 +40,11 @@ export async function serveSync(
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
   // The timeout reveals a client whose own bound is lower.
   const waitMaxMs = request.mayWait === true ? call.leftMs() / 3 : 0;
+  // A stream has one renewal at a time, so the limit on streams bounds the waiting ones.
+  const onWait = isRenewal ? call.leave.bind(call) : undefined;
   const result = await buildSyncResult(
     { hub, clock, maxStalenessMs: boundMs },
-    { identity, filter, position, isRenewal, waitMaxMs },
+    { identity, filter, position, isRenewal, waitMaxMs, onWait },
   );
   const staleAccepts = Number(request.staleAccepts);
   counters.syncs += 1;

@@ -210,7 +210,7 @@ class RedisStore implements Store {
     this.sessions = this.#createSessions();
     this.#sweeper = new RevocationSweeper({
       clock: options.clock,
-      // The check only finds sweeps that another instance left unfinished, so it can be rare.
+      // The check only resumes sweeps that failed or that another instance left, so it can be rare.
       intervalMs: options.reapIntervalMs ?? 5_000,
       sweep: (...step) => this.sessions.sweep(...step),
     });

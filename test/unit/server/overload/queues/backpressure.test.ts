@@ -172,11 +172,25 @@ describe("a client that cancels a call on a full connection", () => {
   }
 
   it("has the eight oldest calls of its own queue refused, and the next one started", async () => {
-    await cancelOne(20);
+    await cancelOne(9);
 
     await eventually(() => started.length === 257);
     expect(refused).toEqual(["1H", "2H", "3H", "4H", "5H", "6H", "7H", "8H"]);
     expect(started[256]?.timeout).toBe("9H");
+  });
+
+  it("has no call refused once most of its streams are free", async () => {
+    const client = await cancelOne(0);
+    await Promise.all(
+      started.slice(1).map(async ({ stream }) => {
+        stream.respond({}, { endStream: true });
+        await once(stream, "close");
+      }),
+    );
+
+    send(client, 10);
+    await eventually(() => started.length === 266);
+    expect(refused).toEqual([]);
   });
 
   it("has no call refused a second later", async () => {
