@@ -52,7 +52,7 @@ async function runLifecycle(index: number): Promise<void> {
   const { token, session } = await retried((sdk) => sdk.create({ subject: `user-${index}` }));
   counts.logins += 1;
   const change = { set: { cart: String(index) }, invalidateCaches: true };
-  await retried((sdk) => sdk.update(session.id, change));
+  await retried((sdk) => sdk.update(session.sessionId, change));
   counts.writes += 1;
   const holders = Array.from({ length: HOLDERS }, anySdk);
   await Promise.all(holders.map((sdk) => sdk.validate(token)));

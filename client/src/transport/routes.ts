@@ -120,7 +120,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
   return {
     calls: { ...calls, tracer, logger },
     revocations: { ...revocations, tracer, logger },
-    syncs,
+    syncs: { ...syncs, logger },
     watch: {
       retries: watch.retries,
       client: () => {

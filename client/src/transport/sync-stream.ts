@@ -35,6 +35,9 @@ const SENT_BYTES_MAX = 524_288;
 const CONFIRM_MIN_MS = 2_000;
 const CONFIRM_MAX_MS = 64_000;
 
+/** The third stream in a row without a response is logged. */
+const REPORTED_CONFIRM_MS = 8 * CONFIRM_MIN_MS;
+
 const RESULT_FIELDS = new Set([ITEM_STATUS_FIELD, ITEM_FIELDS.sync, ITEM_FIELDS.renewal]);
 
 /** Keeps a Sync stream open. */
@@ -61,6 +64,13 @@ export class SyncStreams {
     if (stream?.isConfirmed === false) {
       if (stream.ageMs < this.#confirmWithinMs) return;
       this.#confirmWithinMs = Math.min(2 * this.#confirmWithinMs, CONFIRM_MAX_MS);
+      if (this.#confirmWithinMs === REPORTED_CONFIRM_MS) {
+        this.#context.logger?.info(
+          "the authority or a proxy does not accept StreamSyncs; Syncs are unary calls, which " +
+            "cost more CPU, until it does",
+          {},
+        );
+      }
     } else {
       if (stream?.isReady === true && !stream.isOld) return;
       this.#confirmWithinMs = CONFIRM_MIN_MS;
