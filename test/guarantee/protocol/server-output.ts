@@ -1,9 +1,11 @@
 import type { SyncResult } from "#server/revocations/sync/sync-result.js";
 import type { Revision } from "#server/session/revision.js";
 import {
+  ErrorInfo,
   type Range,
   ResetReason,
   type Revision as WireRevision,
+  type StreamSyncsResponse_Item,
   type WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
@@ -50,6 +52,37 @@ export function showSync(answer: SyncResult, toScenario: ScenarioGeneration): re
     `ranges ${showRanges(ranges, toScenario)}`,
     `events: ${answer.events.length}`,
     `heads ${showPositions(heads, toScenario)}`,
+  ];
+}
+
+/** Formats the result of an item on a Sync stream, without its empty fields. */
+export function showItemResult(
+  { id, result }: StreamSyncsResponse_Item,
+  toScenario: ScenarioGeneration,
+): readonly string[] {
+  if (result === undefined) return [`item ${id}: nothing`];
+  if (result.$case === "status") {
+    const reasons = result.value.details.filter(({ typeUrl }) => typeUrl.endsWith("ErrorInfo"));
+    return reasons.map(({ value }) => `item ${id}: ${ErrorInfo.decode(value).reason}`);
+  }
+  const { resets, ranges, events, heads, unchangedPartitions, ...grant } = result.value;
+  const unchanged = Array.from({ length: 32 }, (_, partition) => partition)
+    .filter((partition) => ((unchangedPartitions ?? 0) & (1 << partition)) !== 0)
+    .map((partition) => [partition, "unchanged"] as const);
+  const sorted = heads.map(fromWire).toSorted((a, b) => a.partition - b.partition);
+  const moves = ranges
+    .map(fromWireRange)
+    .toSorted((a, b) => a.through.partition - b.through.partition);
+  const boundMs = Number(grant.maxStaleness?.seconds ?? 0n) * 1_000;
+  const source = grant.deploymentId === "" ? "" : `, from ${grant.deploymentId}`;
+  const coverage = grant.coverage ? `, covers ${grant.coverage.tenantIds.join(",")}` : "";
+  return [
+    `item ${id}: ${result.$case}, grants ${showTime(boundMs)}${source}${coverage}`,
+    ...resets.map((value) => showMessage({ body: { $case: "reset", value } }, toScenario)),
+    ...(moves.length === 0 ? [] : [`ranges ${showRanges(moves, toScenario)}`]),
+    ...(events.length === 0 ? [] : [`events: ${events.length}`]),
+    ...(sorted.length === 0 ? [] : [`heads ${showPositions(sorted, toScenario)}`]),
+    ...byPartition(unchanged),
   ];
 }
 

@@ -1,15 +1,23 @@
+import { IncidentTracker } from "#server/revocations/log/incident-tracker.js";
 import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
 import type { CloseCause } from "#server/revocations/stream/watcher-types.js";
+import { toWireRevision } from "#server/session/codec/convert.js";
 import type { Revision } from "#server/session/revision.js";
+import { StreamSyncsRequest, StreamSyncsResponse, SyncRevocationsRequest } from "@coatcheck/proto";
 
 import {
   byPartition,
   FIRST_GENERATION,
   ScriptedLog,
 } from "../../unit/server/revocations/scripted-log.js";
-import { ScriptedSink, WatchBench } from "../../unit/server/revocations/watch-bench.js";
+import {
+  MAX_STALENESS_MS,
+  ScriptedSink,
+  WatchBench,
+} from "../../unit/server/revocations/watch-bench.js";
 import { type Directive, parseRevision, parseTime, showTime } from "./notation.js";
-import { showMessage, showSync } from "./server-output.js";
+import { showItemResult, showMessage, showSync } from "./server-output.js";
+import { type ServedCall, SyncService } from "./sync-service.js";
 
 /*
  * Runs a `replica` scenario on the real log tails, streams and Sync code, with a scripted log and a
@@ -33,6 +41,10 @@ const GENERATION_STEP = 500_000;
 export class ServerRunner {
   readonly #bench: WatchBench;
   readonly #streams: Stream[] = [];
+  readonly #service: SyncService;
+  /** The results of the Sync stream that have not been printed. */
+  readonly #results: string[] = [];
+  #syncStream: ServedCall | undefined;
   readonly #handlers: Readonly<Record<string, Handler>> = {
     append: (directive) => this.#append(directive),
     fork: (directive) => this.#fork(directive),
@@ -42,11 +54,17 @@ export class ServerRunner {
     watch: (directive) => this.#watch(directive),
     read: (directive) => this.#read(directive),
     sync: (directive) => this.#sync(directive),
+    item: (directive) => this.#item(directive),
+    allow: (directive) => this.#allow(directive),
+    redeploy: () => this.#redeploy(),
     drain: (directive) => this.#drain(directive),
   };
 
   private constructor(bench: WatchBench) {
+    const { hub, clock } = bench;
+    const incidents = new IncidentTracker(clock, MAX_STALENESS_MS);
     this.#bench = bench;
+    this.#service = new SyncService({ hub, clock, incidents, maxStalenessMs: MAX_STALENESS_MS });
   }
 
   static async start(directive: Directive): Promise<ServerRunner> {
@@ -64,7 +82,11 @@ export class ServerRunner {
     const output = await verb(directive);
     directive.end();
     await this.#bench.pass(0);
-    const lines = [...output, ...this.#streams.flatMap(showNewMessages)];
+    const lines = [
+      ...output,
+      ...this.#results.splice(0),
+      ...this.#streams.flatMap(showNewMessages),
+    ];
     return lines.length === 0 ? ["nothing is said"] : lines;
   }
 
@@ -103,6 +125,7 @@ export class ServerRunner {
     const sink = new ScriptedSink();
     sink.reading = !directive.has("not-reading");
     const tenants = directive.names("tenant");
+    const hasSparseProgress = directive.has("sparse");
     const stream: Stream = {
       name: directive.next("a name"),
       sink,
@@ -118,6 +141,7 @@ export class ServerRunner {
           filter: createTenantFilter(tenants.length === 0 ? undefined : tenants),
           position: byPartition(positionsOf(directive)),
           deploymentId: "deployment",
+          hasSparseProgress,
         },
         sink,
       )
@@ -150,6 +174,35 @@ export class ServerRunner {
       tenants.length === 0 ? undefined : tenants,
     );
     return showSync(await result, scenarioGeneration);
+  }
+
+  /** Writes an item to the Sync stream, which the first item opens. */
+  async #item(directive: Directive): Promise<Output> {
+    const id = Number(directive.next("the id"));
+    const $case = directive.has("renewal") ? "renewal" : "sync";
+    const mayWait = directive.has("may-wait");
+    const position = positionsOf(directive).map(toWireRevision);
+    const deploymentId = $case === "sync" ? "deployment" : "";
+    const value = SyncRevocationsRequest.create({ position, deploymentId, mayWait });
+    const items = [{ id, timeoutMs: MAX_STALENESS_MS / 4, request: { $case, value } } as const];
+    this.#syncStream ??= this.#service.open().on("response", (message: Buffer) => {
+      const results = StreamSyncsResponse.decode(message).items;
+      this.#results.push(...results.flatMap((each) => showItemResult(each, scenarioGeneration)));
+    });
+    this.#syncStream.emit("data", Buffer.from(StreamSyncsRequest.encode({ items }).finish()));
+    // Pulls for Syncs are rate-limited.
+    await this.#bench.pass(20);
+    return [];
+  }
+
+  #allow(directive: Directive): Output {
+    this.#service.allow(directive.rest());
+    return [];
+  }
+
+  #redeploy(): Output {
+    this.#service.deploymentId = "another";
+    return [];
   }
 
   #drain(directive: Directive): Output {
