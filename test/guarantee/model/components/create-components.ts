@@ -15,17 +15,17 @@ export interface Components {
   readonly authority: StateGraph<AuthorityInput, readonly AuthorityOutput[], AuthorityView>;
 }
 
+export const UNLIMITED_CACHE = {
+  entriesMax: UNLIMITED,
+  tombstonesMax: UNLIMITED,
+  changedSessionsMax: UNLIMITED,
+  cutoffsMax: UNLIMITED,
+  ownMutationsMax: UNLIMITED,
+};
+
 export function createComponents(configuration: Configuration): Components {
   const { sessions, cacheLimits, tickMs } = configuration;
-  const limits = {
-    entriesMax: UNLIMITED,
-    tombstonesMax: UNLIMITED,
-    changedSessionsMax: UNLIMITED,
-    cutoffsMax: UNLIMITED,
-    ownMutationsMax: UNLIMITED,
-    maxStalenessMs: L_MS,
-    ...cacheLimits,
-  };
+  const limits = { ...UNLIMITED_CACHE, maxStalenessMs: L_MS, ...cacheLimits };
   return {
     client: new StateGraph(
       () => new ClientComponent({ sessions, tickMs, limits, ageMaxMs: L_MS + tickMs }),
