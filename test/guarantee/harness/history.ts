@@ -183,7 +183,7 @@ export interface CallCounts {
   readonly late: number;
 }
 
-export type TransportCounts = Readonly<Record<"validations" | "writes", CallCounts>>;
+export type TransportCounts = Readonly<Record<"validations" | "writes" | "syncs", CallCounts>>;
 
 /** A record as a process writes it. */
 type Entry =

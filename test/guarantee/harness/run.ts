@@ -62,16 +62,21 @@ async function main(options: InjectionOptions): Promise<void> {
   const records = readHistories(folder);
   const evidence = gatherEvidence(records, episodes, BOUNDS);
   const results = CHECKS.map((check) => check(evidence));
-  const violations = [...runViolations, ...results.flatMap((result) => result.violations)];
+  const violations = [
+    ...runViolations,
+    ...system.violations,
+    ...results.flatMap((result) => result.violations),
+  ];
   print(`\n${formatTable(evidence, violations)}\n`);
   print(formatCases(results));
-  const unstreamed = (["validations", "writes"] as const).filter((kind) => {
+  const unstreamed = (["validations", "writes", "syncs"] as const).filter((kind) => {
     const { streamed, late, cut, unary } = totalTransportCounts(records, kind);
     print(
       `Streams of ${kind}: ${streamed} results (${late} after their deadline), ` +
         `${cut} items on streams that broke; ${unary} unary calls`,
     );
-    return streamed <= unary;
+    // Every retry of a Sync is a unary call, so those can be the majority.
+    return streamed <= (kind === "syncs" ? 0 : unary);
   });
   if (violations.length === 0) {
     print(`Violations per invalidated token: ${outOf(0, evidence.trials.length)}`);

@@ -1,11 +1,15 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 
+import { machineNowMs } from "#server/base/clock.js";
+
 import { Deployment } from "../../../kit/deployment/deployment.js";
 import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { ReplicatedRedis } from "../../../kit/redis/replicated.js";
 import { WallClock } from "../../../kit/time/wall-clock.js";
+import type { Violation } from "../checks/violation.js";
 import { AuthorityInstance } from "./authority-instance.js";
+import { detectSharedConnection } from "./connection-check.js";
 import { ListenerProcess } from "./listener-process.js";
 import type { RestartableProcess } from "./restartable-process.js";
 import { ServiceProcess } from "./service-process.js";
@@ -28,7 +32,7 @@ const REDIS_CONFIG = {
 
 type SystemContext = Pick<
   SystemUnderTest,
-  "owner" | "redis" | "redisClocks" | "authorities" | "services" | "listener"
+  "owner" | "redis" | "redisClocks" | "authorities" | "services" | "listener" | "violations"
 >;
 
 /** Redis, authority instances and services as processes, with a proxy on every connection. */
@@ -39,6 +43,8 @@ export class SystemUnderTest {
   readonly authorities: readonly AuthorityInstance[];
   readonly services: readonly ServiceProcess[];
   readonly listener: ListenerProcess;
+  /** The violations that the proxies have seen. */
+  readonly violations: readonly Violation[];
 
   private constructor(context: SystemContext) {
     this.redis = context.redis;
@@ -47,6 +53,7 @@ export class SystemUnderTest {
     this.authorities = context.authorities;
     this.services = context.services;
     this.listener = context.listener;
+    this.violations = context.violations;
   }
 
   /** Starts everything. Logs and histories go into `folder`. */
@@ -76,10 +83,15 @@ export class SystemUnderTest {
       ),
     );
     const services: ServiceProcess[] = [];
+    const violations: Violation[] = [];
     for (const [index, name] of SERVICES.entries()) {
+      const transform = detectSharedConnection(name, () => {
+        const sentence = `${name} sends Syncs and validations on one connection`;
+        violations.push({ label: "P-31", atMs: machineNowMs(), sentence });
+      });
       const links = await Promise.all(
         authorities.map(async (authority) => ({
-          calls: await owner.startProxy(authority),
+          calls: await owner.startProxy(authority, { transform }),
           stream: await owner.startProxy(authority),
         })),
       );
@@ -104,7 +116,15 @@ export class SystemUnderTest {
     const links = await Promise.all(authorities.map((authority) => owner.startProxy(authority)));
     const listener = new ListenerProcess(clockOf("listener"), links, folder);
     await listener.start();
-    return new SystemUnderTest({ owner, redis, redisClocks, authorities, services, listener });
+    return new SystemUnderTest({
+      owner,
+      redis,
+      redisClocks,
+      authorities,
+      services,
+      listener,
+      violations,
+    });
   }
 
   /** The proxies in front of all authority instances. */

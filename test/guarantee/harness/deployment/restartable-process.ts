@@ -10,6 +10,7 @@ export abstract class RestartableProcess {
   readonly clock: WallClock;
   readonly #children: Child[] = [];
   #isStopping = false;
+  #terminated: Child | undefined;
   #crash: string | undefined;
 
   protected constructor(name: string, clock: WallClock) {
@@ -38,6 +39,17 @@ export abstract class RestartableProcess {
     await this.child.exited;
   }
 
+  /** Sends SIGTERM. It counts as a crash unless the process exits cleanly within `withinMs`. */
+  async terminate(withinMs: number): Promise<void> {
+    const { child } = this;
+    const startMs = performance.now();
+    this.#terminated = child;
+    const { code } = await child.kill("SIGTERM");
+    const tookMs = performance.now() - startMs;
+    if (code === 0 && tookMs < withinMs) return;
+    this.#crash ??= `${this.name} exited with ${String(code)}, ${tookMs.toFixed(0)} ms after SIGTERM`;
+  }
+
   writeLogs(folder: string): void {
     const printed = this.#children.map(
       ({ pid, stdout, stderr }) => `pid ${pid}\n${stdout}${stderr}`,
@@ -49,7 +61,7 @@ export abstract class RestartableProcess {
     this.#children.push(child);
     child.exited.then(
       ({ code, signal }) => {
-        if (signal === "SIGKILL" || this.#isStopping) return;
+        if (signal === "SIGKILL" || this.#isStopping || child === this.#terminated) return;
         this.#crash ??= `${this.name} exited unexpectedly with ${signal ?? `exit code ${String(code)}`}`;
       },
       () => undefined,

@@ -45,27 +45,32 @@ function pulsed(
   };
 }
 
+const KINDS = [
+  ["validation", "validations"],
+  ["write", "writes"],
+  ["Sync", "syncs"],
+] as const;
+
 /** Faults that hit a stream while results are in flight, so that its writes have been applied. */
-export const ITEM_STREAM_FAULTS: readonly Fault[] = (["validation", "write"] as const).flatMap(
-  (kind) => [
-    pulsed(
-      { name: `${kind} streams cut in mid-flight`, rows: "J-13" },
-      (counts) => counts[`${kind}s`].cut,
-      async (links) => {
-        for (const link of links) link.stall("server-to-client");
-        await sleep(L_MS / 4);
-        for (const link of links) link.resetAll();
-      },
-    ),
-    // The held results arrive after their deadline, which is L/2 for a validation and L for a write.
-    // The SDK cancels a write stream whose items have all timed out.
-    pulsed(
-      { name: `${kind} streams frozen in mid-flight`, rows: "F-04" },
-      ({ validations, writes }) => (kind === "write" ? writes.late + writes.cut : validations.late),
-      async (links, random) => {
-        for (const link of links) link.stall("server-to-client");
-        await sleep(L_MS * ((kind === "write" ? 1.3 : 0.7) + 0.7 * random()));
-      },
-    ),
-  ],
-);
+export const ITEM_STREAM_FAULTS: readonly Fault[] = KINDS.flatMap(([name, kind]) => [
+  pulsed(
+    { name: `${name} streams cut in mid-flight`, rows: "J-13, J-37" },
+    (counts) => counts[kind].cut,
+    async (links) => {
+      for (const link of links) link.stall("server-to-client");
+      // A Sync is sent only every L/3.
+      await sleep(kind === "syncs" ? L_MS / 2 : L_MS / 4);
+      for (const link of links) link.resetAll();
+    },
+  ),
+  // The held results arrive after their deadline, which is L/4 for a Sync, L/2 for a validation and
+  // L for a write. The SDK cancels a write stream or Sync stream whose items have all timed out.
+  pulsed(
+    { name: `${name} streams frozen in mid-flight`, rows: "F-04, J-37" },
+    (counts) => counts[kind].late + (kind === "validations" ? 0 : counts[kind].cut),
+    async (links, random) => {
+      for (const link of links) link.stall("server-to-client");
+      await sleep(L_MS * ((kind === "writes" ? 1.3 : 0.7) + 0.7 * random()));
+    },
+  ),
+]);

@@ -1,3 +1,5 @@
+import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
+
 import type { Child } from "../../../kit/process/child.js";
 import { pick } from "../../../kit/random/seeded-random.js";
 import type { RestartableProcess } from "../deployment/restartable-process.js";
@@ -15,9 +17,10 @@ function freeze(name: string, { pid }: Child): ActiveFault {
   };
 }
 
-async function kill(process: RestartableProcess): Promise<ActiveFault> {
+/** Sends SIGKILL, or SIGTERM if the process has `drainMs` to drain. */
+async function kill(process: RestartableProcess, drainMs?: number): Promise<ActiveFault> {
   const { name, child } = process;
-  await child.kill();
+  await (drainMs === undefined ? child.kill() : process.terminate(drainMs));
   return {
     hits: [{ name, pid: child.pid }],
     hasHit: () => child.hasEnded,
@@ -53,5 +56,10 @@ export const PROCESS_FAULTS = [
     name: "an authority killed",
     rows: "F-01, J-01",
     begin: async (system, random) => await kill(pick(random, system.authorities)),
+  },
+  {
+    name: "an authority drained",
+    rows: "J-36",
+    begin: async (system, random) => await kill(pick(random, system.authorities), DRAIN_MS_MAX),
   },
 ] satisfies readonly Fault[];

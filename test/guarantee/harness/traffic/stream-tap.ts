@@ -3,6 +3,8 @@ import {
   decodeRequestFrames,
   ITEM_FIELDS,
   type ResultFrames,
+  RevocationServiceClient,
+  RevocationServiceService,
   SessionServiceClient,
   SessionServiceService,
 } from "@coatcheck/proto";
@@ -13,22 +15,29 @@ import type { CallCounts, TransportCounts } from "../history.js";
 type Call = ClientDuplexStream<Buffer, ResultFrames>;
 type Counts = { -readonly [Name in keyof CallCounts]: number };
 
-/** Counts how this process's validations and writes travel, by observing the SDK's calls. */
+/** Counts how this process's validations, writes and Syncs travel, by observing the SDK's calls. */
 export function tapStreams(): TransportCounts {
   const validations: Counts = { streamed: 0, unary: 0, cut: 0, late: 0 };
   const writes = { ...validations };
-  for (const method of Object.keys(ITEM_FIELDS)) {
+  const syncs = { ...validations };
+  for (const method of Object.keys(ITEM_FIELDS).filter((name) => name in SessionServiceService)) {
     after(SessionServiceClient.prototype as object, method, () => {
       (method === "validateSession" ? validations : writes).unary += 1;
     });
   }
-  after(SessionServiceClient.prototype as object, "makeBidiStreamRequest", (call, path) => {
-    observe(
-      call as Call,
-      path === SessionServiceService.streamValidations.path ? validations : writes,
-    );
+  after(RevocationServiceClient.prototype as object, "syncRevocations", () => {
+    syncs.unary += 1;
   });
-  return { validations, writes };
+  const byPath = new Map<unknown, Counts>([
+    [SessionServiceService.streamValidations.path, validations],
+    [RevocationServiceService.streamSyncs.path, syncs],
+  ]);
+  for (const Client of [SessionServiceClient, RevocationServiceClient]) {
+    after(Client.prototype as object, "makeBidiStreamRequest", (call, path) => {
+      observe(call as Call, byPath.get(path) ?? writes);
+    });
+  }
+  return { validations, writes, syncs };
 }
 
 function observe(call: Call, counts: Counts): void {
