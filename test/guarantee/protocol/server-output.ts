@@ -67,7 +67,7 @@ export function showItemResult(
   }
   const { resets, ranges, events, heads, unchangedPartitions, ...grant } = result.value;
   const unchanged = Array.from({ length: 32 }, (_, partition) => partition)
-    .filter((partition) => ((unchangedPartitions ?? 0) & (1 << partition)) !== 0)
+    .filter((partition) => (unchangedPartitions & (1 << partition)) !== 0)
     .map((partition) => [partition, "unchanged"] as const);
   const sorted = heads.map(fromWire).toSorted((a, b) => a.partition - b.partition);
   const moves = ranges
@@ -83,6 +83,7 @@ export function showItemResult(
     ...(events.length === 0 ? [] : [`events: ${events.length}`]),
     ...(sorted.length === 0 ? [] : [`heads ${showPositions(sorted, toScenario)}`]),
     ...byPartition(unchanged),
+    ...(grant.nextSyncMs === 0 ? [] : [`next Sync after ${showTime(grant.nextSyncMs)}`]),
   ];
 }
 

@@ -113,6 +113,15 @@ export class AuthorityInstance {
     return fromValidateResponse(ValidateSessionResponse.decode(bytes), { followed: undefined });
   }
 
+  /**
+   * No Sync waits for a poll, because this instance has no timer.
+   *
+   * @public Called by `buildSyncResult`.
+   */
+  pollHeads(): undefined {
+    return undefined;
+  }
+
   /** Serves a Sync. `isTruncated` simulates more events than fit in one response. */
   async sync(
     position: readonly Revision[],

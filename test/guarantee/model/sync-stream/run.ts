@@ -21,11 +21,8 @@ import { SlowLog } from "./store.js";
 
 const PARTITIONS = 2;
 
-/** The client starts so that its routine Syncs arrive while a poll is in flight. */
+/** The client starts so that its second and third Syncs arrive while a poll is in flight. */
 const START_MS = POLL_MAX_MS + 20;
-
-/** The wall clock at that time, which is on the grid that the client aligns its Syncs to (P-40). */
-const WALL_START_MS = 1_700_000_000_000;
 
 /** Another client's Sync waits for the poll before that one. */
 const OTHER_CLIENT_MS = 50;
@@ -52,7 +49,7 @@ interface Truth {
 
 /** One run of the SDK's real Sync loop, stream and cache against the authority's real handlers. */
 export class Run {
-  readonly clock = new ManualClock(WALL_START_MS - START_MS);
+  readonly clock = new ManualClock();
   readonly log = new SlowLog(this.clock);
   readonly cache = new ValidationCache({ ...UNLIMITED_CACHE, maxStalenessMs: L_MS });
   readonly service: SyncService;
@@ -122,7 +119,7 @@ export class Run {
 
   #scheduleOtherClient(delayMs: number): void {
     this.clock.setTimer(delayMs, () => {
-      this.#hub.pollHeads(POLL_MAX_MS, L_MS / 6)?.catch(() => undefined);
+      this.#hub.pollHeads(POLL_MAX_MS, L_MS / 6)?.heads.catch(() => undefined);
       this.#scheduleOtherClient(L_MS / 3);
     });
   }
@@ -142,7 +139,8 @@ export class Run {
         this.#apply(sync, "after");
         const reply = await pending.finally(() => (this.#violation ??= this.#lapsedLease()));
         streams.maintain();
-        return reply;
+        // The authority's advice would make every later Sync arrive just before a poll (P-40).
+        return sync === 2 ? { ...reply, nextSyncMs: 0 } : reply;
       },
       watch: (_, listener) => {
         this.watchListener = listener;
