@@ -101,7 +101,11 @@ export class SyncService {
 
   async unary(request: SyncRevocationsRequest, leftMs: number): Promise<SyncRevocationsResponse> {
     const sync = await parseSync(this.#context, request, { caller: this.#caller });
-    const bytes = await serveSync(this.#context, { sync, request }, { leftMs: () => leftMs });
+    const bytes = await serveSync(
+      this.#context,
+      { sync, request },
+      { leftMs: () => leftMs, leave: ignore },
+    );
     return SyncRevocationsResponse.decode(bytes);
   }
 

@@ -89,7 +89,10 @@ export class Network {
     this.#service = service;
     const channel = new FakeValidationChannel();
     channel.onCall = this.#connect.bind(this);
-    Object.assign(channel.client, { syncRevocations: this.#unary.bind(this) });
+    Object.assign(channel.client, {
+      syncRevocations: this.#unary.bind(this),
+      getChannel: () => ({ getTarget: () => "target", getConnectivityState: () => undefined }),
+    });
     this.context = channel.context(clock) as unknown as CallContext<RevocationServiceClient>;
   }
 

@@ -119,7 +119,7 @@ export class Run {
 
   #scheduleOtherClient(delayMs: number): void {
     this.clock.setTimer(delayMs, () => {
-      this.#hub.pollHeads(POLL_MAX_MS, L_MS / 6)?.heads.catch(() => undefined);
+      this.#hub.pollHeads(POLL_MAX_MS);
       this.#scheduleOtherClient(L_MS / 3);
     });
   }
