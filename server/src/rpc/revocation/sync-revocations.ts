@@ -38,12 +38,13 @@ export async function serveSync(
   // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
   // that timeout unchanged, so the configured bound is used in that case.
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
-  // The timeout reveals a client whose own bound is lower.
-  const waitMaxMs = request.mayWait === true ? call.leftMs() / 3 : 0;
+  // A short timeout reveals a client whose bound is lower, and that cannot wait for L/6.
+  const timeoutMs = call.leftMs();
+  const waitMaxMs = request.mayWait === true ? timeoutMs / 3 : 0;
   // A stream has one renewal at a time, so the limit on streams bounds the waiting ones.
   const onWait = isRenewal ? call.leave.bind(call) : undefined;
   const result = await buildSyncResult(
-    { hub, clock, maxStalenessMs: boundMs },
+    { hub, clock, maxStalenessMs: Math.min(boundMs, 5 * timeoutMs) },
     { identity, filter, position, isRenewal, waitMaxMs, onWait },
   );
   const staleAccepts = Number(request.staleAccepts);
