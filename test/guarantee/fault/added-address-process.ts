@@ -21,7 +21,13 @@ async function work(seconds: number): Promise<void> {
     assert.equal((await service.validate(token)).kind, "valid");
     await service.revoke({ sessionId: session.sessionId });
     await eventually(() => service.status().isStreaming);
+    const { syncs } = service.status().counters;
     await clock.advanceAsync(STEP_SECONDS * 1_000);
+    // A routine Sync waits for the authority's poll in real time, so this clock must wait too.
+    await eventually(() => {
+      const { counters, syncAgeMs } = service.status();
+      return counters.syncs === syncs || syncAgeMs === 0;
+    });
   }
   process.send?.(service.status().counters.streamsOpened);
 }
