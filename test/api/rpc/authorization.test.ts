@@ -34,6 +34,7 @@ import {
   RotationTrigger,
   SessionServiceService,
   SetIncidentModeRequest,
+  StreamSyncsRequest,
   StreamValidationsRequest,
   StreamValidationsResponse,
   SyncRevocationsRequest,
@@ -391,7 +392,8 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
     case "batchValidateSessions":
     case "streamValidations":
     case "streamIssuerWrites":
-    case "streamRevokerWrites": {
+    case "streamRevokerWrites":
+    case "streamSyncs": {
       const [item] = METHODS[method].responseDeserialize(bytes).items;
       expect(item?.result).toMatchObject({
         $case: "status",
@@ -520,6 +522,9 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     revokeImportedSession: { tenantId: tenant, foreignId: subject },
     watchRevocations: WatchRevocationsRequest.create({ tenantIds: [tenant] }),
     syncRevocations: SyncRevocationsRequest.create({ tenantIds: [tenant] }),
+    streamSyncs: StreamSyncsRequest.create({
+      items: [{ id: 1, request: { $case: "sync", value: { tenantIds: [tenant] } } }],
+    }),
     getStats: GetStatsRequest.create({ tenantId: tenant, days: 1 }),
     reapSessions: {},
     listAuditEvents: ListAuditEventsRequest.create({ tenantId: tenant }),

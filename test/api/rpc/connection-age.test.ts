@@ -42,6 +42,14 @@ describe("a connection that reaches its maximum age", () => {
     }
   });
 
+  it("asks a watch with sparse progress to reconnect, which gets no other message (P-98)", async () => {
+    const watch = server.watch({ sparseProgress: true });
+
+    await watch.ended;
+
+    expect(watch.kinds()).toEqual(["opened", "goaway"]);
+  });
+
   it("fails no call (R10)", async () => {
     // A Sync takes 20 ms, so these see a few connections end.
     for (let calls = 0; calls < 80; calls += 1) {

@@ -63,7 +63,12 @@ describe("a call whose deadline passed in the queue", () => {
     });
     server.addService(
       RevocationServiceService,
-      createRevocationService(recordingStub("revocations"), calls),
+      createRevocationService(recordingStub("revocations"), {
+        pipeline: calls,
+        streams: recordingStub("streams"),
+        backpressure: recordingStub("backpressure"),
+        shedder: recordingStub("shedder"),
+      }),
     );
     server.addService(AdminServiceService, createAdminService(recordingStub("admin"), calls));
     const port = await new Promise<number>((resolve, reject) => {

@@ -9,6 +9,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
 import { failure } from "../../kit/clients/session-api.js";
+import { TestSyncStream } from "../../kit/clients/sync-stream.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { traceService } from "../../kit/telemetry/service-traces.js";
@@ -103,13 +104,13 @@ describe("the span of a streamed validation", () => {
 });
 
 describe("the traces of an authority", () => {
-  it("omit unauthenticated, forbidden and unsampled calls (S-60)", async () => {
+  it("omit Syncs and unauthenticated, forbidden and unsampled calls (S-60)", async () => {
     using traces = traceService();
     const { tracerProvider } = traces;
     trace.setGlobalTracerProvider(tracerProvider);
     const key = newServiceKey();
     const file = deployment.configurationFile(
-      callersSection([{ name: "web", roles: ["issuer"], tenants: ["acme"], key }]),
+      callersSection([{ name: "web", roles: ["issuer", "validator"], tenants: ["acme"], key }]),
     );
     const otlp = { hasTraces: true, metrics: undefined, hasOwnDetectors: false };
     // Only the gRPC server is built, because a full start would set up OpenTelemetry for this whole
@@ -134,6 +135,9 @@ describe("the traces of an authority", () => {
       deadlineMs: 30_000,
     });
 
+    const syncs = new TestSyncStream(known);
+    await syncs.send("sync");
+    await syncs.send("renewal");
     await failure(unauthenticated.create());
     await failure(known.create({ tenantId: "globex" }));
     await context.with(trace.setSpanContext(context.active(), UNSAMPLED), () =>

@@ -14,6 +14,12 @@ import { StrictReader } from "./strict-reader.js";
 
 export const MAX_STALENESS_MS = 3000;
 
+interface StreamOptions {
+  readonly position?: readonly Revision[];
+  readonly tenants?: readonly string[];
+  readonly hasSparseProgress?: boolean;
+}
+
 /** The client's end of a stream, whose reads the test controls. */
 export class ScriptedSink implements WatchSink {
   readonly messages: WatchRevocationsResponse[] = [];
@@ -137,13 +143,7 @@ export class WatchBench {
   }
 
   /** Opens a stream and waits for its first message. */
-  async open(
-    options: {
-      readonly position?: readonly Revision[];
-      readonly tenants?: readonly string[];
-      readonly reading?: boolean;
-    } = {},
-  ): Promise<ScriptedSink> {
+  async open(options: StreamOptions & { readonly reading?: boolean } = {}): Promise<ScriptedSink> {
     const sink = new ScriptedSink();
     sink.reading = options.reading ?? true;
     this.serve(sink, options);
@@ -151,11 +151,15 @@ export class WatchBench {
     return sink;
   }
 
-  startSync(position: readonly Revision[], tenants?: readonly string[]): Promise<SyncResult> {
+  startSync(
+    position: readonly Revision[],
+    tenants?: readonly string[],
+    waitMaxMs = 0,
+  ): Promise<SyncResult> {
     const filter = createTenantFilter(tenants);
     return buildSyncResult(
       { hub: this.hub, clock: this.clock, maxStalenessMs: MAX_STALENESS_MS },
-      { identity: { caller: "a" }, position: byPartition(position), filter },
+      { identity: { caller: "a" }, position: byPartition(position), filter, waitMaxMs },
     );
   }
 
@@ -169,10 +173,7 @@ export class WatchBench {
 
   serve(
     sink: WatchSink,
-    {
-      position = [],
-      tenants,
-    }: { readonly position?: readonly Revision[]; readonly tenants?: readonly string[] } = {},
+    { position = [], tenants, hasSparseProgress = false }: StreamOptions = {},
   ): void {
     this.watchers
       .serve(
@@ -181,6 +182,7 @@ export class WatchBench {
           filter: createTenantFilter(tenants),
           position: byPartition(position),
           deploymentId: "deployment",
+          hasSparseProgress,
         },
         sink,
       )

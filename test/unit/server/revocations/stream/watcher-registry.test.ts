@@ -116,3 +116,50 @@ describe("WatcherRegistry", () => {
     expect(bench.clock.timerCount).toBe(0);
   });
 });
+
+describe("a watcher with sparse progress (P-98)", () => {
+  async function openSparse() {
+    const bench = await new WatchBench().start();
+    return { bench, sink: await bench.open({ tenants: ["quiet"], hasSparseProgress: true }) };
+  }
+
+  it("gets Progress every 20 seconds, and events at once", async () => {
+    const { bench, sink } = await openSparse();
+    await bench.pass(19_900);
+    expect(sink.kinds()).toEqual(["opened"]);
+
+    await bench.pass(100);
+    bench.log.append(1, { tenantId: "quiet" });
+    await bench.pass(10);
+
+    expect(sink.kinds()).toEqual(["opened", "progress", "batch"]);
+  });
+
+  it("gets an empty Progress at once if the store is lost (P-118)", async () => {
+    const { bench, sink } = await openSparse();
+
+    bench.watchers.reportStoreLost();
+    await bench.pass(10);
+
+    expect(sink.messages.at(-1)?.body).toEqual({ $case: "progress", value: { ranges: [] } });
+  });
+
+  it("is asked to reconnect within 500 ms if its connection is retiring (P-100)", async () => {
+    const { bench, sink } = await openSparse();
+
+    sink.isRetiring = true;
+    await bench.pass(500);
+
+    expect(sink.kinds()).toEqual(["opened", "goaway"]);
+  });
+
+  it("is not listed as lagging behind other tenants' events", async () => {
+    const { bench, sink } = await openSparse();
+
+    bench.log.appendMany(1, 7, { tenantId: "busy" });
+    await bench.pass(10);
+
+    expect([sink.kinds(), bench.watchers.list()[0]?.lagEvents]).toEqual([["opened"], 0]);
+    expect(bench.watchers.list()[0]?.position).toContainEqual(bench.log.head(1));
+  });
+});

@@ -252,3 +252,81 @@ describe("buildSyncResult", () => {
     expect(bench.clock.timerCount).toBe(0);
   });
 });
+
+describe("a Sync that may wait for the poll (P-40)", () => {
+  it("shares the poll with all others, and causes no pull of its own", async () => {
+    const bench = await new WatchBench().start();
+    const before = bench.log.pulls.length;
+    const results: Promise<SyncResult>[] = [];
+
+    for (let ms = 0; ms < 100; ms += 25) {
+      results.push(bench.startSync([], undefined, 100));
+      expect(bench.log.pulls).toHaveLength(before);
+      await bench.pass(25);
+    }
+
+    expect((await Promise.all(results)).map(({ heads }) => heads.length)).toEqual([16, 16, 16, 16]);
+    expect(bench.log.pulls).toHaveLength(before + 16);
+  });
+
+  it.each([
+    ["the client allows less", 100, 99],
+    ["the interval exceeds L/15", 201, Infinity],
+  ])("pulls at once if %s", async (_, pullIntervalMs, waitMaxMs) => {
+    const bench = await new WatchBench({ pullIntervalMs }).start();
+    const result = bench.startSync([], undefined, waitMaxMs);
+
+    await bench.pass(20);
+
+    expect(await Promise.race([result, Promise.resolve("waiting")])).not.toBe("waiting");
+  });
+
+  it("is advised to arrive 20 ms before the poll near L/3, and every tenth a poll earlier", async () => {
+    const bench = await new WatchBench().start();
+    await bench.pass(60);
+    const results = Array.from({ length: 10 }, () => bench.startSync([], undefined, 100));
+    results.push(bench.startSync([]));
+
+    await bench.pass(40);
+
+    const advice = (await Promise.all(results)).map(({ nextSyncMs }) => nextSyncMs);
+    expect(advice).toEqual([...new Array<number>(9).fill(1_020), 920, 0]);
+  });
+
+  it("does not use a poll that began before it arrived (P-101)", async () => {
+    const bench = await new WatchBench().start();
+    bench.log.notifies = false;
+    bench.log.held.add(2);
+    const early = bench.startSync([at(2, 0)], undefined, 100);
+    await bench.pass(100);
+    const committed = bench.log.append(2);
+    const late = bench.startSync([at(2, 0)], undefined, 100);
+
+    bench.log.releaseHeld();
+    await bench.pass(100);
+
+    expect([headOf(await early, 2), headOf(await late, 2)]).toEqual([at(2, 0), committed]);
+  });
+
+  it("omits a frozen partition within L/6, and still reads the backlog of another (F-17)", async () => {
+    const bench = await new WatchBench({ ringCapacity: 4 }).start();
+    bench.log.appendMany(2, 50);
+    bench.log.held.add(3);
+    const result = bench.startSync([at(2, 0)], undefined, 100);
+
+    await bench.pass(500);
+
+    expect((await result).heads).toHaveLength(15);
+    expect((await result).events).toHaveLength(50);
+  });
+
+  it("fails when the hub stops, and leaves no timer behind", async () => {
+    const bench = await new WatchBench().start();
+    const result = bench.startSync([], undefined, 100);
+
+    bench.hub.stop();
+
+    await expect(result).rejects.toThrow(StoreUnavailableError);
+    expect(bench.clock.timerCount).toBe(0);
+  });
+});

@@ -104,7 +104,10 @@ describe("CallTracer", () => {
     expect(contexts.map(({ traceState }) => traceState)).toEqual([undefined, undefined]);
   });
 
-  it("does not trace Syncs", () => {
-    expect(tracer.start(call({}, "RevocationService/SyncRevocations"))).toBeUndefined();
+  it("does not trace Syncs, whether calls or items of a stream", () => {
+    const sync = call({}, "RevocationService/SyncRevocations");
+
+    expect(tracer.start(sync)).toBeUndefined();
+    expect(tracer.startSpan(sync.getPath(), `${PARENT}-01`)).toBeUndefined();
   });
 });

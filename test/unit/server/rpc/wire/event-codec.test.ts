@@ -93,6 +93,8 @@ describe("eventCodec", () => {
         events: EVENTS.map((event) => eventCodec.encodeEvent(event)),
         heads: [revision],
         resets: new Map([["history-forked", [before]]]),
+        unchanged: 0x80_01,
+        nextSyncMs: 980,
       },
       { deploymentId: "deployment", maxStalenessMs: 2500 },
     );
@@ -105,6 +107,7 @@ describe("eventCodec", () => {
     expect(response.resets[0]?.reason).toBe(ResetReason.HISTORY_FORKED);
     expect(response.heads).toHaveLength(1);
     expect(response.ranges).toHaveLength(1);
+    expect(response).toMatchObject({ unchangedPartitions: 0x80_01, nextSyncMs: 980 });
   });
 
   it("preserves an event's kind, trigger and time", () => {
