@@ -1,7 +1,7 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import { batch, createHarness, ended, PARTITION } from "../support/client-harness.js";
-import { authorityError } from "../support/fake-transport.js";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
 import { rev } from "../support/fixtures.js";
 
 describe("the stream", () => {
@@ -87,5 +87,52 @@ describe("the stream", () => {
     old.listener.onMessage(batch(0, 1, ended(1)));
 
     expect(harness.client.status().tombstones).toBe(0);
+  });
+});
+
+describe("a stream that Syncs overtake (P-129)", () => {
+  async function start() {
+    const harness = await createHarness();
+    const { transport, clock } = harness;
+    onTestFinished(() => harness.client.close());
+    transport.syncAt = undefined;
+    let sequence = 0;
+    /** Answers one Sync per second, with a new event or without. */
+    async function answer(...results: ("event" | "none")[]): Promise<void> {
+      for (const result of results) {
+        await clock.advanceAsync(1_000);
+        if (result === "event") sequence += 1;
+        const target = { kind: "session", sessionId: `session-${sequence}` } as const;
+        const { ranges, events } = batch(0, sequence, { ...ended(sequence), target });
+        const heads = allPartitionsAt(0).with(PARTITION, rev(sequence, 1, PARTITION));
+        transport.lastSync.reply.resolve({ ...emptySync(heads), ranges, events });
+        await clock.advanceAsync(0);
+      }
+    }
+    return { transport, answer };
+  }
+
+  it("is replaced after L without a message, and stays open until the new one is", async () => {
+    const { transport, answer } = await start();
+    const old = transport.lastStream;
+    await answer("event", "event", "event");
+    expect(transport.streams).toHaveLength(1);
+
+    await answer("event");
+
+    expect([transport.streams.length, old.isCancelled]).toEqual([2, false]);
+    expect(transport.lastStream.call.sparseProgress).toBe(true);
+    transport.emitOpened();
+    expect(old.isCancelled).toBe(true);
+  });
+
+  it("is kept if it delivers a message meanwhile, or if it is only idle", async () => {
+    const { transport, answer } = await start();
+    await answer("event");
+    transport.emit(batch(0, 1, ended(1)));
+
+    await answer("none", "none", "none", "none", "event");
+
+    expect(transport.streams).toHaveLength(1);
   });
 });

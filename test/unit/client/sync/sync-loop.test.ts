@@ -57,6 +57,25 @@ describe("the Sync loop", () => {
     expect(harness.client.status()).toMatchObject({ state: "fresh", maxStalenessMs: L_MS });
   });
 
+  it.each([
+    [600, 600],
+    [1_100, 1_100],
+    [599, 1_000],
+    [1_111, 1_000],
+  ])("on advice of %i ms, sends the next Sync after %i ms (P-40)", async (nextSyncMs, afterMs) => {
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
+    transport.syncAt = undefined;
+    await clock.advanceAsync(1_100);
+
+    transport.lastSync.reply.resolve({ ...emptySync(allPartitionsAt(0)), nextSyncMs });
+
+    await clock.advanceAsync(afterMs - 101);
+    expect(transport.syncs.length).toBe(2);
+    await clock.advanceAsync(1);
+    expect(transport.syncs.length).toBe(3);
+  });
+
   it("honours the authority's retry-after, up to a maximum", async () => {
     await using harness = await createHarness();
     const { transport, clock } = harness;
@@ -154,6 +173,8 @@ describe("the Sync loop", () => {
     await harness.clock.advanceAsync(0);
 
     expect(harness.transport.syncs.length).toBe(syncCount + 1);
+    // Only the routine Sync may wait for the authority's poll (P-40).
+    expect(harness.transport.syncs.map(({ call }) => call.mayWait)).toEqual([false, true, false]);
   });
 
   it("clears the client's state if another deployment responds", async () => {
