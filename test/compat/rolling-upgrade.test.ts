@@ -54,6 +54,33 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
       applied: "no",
     });
   });
+
+  it("keeps the other's SDK fresh without a failed Sync (P-128)", async () => {
+    const release = new Build(name);
+    const [older, current] = await Promise.all([
+      release.serveRedis(deployment, redis.url),
+      deployment.startAuthorityProcess({ redisUrl: redis.url }),
+    ]);
+    const clients = [
+      connect(await release.loadSdk(), current.address),
+      connect(currentSdk, older.address),
+      connect(currentSdk, `ipv4:${older.address},${current.address}`),
+    ];
+    await Promise.all(clients.map((client) => client.ready()));
+    function failures(): number[] {
+      return clients.map((client) => client.status().counters.syncFailures);
+    }
+    const before = failures();
+    const states = new Set<string>();
+
+    // These Syncs take more than two leases.
+    await eventually(() => {
+      for (const client of clients) states.add(client.status().state);
+      return clients.every((client) => client.status().counters.syncs > 8);
+    });
+
+    expect([states, failures()]).toEqual([new Set(["fresh"]), before]);
+  });
 });
 
 describe("the current SDK at an authority of release 12c9e9ef", async () => {

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import type { Authority } from "#server/authority/create-authority.js";
 import { describe, expect, it } from "vitest";
 
+import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { launch } from "../../kit/reverse-proxies/start-proxy.js";
@@ -198,6 +199,48 @@ describe.each(["nginx", "Envoy"] as const)("writes through %s", (name) => {
     expect(await callsOf("StreamIssuerWrites", ...instances)).toBeGreaterThanOrEqual(3);
     expect(await callsOf("StreamRevokerWrites", ...instances)).toBeGreaterThan(0);
     await Promise.all([writeAll(CONCURRENCY), instances[0].drain()]);
+  });
+});
+
+describe.each(["nginx", "Envoy"] as const)("Syncs through %s (P-128)", (name) => {
+  it("stay on one stream, which is replaced when its instance restarts", async () => {
+    const redis = await deployment.startRedis();
+    const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
+    const address = await startProxy(name, instances);
+    const options = { maxStalenessMs: 3_000 };
+    // Both forms are measured as SyncRevocations, but the proxy spreads unary calls over instances.
+    const unary = deployment.use(new SteppedSdk(address, { ...options, batching: false }));
+    expect(await instanceOfSyncStream(await unary.start(), instances)).toBeUndefined();
+    const sdk = await deployment.use(new SteppedSdk(address, options)).start();
+
+    const serving = await instanceOfSyncStream(sdk, instances, 10);
+
+    expect([serving !== undefined, sdk.syncFailures]).toEqual([true, 0]);
+    expect(await callsOf("StreamSyncs", ...instances)).toBe(1);
+    await serving?.drain();
+    for (let syncs = 0; syncs < 10; syncs += 1) {
+      await sdk.sync();
+      expect(sdk.client.status().state).toBe("fresh");
+    }
+    const running = instances.filter((one) => one !== serving);
+    running.push(await startInstance(redis.url, serving?.port));
+    await eventually(async () => {
+      await sdk.sync();
+      return (await callsOf("StreamSyncs", ...running)) > 0;
+    });
+  });
+});
+
+describe("Syncs through an nginx that refuses their stream (P-128)", () => {
+  it("are unary calls, and none fails", async () => {
+    const instance = await startInstance((await deployment.startRedis()).url);
+    const address = await startProxy("nginx", [instance], "location ~ Syncs$ { return 403; }");
+    const sdk = await deployment.use(new SteppedSdk(address)).start();
+
+    await sdk.sync(5);
+
+    expect([sdk.syncFailures, instance.stats().syncs]).toEqual([0, 6]);
+    expect(await callsOf("StreamSyncs", instance)).toBe(0);
   });
 });
 
