@@ -68,7 +68,9 @@ export class StreamLoop {
     if (attempt === undefined) return;
     const nowMs = this.#context.clock.monotonicMs();
     attempt.silentSinceMs ??= nowMs;
-    if (nowMs - attempt.silentSinceMs >= this.#context.boundMs()) this.#scheduleReopen(0);
+    if (nowMs - attempt.silentSinceMs < this.#context.boundMs()) return;
+    attempt.stream?.redial?.();
+    this.#scheduleReopen(0);
   }
 
   close(): void {

@@ -83,7 +83,8 @@ export function createGrpcTransport(
     },
     watch: (call, listener) => {
       const { ejector } = watch.retries;
-      return openWatch({ client: watch.client(), ejector, streams }, call, listener);
+      const { cancel } = openWatch({ client: watch.client(), ejector, streams }, call, listener);
+      return { cancel, redial: watch.redial };
     },
     connect: () => {
       calls.channel.connect();

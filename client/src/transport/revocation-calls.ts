@@ -66,7 +66,8 @@ export async function sendSync(
 }
 
 /** A watch stream that its transport can take off a replaced channel. */
-export interface OpenWatch extends WatchStream {
+export interface OpenWatch {
+  readonly cancel: WatchStream["cancel"];
   /** Makes the listener open a new stream before it closes this one, as `Goaway` does. */
   readonly retire: () => void;
 }

@@ -22,7 +22,7 @@ import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./chan
 import { DialBudget, Ejector } from "./ejector.js";
 import { RedialingChannel } from "./redialing-channel.js";
 import { withDnsRefresh } from "./refreshing-channel.js";
-import { RetryBudget } from "./retry.js";
+import { type Ejection, RetryBudget } from "./retry.js";
 import { type CallContext, OpenCalls } from "./unary-call.js";
 
 /** The address of the authority, and the clock and randomness of the transport. */
@@ -50,6 +50,8 @@ export interface Routes {
   readonly syncs: CallContext<RevocationServiceClient>;
   readonly watch: Pick<CallContext<SessionServiceClient>, "retries"> & {
     readonly client: () => RevocationServiceClient;
+    /** Replaces the connection, and moves its streams. */
+    readonly redial: () => void;
   };
   /** A successful Sync proves that some instance can use the store. */
   readonly recordSyncSuccess: () => void;
@@ -99,11 +101,6 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
       calls.channel.recordResponseElsewhere(peer, sentAtMs);
       revocations.channel.recordResponseElsewhere(peer, sentAtMs);
     },
-    // The other channels keep their streams on one instance, so they may never meet a failing one.
-    onMoved: () => {
-      for (const { retries } of [calls, revocations])
-        retries.ejector.suspect()?.catch(() => undefined);
-    },
     onReplaced: (sinceMs) => {
       listener.onSyncsLost();
       calls.channel.redialIfSilentSince(sinceMs);
@@ -112,10 +109,13 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
         return;
       }
       // A stream to the same target is probably dead too, and reopening it costs only one call.
-      watch.channel.replace();
-      listener.onWatchMoved();
+      redialWatch();
     },
   });
+  function redialWatch(): void {
+    watch.channel.replace();
+    listener.onWatchMoved();
+  }
   factory.watchFiles();
   return {
     calls: { ...calls, tracer, logger },
@@ -123,6 +123,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
     syncs: { ...syncs, logger },
     watch: {
       retries: watch.retries,
+      redial: redialWatch,
       client: () => {
         const borrowed = { channelOverride: watch.channel.client.getChannel() };
         return factory.client(RevocationServiceClient, watchTarget, borrowed);
@@ -144,6 +145,7 @@ class RouteFactory {
   readonly #security: ChannelSecurity;
   readonly #budget = new RetryBudget();
   readonly #openCalls = new OpenCalls();
+  readonly #ejectors: Pick<Ejection, "suspect">[] = [];
   readonly #closables: { close(): void }[] = [];
 
   constructor(options: RouteOptions) {
@@ -182,12 +184,20 @@ class RouteFactory {
       },
     });
     const direct = directChannel(channel.client.getChannel().getTarget());
-    const ejector = new Ejector({
-      ...{ channel, clock, randomness, onMoved, dials: this.dials },
+    const ejector: Ejector<Client> = new Ejector({
+      ...{ channel, clock, randomness, dials: this.dials },
+      onMoved: () => {
+        onMoved?.();
+        // Streams stay on one instance, so the other channels may not have met the failing one yet.
+        for (const other of this.#ejectors) {
+          if (other !== ejector) other.suspect()?.catch(() => undefined);
+        }
+      },
       openAll: () => dialAll(DEDICATED_CHANNEL),
       openOne: (address) =>
         address === undefined ? dial(target, SINGLE_CHANNEL) : dial(`dns:///${address}`, direct),
     });
+    this.#ejectors.push(ejector);
     this.#closables.push(ejector, channel);
     const retries = { clock, randomness, budget: this.#budget, ejector };
     return { channel, open: this.#openCalls, retries, serviceKey: this.#security.serviceKey };

@@ -9,6 +9,7 @@ import {
 } from "@coatcheck/proto";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 
+import type { Timer } from "../base/clock.js";
 import { type SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
 import { SyncItems } from "./sync-items.js";
@@ -97,6 +98,7 @@ class SyncStream {
   #state: "open" | "retiring" | "closed" = "open";
   #sentBytes = 0;
   #settle: Settle | undefined;
+  #closeTimer: Timer | undefined;
 
   constructor(context: Context) {
     const { clock, randomness } = context.retries;
@@ -176,12 +178,13 @@ class SyncStream {
     }
     this.#state = "closed";
     this.#call.end();
-    this.#context.retries.clock.setTimer(CONFIRM_MIN_MS, this.#cancel);
+    this.#closeTimer = this.#context.retries.clock.setTimer(CONFIRM_MIN_MS, this.#cancel);
   }
 
   readonly #cancel = (): void => {
     this.#state = "closed";
     this.#context.open.delete(this.#cancel);
+    this.#closeTimer?.cancel();
     this.#call.cancel();
     this.#settle?.(undefined);
   };

@@ -365,6 +365,8 @@ export interface WatchListener {
 export interface WatchStream {
   /** Cancels the stream. No callback is called afterwards, not even `onEnd`. */
   cancel(): void;
+  /** Makes later streams use a new connection, because this one may be dead. */
+  redial?(): void;
 }
 
 /**

@@ -2871,7 +2871,7 @@ export interface StreamSyncsRequest_Item {
 }
 export const StreamSyncsRequest_Item = coatcheck_v1_revocation_service.StreamSyncsRequest_Item as MessageFns<StreamSyncsRequest_Item>;
 
-/** Results of Syncs on a StreamSyncs stream. The first response has none, and confirms the stream. */
+/** Results of Syncs on a StreamSyncs stream. A first response confirms the stream at once. */
 export interface StreamSyncsResponse {
   /** The results that have become ready since the previous response. */
   items: StreamSyncsResponse_Item[];

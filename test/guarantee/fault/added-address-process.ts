@@ -26,7 +26,7 @@ async function work(seconds: number): Promise<void> {
     // A routine Sync waits for the authority's poll in real time, so this clock must wait too.
     await eventually(() => {
       const { counters, syncAgeMs } = service.status();
-      return counters.syncs === syncs || syncAgeMs === 0;
+      return counters.syncs === syncs || (syncAgeMs ?? Infinity) <= STEP_SECONDS * 1_000;
     });
   }
   process.send?.(service.status().counters.streamsOpened);

@@ -86,8 +86,12 @@ async function callsTo(host: string): Promise<Record<string, number>> {
     creates: await metric(host, "coatcheck_sessions_created_total"),
     validations: await metric(host, "coatcheck_validations_total"),
     revocations: await metric(host, "coatcheck_sessions_ended_total"),
-    syncs: await metric(host, "coatcheck_syncs_total"),
   };
+}
+
+/** The Sync stream leaves a removed address at once, but finds an added one only later (P-128). */
+async function countSyncs(): Promise<number[]> {
+  return await Promise.all([FIRST, SECOND].map((host) => metric(host, "coatcheck_syncs_total")));
 }
 
 describe("a DNS name", () => {
@@ -117,8 +121,12 @@ describe("a DNS name", () => {
     addresses = [SECOND];
     await work(60);
     const before = await callsTo(FIRST);
+    const [syncsBefore = 0, otherSyncsBefore = 0] = await countSyncs();
     await work(20);
 
     expect(await callsTo(FIRST)).toEqual(before);
+    const [syncs, otherSyncs] = await countSyncs();
+    expect(syncs).toBe(syncsBefore);
+    expect(otherSyncs).toBeGreaterThan(otherSyncsBefore);
   });
 });

@@ -95,6 +95,16 @@ async function expectNoFailures(service: SessionClient): Promise<void> {
   await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
 }
 
+/** An idle client keeps its streams, and so meets a failing instance only with a call. None fails. */
+async function useUntilEjected(service: SessionClient): Promise<void> {
+  const endsAtMs = performance.now() + 30_000;
+  while (failing.fromSdk.connectionCount > 0 && performance.now() < endsAtMs) {
+    await useOnce(service);
+    await service.list("ada");
+  }
+  expect(failing.fromSdk.connectionCount).toBe(0);
+}
+
 describe.each([
   { topology: "two addresses", target: bothAddresses },
   { topology: "one load-balanced address", target: oneAddress },
@@ -110,7 +120,7 @@ describe.each([
       await storeCheckReturns("NOT_SERVING", failing);
 
       await expectNoFailures(service);
-      await eventually(() => failing.fromSdk.connectionCount === 0);
+      await useUntilEjected(service);
       expect(service.status().counters.resets).toEqual({ first: 16 });
     },
   );
@@ -156,7 +166,7 @@ describe("an SDK that has ejected an instance", () => {
     await storeCheckReturns("NOT_SERVING", failing);
     const service = open(`ipv4:${other.fromSdk.address},${failing.fromSdk.address}`);
     await expectNoFailures(service);
-    await eventually(() => failing.fromSdk.connectionCount === 0);
+    await useUntilEjected(service);
 
     (fault === "loses Redis" ? other.toRedis : other.fromSdk).cut();
     failing.toRedis.heal();
@@ -170,7 +180,7 @@ describe("an SDK that has ejected an instance", () => {
     await storeCheckReturns("NOT_SERVING", failing);
     const service = open(await bothAddresses());
     await expectNoFailures(service);
-    await eventually(() => failing.fromSdk.connectionCount === 0);
+    await useUntilEjected(service);
 
     const { acceptedCount } = failing.fromSdk;
     while (failing.fromSdk.acceptedCount < acceptedCount + 3) await useOnce(service);

@@ -435,7 +435,7 @@ export interface StreamSyncsRequest_Item {
     | undefined;
 }
 
-/** Results of Syncs on a StreamSyncs stream. The first response has none, and confirms the stream. */
+/** Results of Syncs on a StreamSyncs stream. A first response confirms the stream at once. */
 export interface StreamSyncsResponse {
   /** The results that have become ready since the previous response. */
   items?:
