@@ -7,20 +7,25 @@ export interface Memory {
   readonly rss: number;
 }
 
+/** The Node flags that `readMemory` needs. They do not change a process's use of CPU. */
+export const PROBE_FLAGS = [
+  "--expose-gc",
+  `--import=${new URL("processes/memory-probe.mjs", import.meta.url).href}`,
+];
+
 /**
- * The Node flags that `readMemory` needs. Each semi-space is fixed at 16 MB, because V8's resizing
+ * The flags for finding leaks. Each semi-space is fixed at 16 MB, because V8's resizing
  * would hide a leak. Every full collection compacts, so that fragmentation does not count as
  * growth.
  */
 export const MEMORY_FLAGS = [
-  "--expose-gc",
+  ...PROBE_FLAGS,
   "--compact-on-every-full-gc",
   "--min-semi-space-size=16",
   "--max-semi-space-size=16",
-  `--import=${new URL("processes/memory-probe.mjs", import.meta.url).href}`,
 ];
 
-/** Forces garbage collection in a process that has `MEMORY_FLAGS`, and reads its memory use. */
+/** Forces garbage collection in a process that has `PROBE_FLAGS`, and reads its memory use. */
 export async function readMemory(child: Child): Promise<Memory> {
   const nth = child.stdout.match(/^memory /gm)?.length ?? 0;
   if (!child.hasEnded) process.kill(child.pid, "SIGUSR2");

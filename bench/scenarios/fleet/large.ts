@@ -1,4 +1,4 @@
-import { MEMORY_FLAGS, readMemory } from "../../load/memory.js";
+import { PROBE_FLAGS, readMemory } from "../../load/memory.js";
 import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
@@ -36,7 +36,7 @@ export const scenario: Scenario = {
     const redis = await startRedis(bench);
     const { address, child } = await startAuthority(bench, redis, {
       limits: { ...(bench.quick ? {} : DEFAULT_LIMITS), connections_max: CONNECTIONS_MAX },
-      nodeArgs: MEMORY_FLAGS,
+      nodeArgs: PROBE_FLAGS,
     });
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
     const pinning = pinToCores(

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Memory, MEMORY_FLAGS, readMemory } from "../../load/memory.js";
+import { type Memory, PROBE_FLAGS, readMemory } from "../../load/memory.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { type BuildOptions, RELEASE } from "../../runner/builds.js";
@@ -128,7 +128,7 @@ export const scenario: Scenario = {
 
 async function runRound(bench: Bench, plan: Plan, build: BuildOptions["build"]): Promise<Round> {
   const redis = await startRedis(bench);
-  const { address, child } = await startAuthority(bench, redis, { build, nodeArgs: MEMORY_FLAGS });
+  const { address, child } = await startAuthority(bench, redis, { build, nodeArgs: PROBE_FLAGS });
   const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"], build });
   const pinning = pinToCores(
     { "the authority": child.pid },

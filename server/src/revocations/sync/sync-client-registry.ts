@@ -27,7 +27,7 @@ const IDLE_MS_MAX = 60_000;
 /** The data that a Sync reports about the client that sent it. */
 export interface SyncReport {
   readonly identity: WatcherIdentity;
-  readonly position: readonly Revision[];
+  readonly position: { values(): Iterable<Revision> };
   /** True if any of the client's call sites accepts stale results. */
   readonly staleAllowed: boolean;
   /** The number of stale results that the client has accepted since its last Sync. */
@@ -36,12 +36,12 @@ export interface SyncReport {
 
 /** An SDK client that sent a Sync to this authority instance within the last minute. */
 export interface SyncClient extends SyncReport {
+  readonly position: readonly Revision[];
   readonly lastSyncAgeMs: number;
 }
 
-interface LastSync extends SyncReport {
-  readonly atMs: number;
-}
+/** Updated in place, because an object that lives until the next Sync is costly to collect. */
+type LastSync = { -readonly [Field in keyof SyncReport]: SyncReport[Field] } & { atMs: number };
 
 /** One caller's clients by key, least recently seen first. */
 type Clients = Map<string, LastSync>;
@@ -51,6 +51,8 @@ export class SyncClientRegistry {
   readonly #clock: Clock;
   readonly #isStreaming: (key: string) => boolean;
   readonly #callers = new Map<string, Clients>();
+  /** All renewals of a stream have the same identity object. */
+  readonly #keys = new WeakMap<WatcherIdentity, string>();
   #size = 0;
 
   /** `isStreaming` receives a client's `clientKey`. */
@@ -62,20 +64,19 @@ export class SyncClientRegistry {
   /** Records a successful Sync. */
   record(report: SyncReport): void {
     const { caller } = report.identity;
-    const key = clientKey(report.identity);
+    let key = this.#keys.get(report.identity);
+    if (key === undefined) this.#keys.set(report.identity, (key = clientKey(report.identity)));
     const callerClients = this.#callers.get(caller) ?? new Map<string, LastSync>();
     this.#callers.set(caller, callerClients);
     const before = callerClients.get(key);
+    const last = before ?? { ...report, staleAccepts: 0, atMs: 0 };
+    last.position = report.position;
+    last.staleAllowed = report.staleAllowed;
+    // The counts are untrusted, so cap their sum at a safe integer.
+    last.staleAccepts = Math.min(report.staleAccepts + last.staleAccepts, Number.MAX_SAFE_INTEGER);
+    last.atMs = this.#clock.monotonicMs();
     this.#delete(callerClients, key);
-    callerClients.set(key, {
-      ...report,
-      // The counts are untrusted, so cap their sum at a safe integer.
-      staleAccepts: Math.min(
-        report.staleAccepts + (before?.staleAccepts ?? 0),
-        Number.MAX_SAFE_INTEGER,
-      ),
-      atMs: this.#clock.monotonicMs(),
-    });
+    callerClients.set(key, last);
     this.#size += 1;
     if (before === undefined) this.#evictIdle();
     if (callerClients.size > CLIENTS_PER_CALLER_MAX) this.#evictOne(callerClients);
@@ -89,6 +90,7 @@ export class SyncClientRegistry {
     return [...this.#callers.values()].flatMap((clients) =>
       [...clients.values()].map(({ atMs, ...report }) => ({
         ...report,
+        position: [...report.position.values()],
         lastSyncAgeMs: nowMs - atMs,
       })),
     );

@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/clock.js";
+import { PARTITION_COUNT } from "../../session/partition.js";
 import { compareRevisions, laterRevision, type Revision } from "../../session/revision.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import { entriesAfter } from "../log/event-frame.js";
@@ -62,6 +63,9 @@ export interface SyncResult {
   readonly nextSyncMs: number;
 }
 
+/** The value of `unchanged` if it has every partition. */
+export const ALL_UNCHANGED = 2 ** PARTITION_COUNT - 1;
+
 const NONE = [] as const;
 const NO_RESETS: SyncResult["resets"] = new Map();
 
@@ -99,7 +103,7 @@ export async function buildSyncResult(
       events: NONE,
       heads: NONE,
       resets: NO_RESETS,
-      unchanged: 2 ** heads.size - 1,
+      unchanged: ALL_UNCHANGED,
       nextSyncMs,
     };
   }

@@ -12,12 +12,15 @@ import { type ParsedSync, parseSync, serveSync } from "./sync-revocations.js";
 
 const { path } = RevocationServiceService.syncRevocations;
 
-/** The last item that succeeded, which a renewal continues. */
+/**
+ * The last item that succeeded, which a renewal continues. It is updated in place, because an object
+ * that lives until the next renewal is costly to collect.
+ */
 interface PreviousSync {
-  readonly id: number;
-  readonly caller: Caller;
-  readonly tenantIds: string[];
-  readonly sync: ParsedSync;
+  id: number;
+  caller: Caller;
+  tenantIds: string[];
+  sync: ParsedSync;
 }
 
 /**
@@ -62,7 +65,10 @@ export class SyncStreamItems {
   }
 
   async #sync(request: SyncRevocationsRequest, call: ItemCall): Promise<Buffer> {
-    return await this.#serve(await parseSync(this.#context, request, call), request, call);
+    const sync = await parseSync(this.#context, request, call);
+    const response = await serveSync(this.#context, { sync, request }, call);
+    this.#remember(sync, request, call);
+    return response;
   }
 
   async #renew(request: SyncRevocationsRequest, call: ItemCall): Promise<Buffer> {
@@ -78,22 +84,28 @@ export class SyncStreamItems {
       throw new RpcError("DRAINING", "The caller's allowed tenants have changed; send a full Sync");
     }
     enforceRules(SYNC_RULES, request);
-    const { hub, clock } = this.#context;
+    let { sync } = previous;
     const deploymentId = await this.#context.deploymentId();
-    requireDeployment(previous.sync.deploymentId, deploymentId);
-    let { position } = previous.sync;
-    if (request.position.length > 0) {
+    requireDeployment(sync.deploymentId, deploymentId);
+    if (request.position.length > 0 || !sync.isRenewal) {
+      const { hub, clock } = this.#context;
       const moved = parsePosition(request, { clock, deploymentId, heads: hub.heads(), caller });
-      position = new Map([...position, ...moved]);
+      sync = { ...sync, position: new Map([...sync.position, ...moved]), isRenewal: true };
     }
-    const { identity, filter } = previous.sync;
-    const sync = { identity, filter, position, deploymentId, isRenewal: true };
-    return await this.#serve(sync, request, call);
+    const response = await serveSync(this.#context, { sync, request }, call);
+    this.#remember(sync, request, call);
+    return response;
   }
 
-  async #serve(sync: ParsedSync, request: SyncRevocationsRequest, call: ItemCall): Promise<Buffer> {
-    const response = await serveSync(this.#context, { sync, request }, call);
-    this.#previous = { id: call.id, caller: call.caller, tenantIds: request.tenantIds, sync };
-    return response;
+  #remember(
+    sync: ParsedSync,
+    { tenantIds }: SyncRevocationsRequest,
+    { id, caller }: ItemCall,
+  ): void {
+    const previous = (this.#previous ??= { id, caller, tenantIds, sync });
+    previous.id = id;
+    previous.caller = caller;
+    previous.tenantIds = tenantIds;
+    previous.sync = sync;
   }
 }

@@ -1,6 +1,11 @@
 import type { SyncRevocationsRequest } from "@coatcheck/proto";
 
-import { buildSyncResult } from "../../revocations/sync/sync-result.js";
+import {
+  ALL_UNCHANGED,
+  buildSyncResult,
+  type SyncResult,
+} from "../../revocations/sync/sync-result.js";
+import type { Revision } from "../../session/revision.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { SYNC_RULES } from "../validation/watch-rules.js";
@@ -50,14 +55,9 @@ export async function serveSync(
   const staleAccepts = Number(request.staleAccepts);
   counters.syncs += 1;
   counters.staleAccepts += staleAccepts;
-  // The client's position after it has applied the response.
-  const reached = result.ranges.map(({ through }) => through);
-  for (const revision of position.values()) {
-    if ((result.unchanged & (1 << revision.partition)) !== 0) reached.push(revision);
-  }
   syncClients.record({
     identity,
-    position: reached,
+    position: positionAfter(result, position),
     staleAllowed: request.staleAllowed,
     staleAccepts,
   });
@@ -67,4 +67,16 @@ export async function serveSync(
     // Read the bound again, because the pulls for this response may have changed the incident mode.
     maxStalenessMs: incidents.maxStalenessMs,
   });
+}
+
+/** Returns the client's log position after it has applied the response. */
+function positionAfter(
+  { ranges, unchanged }: SyncResult,
+  position: Subscription["position"],
+): { values(): Iterable<Revision> } {
+  if (unchanged === ALL_UNCHANGED) return position;
+  const same = [...position.values()].filter(
+    ({ partition }) => (unchanged & (1 << partition)) !== 0,
+  );
+  return [...ranges.map(({ through }) => through), ...same];
 }

@@ -136,6 +136,7 @@ class RedisStore implements Store {
   readonly #senderTag = createSenderTag();
   readonly #sweeper: RevocationSweeper;
   readonly #held: HeldRecords;
+  #reapedInRound = 0;
   #reapTimer: Timer | undefined;
   #hasStarted = false;
   #closed = false;
@@ -409,14 +410,26 @@ class RedisStore implements Store {
       if (isDue || this.#permissions.isDue) await this.#permissions.check();
     }
     await this.#connections.prepare();
+    // Steps with work take turns, so that they do not block Redis. Idle ones share a round trip.
+    const isIdle = this.#reapedInRound === 0;
+    this.#reapedInRound = 0;
+    const rounds: Promise<void>[] = [];
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       // A failure in one partition, such as a moving slot, must not stop the reaping of the others.
-      await this.#reapPartition(partition).catch(ignore);
+      const round = this.#reapPartition(partition).catch(ignore);
+      if (isIdle) rounds.push(round);
+      else await round;
     }
+    await Promise.all(rounds);
   }
 
   async #reapPartition(partition: number): Promise<void> {
-    if (await reapRound(this.sessions, partition)) {
+    const reap: SessionStore["reap"] = async (...step) => {
+      const reaped = await this.sessions.reap(...step);
+      this.#reapedInRound += reaped;
+      return reaped;
+    };
+    if (await reapRound({ reap }, partition)) {
       await catchUpOnAudit(this.#connections.calls, partition, this.#retentions());
     }
   }
