@@ -11,7 +11,7 @@ import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
-const FULL = { sizes: [100, 500], warmUpMs: 45_000, settleMs: 10_000, measureMs: 20_000 } as const;
+const FULL = { sizes: [100, 500], warmUpMs: 40_000, settleMs: 10_000, measureMs: 20_000 } as const;
 const QUICK = { sizes: [5, 20], warmUpMs: 100, settleMs: 100, measureMs: 1_200 } as const;
 const ROUNDS = 3;
 const CURRENT = "this build";
