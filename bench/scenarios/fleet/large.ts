@@ -1,5 +1,6 @@
 import { PROBE_FLAGS, readMemory } from "../../load/memory.js";
 import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
+import type { LeanClients } from "../../load/processes/lean-clients.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { pinToCores } from "../../runner/cores.js";
@@ -9,8 +10,8 @@ import type { Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { cost, count } from "../../runner/statistics.js";
 
-const FULL = { clients: 5_000, rounds: 10, seconds: 60 };
-const QUICK = { clients: 20, rounds: 1, seconds: 2 };
+const FULL = { full: 1_000, lean: 4_000, rounds: 10, seconds: 60 };
+const QUICK = { full: 10, lean: 10, rounds: 1, seconds: 2 };
 const CONNECTIONS_MAX = 15_000;
 const ROWS = [
   "Authority CPU",
@@ -32,21 +33,25 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const { clients, rounds, seconds } = bench.quick ? QUICK : FULL;
+    const { full, lean, rounds, seconds } = bench.quick ? QUICK : FULL;
     const redis = await startRedis(bench);
     const { address, child } = await startAuthority(bench, redis, {
       limits: { ...(bench.quick ? {} : DEFAULT_LIMITS), connections_max: CONNECTIONS_MAX },
       nodeArgs: PROBE_FLAGS,
     });
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
+    const others = await startRemote<LeanClients>(bench, "lean-clients", { args: [address] });
+    const pids = [sdks.child.pid, others.child.pid];
     const pinning = pinToCores(
       { "the authority": child.pid, Redis: redis.pid },
-      { "the clients": sdks.child.pid },
+      { "the clients": pids },
     );
-    const processes = { server: child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
+    const processes = { server: child.pid, Redis: redis.pid, SDKs: pids };
     const empty = await readMemory(child);
-    bench.progress(`starting ${clients} clients`);
-    await sdks.call("growTo", clients);
+    bench.progress(`starting ${full + lean} clients`);
+    await others.call("growTo", lean);
+    await sdks.call("growTo", full);
+    const leanBefore = await others.call("counters");
     const before = await sdks.call("counters");
     const results: { checks: number; notFresh: number; cpuUs: Record<string, number> }[] = [];
     while (results.length < rounds) {
@@ -60,7 +65,8 @@ export const scenario: Scenario = {
       );
     }
     const after = await sdks.call("counters");
-    const full = await readMemory(child);
+    const leanAfter = await others.call("counters");
+    const loaded = await readMemory(child);
     function total(name: "checks" | "notFresh"): number {
       return results.reduce((sum, result) => sum + result[name], 0);
     }
@@ -70,19 +76,25 @@ export const scenario: Scenario = {
     return {
       figures: [
         {
-          ...count("Checks that found a client not fresh", total("notFresh")),
+          ...count(
+            "Expired leases among 5,000 idle clients",
+            total("notFresh") + leanAfter.lapses - leanBefore.lapses,
+          ),
           target: { atMost: 0 },
         },
         cost("Authority CPU", "cores", cores("server")),
         cost("Redis CPU", "cores", cores("Redis")),
         cost("CPU of all clients", "cores", cores("SDKs")),
-        cost("Authority memory for the clients", "MB", [(full.rss - empty.rss) / 1e6]),
-        count("Syncs", after.syncs - before.syncs),
-        count("Failed Syncs", after.syncFailures - before.syncFailures),
+        cost("Authority memory for the clients", "MB", [(loaded.rss - empty.rss) / 1e6]),
+        count("Syncs", after.syncs - before.syncs + leanAfter.syncs - leanBefore.syncs),
+        count(
+          "Failed Syncs",
+          after.syncFailures - before.syncFailures + leanAfter.lateSyncs - leanBefore.lateSyncs,
+        ),
       ],
       notes: [
-        `One process runs ${formatNumber(clients)} complete SDK clients with the default L of 3 s, and reads each one's state once a second (${total("checks").toLocaleString("en-US")} checks). ${pinning}`,
-        `The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and all share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
+        `One core cannot run 5,000 complete SDK clients. One process therefore runs ${formatNumber(full)} of them, and reads each one's state once a second (${total("checks").toLocaleString("en-US")} checks). Another runs ${formatNumber(lean)} lean clients, which hold the same connections and streams, send the same renewals and pings, and count every lease that expires. L is the default of 3 s. ${pinning}`,
+        `The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
       ],
     };
   },

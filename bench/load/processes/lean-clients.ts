@@ -1,0 +1,143 @@
+// Idle clients that send the same messages as the SDK, but use Node's HTTP/2 directly and cache
+// nothing. Any response other than "nothing has changed" ends the process.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+
+import * as wire from "@coatcheck/proto";
+
+import { runConcurrently } from "../../runner/concurrency.js";
+import { TENANT } from "../../runner/seed.js";
+import { serveCalls } from "./serve-calls.js";
+
+const { streamSyncs, watchRevocations } = wire.RevocationServiceService;
+const { sync: SYNC, renewal: RENEWAL } = wire.ITEM_FIELDS;
+const BOUND_MS = 3_000;
+const TIMEOUT_MS = BOUND_MS / 4;
+const KEEPALIVE_MS = 20_000;
+const LIFETIME_MIN_MS = 180_000;
+const ALL_PARTITIONS = 0xffff;
+const PREFIX_BYTES = 5;
+const RESULT_FIELDS = new Set([wire.ITEM_STATUS_FIELD, SYNC, RENEWAL]);
+const RENEWAL_REQUEST = encodeSync({ mayWait: true });
+
+const [address = ""] = process.argv.slice(2);
+const clients: LeanClient[] = [];
+const counts = { syncs: 0, lateSyncs: 0, lapses: 0 };
+
+function encodeSync(request: Partial<wire.SyncRevocationsRequest>): Uint8Array {
+  return wire.encodeItem(wire.SyncRevocationsRequest, wire.SyncRevocationsRequest.create(request));
+}
+
+function withPrefix(message: Uint8Array): Buffer {
+  const bytes = Buffer.concat([Buffer.alloc(PREFIX_BYTES), message]);
+  bytes.writeUInt32BE(message.length, 1);
+  return bytes;
+}
+
+function call(session: ClientHttp2Session, path: string): ClientHttp2Stream {
+  const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc" };
+  return session.request({ ...headers, te: "trailers" });
+}
+
+class LeanClient {
+  /** When the Sync was sent that gave the current lease. */
+  leasedAtMs = Infinity;
+  readonly #syncs = connect(`http://${address}`);
+  readonly #identity = { tenantIds: [TENANT], clientName: "lean", instanceId: `${clients.length}` };
+  #position: Pick<wire.SyncRevocationsRequest, "position" | "deploymentId"> | undefined;
+  #stream = this.#openStream();
+  #replaceAtMs = 0;
+  #id = 0;
+  #sentAtMs = 0;
+
+  async start(): Promise<void> {
+    const session = connect(`http://${address}`);
+    const request = wire.WatchRevocationsRequest.create({
+      ...this.#identity,
+      sparseProgress: true,
+    });
+    const watch = call(session, watchRevocations.path).on("close", () => {
+      assert.fail("A watch stream has ended");
+    });
+    watch.end(withPrefix(wire.encodeItem(wire.WatchRevocationsRequest, request)));
+    await once(watch, "data");
+    watch.resume();
+    setInterval(() => session.ping(() => undefined), KEEPALIVE_MS);
+    this.#replaceAtMs = performance.now() + LIFETIME_MIN_MS * (1 + Math.random());
+    this.#send();
+  }
+
+  #openStream(): ClientHttp2Stream {
+    let unread: Buffer = Buffer.alloc(0);
+    return call(this.#syncs, streamSyncs.path).on("data", (chunk: Buffer) => {
+      unread = unread.length === 0 ? chunk : Buffer.concat([unread, chunk]);
+      while (unread.length >= PREFIX_BYTES) {
+        const end = PREFIX_BYTES + unread.readUInt32BE(1);
+        if (unread.length < end) return;
+        const { items } = wire.decodeResultFrames(
+          unread.subarray(PREFIX_BYTES, end),
+          RESULT_FIELDS,
+        );
+        unread = unread.subarray(end);
+        for (const item of items) this.#receive(item);
+      }
+    });
+  }
+
+  readonly #send = (): void => {
+    const mayWait = this.#position !== undefined;
+    // The first Sync has no position, so a complete request must follow it too.
+    const request =
+      this.#id < 2
+        ? { field: SYNC, bytes: encodeSync({ ...this.#identity, ...this.#position, mayWait }) }
+        : { field: RENEWAL, bytes: RENEWAL_REQUEST };
+    const item = { id: ++this.#id, ...request, timeoutMs: TIMEOUT_MS, traceparent: "" };
+    this.#sentAtMs = performance.now();
+    this.#stream.write(withPrefix(wire.encodeRequestFrames([item])));
+  };
+
+  #receive({ id, field, bytes }: wire.ResultFrame): void {
+    const nowMs = performance.now();
+    assert.equal(id, this.#id);
+    counts.syncs += 1;
+    const isFailure = field === wire.ITEM_STATUS_FIELD;
+    if (isFailure || nowMs - this.#sentAtMs > TIMEOUT_MS) counts.lateSyncs += 1;
+    const response = isFailure ? undefined : wire.SyncRevocationsResponse.decode(bytes);
+    const isComplete =
+      response?.unchangedPartitions === ALL_PARTITIONS || response?.heads.length === 16;
+    if (isComplete) {
+      assert.equal(response.events.length, 0);
+      this.#position ??= { position: response.heads, deploymentId: response.deploymentId };
+      if (nowMs - this.leasedAtMs > BOUND_MS) counts.lapses += 1;
+      this.leasedAtMs = this.#sentAtMs;
+    }
+    if (!isComplete || nowMs >= this.#replaceAtMs) {
+      this.#stream.end();
+      this.#stream = this.#openStream();
+      this.#id = 0;
+      this.#replaceAtMs = nowMs + LIFETIME_MIN_MS * (1 + Math.random());
+    }
+    const advisedMs = response?.nextSyncMs ?? 0;
+    const intervalMs = advisedMs > 0 ? advisedMs : (BOUND_MS / 3) * (0.9 + Math.random() / 5);
+    setTimeout(this.#send, isComplete ? this.#sentAtMs + intervalMs - nowMs : 50);
+  }
+}
+
+const calls = {
+  async growTo(count: number) {
+    await runConcurrently({ count: count - clients.length, width: 20 }, async () => {
+      const client = new LeanClient();
+      clients.push(client);
+      await client.start();
+    });
+  },
+  /** `lapses` counts the leases that expired, including those that have not been renewed since. */
+  counters() {
+    const expired = clients.filter(({ leasedAtMs }) => performance.now() - leasedAtMs > BOUND_MS);
+    return { ...counts, lapses: counts.lapses + expired.length };
+  },
+};
+export type LeanClients = typeof calls;
+serveCalls(calls);
