@@ -75,6 +75,7 @@ export class Backpressure {
   readonly #loweredLimits = new Set<StreamLimit>();
   #outstanding = 0;
   #samplesSinceFlood = Infinity;
+  #samplesSinceLateCall = Infinity;
 
   constructor(limits: BackpressureLimits, clock: Clock) {
     this.#limits = limits;
@@ -135,7 +136,10 @@ export class Backpressure {
       cost: 1,
       start: (waitedMs) => {
         reads.waitedMs = waitedMs;
-        return !isClosed(stream) && startLate(call, waitedMs, timeoutMs);
+        if (isClosed(stream)) return false;
+        const isStarted = startLate(call, waitedMs, timeoutMs);
+        if (!isStarted) this.#samplesSinceLateCall = 0;
+        return isStarted;
       },
       refuse: () => {
         if (!isClosed(stream)) call.refuse();
@@ -149,6 +153,7 @@ export class Backpressure {
     const ownRatio = Math.max(this.queue.delayMs, eventLoopMs) / queueDelayTargetMs;
     this.budget.adapt(Math.max(ownRatio, storeMs / (storeWaitMaxMs * STORE_FRACTION)));
     this.#samplesSinceFlood += 1;
+    this.#samplesSinceLateCall += 1;
     for (const limit of this.#loweredLimits) {
       this.#advertise(limit, false);
       if (!limit.isLowered) this.#loweredLimits.delete(limit);
@@ -179,7 +184,9 @@ export class Backpressure {
     if (kind === "budgeted") this.budget.markActive(limit);
     const isFlood = this.#outstanding >= FLOOD_CALLS;
     if (isFlood && this.#samplesSinceFlood > 0) this.#onFlood();
-    this.#advertise(limit, kind === "budgeted" && (isFlood || limit.isFull));
+    // Once calls expire in the queue, no client may ever fill its limit or cause a flood.
+    const isLosingCalls = this.#samplesSinceLateCall <= 1;
+    this.#advertise(limit, kind === "budgeted" && (isFlood || isLosingCalls || limit.isFull));
     if (limit.isLowered) this.#loweredLimits.add(limit);
   }
 

@@ -106,6 +106,24 @@ describe("a connection's stream limit", () => {
     expect(await limitOf(client)).toBe(128);
   });
 
+  it("falls before it is used up once a call has waited too long in the queue", async () => {
+    const client = await open();
+    send(client, 200);
+    await eventually(() => started.length === 200);
+    for (let count = 0; count < 2; count += 1)
+      backpressure.sample({ eventLoopMs: 500, storeMs: 0 });
+    onArrival = () => {
+      clock.advance(600);
+    };
+    send(client, 1, { ":path": "/queued", "grpc-timeout": "1S" });
+    await eventually(() => refused.length === 1);
+    expect(await limitOf(client)).toBe(256);
+
+    send(client, 1);
+    await eventually(() => started.length === 201);
+    expect(await limitOf(client)).toBe(128);
+  });
+
   it("falls at once in a flood, except on a connection that carries only revocations", async () => {
     const [idle, revoker] = [await open(), await open()];
     for (let count = 1; count <= 10; count += 1) {
