@@ -200,7 +200,7 @@ describe("ListWatchers", () => {
   it("keeps pages of the longest names within gRPC's size limit, and lists each watcher once", async () => {
     const { api: freshApi } = await deployment.startAuthority();
     const name = "\u{1f9e5}".repeat(32);
-    const instanceIds = Array.from({ length: 5000 }, (_, index) => `${index}`.padEnd(128, "x"));
+    const instanceIds = Array.from({ length: 6000 }, (_, index) => `${index}`.padEnd(128, "x"));
     for (let from = 0; from < instanceIds.length; from += 250) {
       await Promise.all(
         instanceIds.slice(from, from + 250).map((instanceId) =>
@@ -222,9 +222,9 @@ describe("ListWatchers", () => {
       pageToken = page.nextPageToken;
     }
 
-    expect(first.totalSize).toBe(2500);
-    // The caller's least recently seen watchers, the first half, are evicted.
-    expect(all.map(({ instanceId }) => instanceId).sort()).toEqual(instanceIds.slice(2500).sort());
+    expect(first.totalSize).toBe(5000);
+    // The caller's least recently seen watchers are evicted.
+    expect(all.map(({ instanceId }) => instanceId).sort()).toEqual(instanceIds.slice(1000).sort());
     // A page of 4,000 of the largest entries is below the default message limit of gRPC clients.
     const bytes = Math.max(...all.map((watcher) => Watcher.encode(watcher).finish().length));
     expect(4000 * bytes).toBeLessThan(4 * 1024 * 1024);

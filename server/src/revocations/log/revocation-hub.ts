@@ -200,6 +200,13 @@ export class RevocationHub {
 }
 
 /**
+ * A timer this late shows that the process was busy, so the store's replies may only be unread. The
+ * wait is then extended a few times. Failing every Sync would make a large fleet retry at once.
+ */
+const TIMER_LATE_MS = 10;
+const EXTENSIONS_MAX = 3;
+
+/**
  * Collects the results by index until all promises have settled or `timeoutMs` has elapsed.
  * Rejected and late promises are omitted.
  */
@@ -213,7 +220,15 @@ export async function collectWithTimeout<Value>(
     return results;
   }
   await new Promise<void>((resolve) => {
-    const timer = clock.setTimer(timeoutMs, resolve);
+    let extensions = 0;
+    let timer = startTimer(timeoutMs);
+    function startTimer(delayMs: number): Timer {
+      const lateAtMs = clock.monotonicMs() + delayMs + TIMER_LATE_MS;
+      return clock.setTimer(delayMs, () => {
+        if (clock.monotonicMs() < lateAtMs || ++extensions > EXTENSIONS_MAX) resolve();
+        else timer = startTimer(TIMER_LATE_MS);
+      });
+    }
     for (const [index, promise] of promises.entries()) {
       promise
         .then((value) => {

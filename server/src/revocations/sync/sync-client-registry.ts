@@ -16,7 +16,7 @@ import { clientKey, type WatcherIdentity } from "../stream/watcher-types.js";
 const CLIENTS_MAX = 10_000;
 
 /** The maximum per caller, so that one caller that invents ids cannot fill the table. */
-const CLIENTS_PER_CALLER_MAX = 2500;
+const CLIENTS_PER_CALLER_MAX = 5000;
 
 /** The clients that one eviction checks for a stream. In a large fleet, every Sync evicts one. */
 const EVICTION_CHECKS_MAX = 32;

@@ -80,19 +80,19 @@ describe("recently synced clients", () => {
     expect(registry.list()).toMatchObject([{ identity: { instanceId: "b" } }]);
   });
 
-  it("are limited to 2,500 per caller, evicting the least recently synced", () => {
-    flood(2500);
+  it("are limited to 5,000 per caller, evicting the least recently synced", () => {
+    flood(5000);
     registry.record(report("i0"));
     registry.record(report("one more"));
 
     const left = names();
-    expect(left.size).toBe(2500);
+    expect(left.size).toBe(5000);
     expect([left.has("i0"), left.has("i1"), left.has("one more")]).toEqual([true, false, true]);
   });
 
   it("of one caller are not evicted by another caller's flood", () => {
     flood(3, "genuine");
-    for (const caller of ["b", "c", "d", "e", "f"]) flood(2500, caller);
+    for (const caller of ["b", "c", "d", "e", "f"]) flood(5000, caller);
 
     expect(names("genuine").size).toBe(3);
     expect(registry.list()).toHaveLength(10_000);
@@ -104,14 +104,14 @@ describe("recently synced clients", () => {
     flood(6000);
 
     expect(names().has("genuine")).toBe(true);
-    expect(names().size).toBe(2500);
+    expect(names().size).toBe(5000);
   });
 
   it("are limited even if every one has a stream", () => {
     registry = new SyncClientRegistry(clock, () => true);
-    flood(2600);
+    flood(5100);
 
-    expect(names().size).toBe(2500);
+    expect(names().size).toBe(5000);
     expect(names().has("i0")).toBe(false);
   });
 });
