@@ -121,7 +121,7 @@ class LeanClient {
     }
     const advisedMs = response?.nextSyncMs ?? 0;
     const intervalMs = advisedMs > 0 ? advisedMs : (BOUND_MS / 3) * (0.9 + Math.random() / 5);
-    setTimeout(this.#send, isComplete ? this.#sentAtMs + intervalMs - nowMs : 50);
+    setTimeout(this.#send, this.#sentAtMs + intervalMs - nowMs);
   }
 }
 

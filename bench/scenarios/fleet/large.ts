@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { PROBE_FLAGS, readMemory } from "../../load/memory.js";
 import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
 import type { LeanClients } from "../../load/processes/lean-clients.js";
@@ -12,6 +14,8 @@ import { cost, count } from "../../runner/statistics.js";
 
 const FULL = { full: 1_000, lean: 4_000, rounds: 10, seconds: 60 };
 const QUICK = { full: 10, lean: 10, rounds: 1, seconds: 2 };
+const GROUP = 20;
+const GROUP_PAUSE_MS = 400;
 const CONNECTIONS_MAX = 15_000;
 const ROWS = [
   "Authority CPU",
@@ -49,8 +53,8 @@ export const scenario: Scenario = {
     const processes = { server: child.pid, Redis: redis.pid, SDKs: pids };
     const empty = await readMemory(child);
     bench.progress(`starting ${full + lean} clients`);
-    await others.call("growTo", lean);
-    await sdks.call("growTo", full);
+    await startInGroups(full, (size) => sdks.call("growTo", size));
+    await startInGroups(lean, (size) => others.call("growTo", size));
     const leanBefore = await others.call("counters");
     const before = await sdks.call("counters");
     const results: { checks: number; notFresh: number; cpuUs: Record<string, number> }[] = [];
@@ -93,9 +97,20 @@ export const scenario: Scenario = {
         ),
       ],
       notes: [
-        `One core cannot run 5,000 complete SDK clients. One process therefore runs ${formatNumber(full)} of them, and reads each one's state once a second (${total("checks").toLocaleString("en-US")} checks). Another runs ${formatNumber(lean)} lean clients, which hold the same connections and streams, send the same renewals and pings, and count every lease that expires. L is the default of 3 s. ${pinning}`,
+        `One core cannot run 5,000 complete SDK clients. One process therefore runs ${formatNumber(full)} of them, and reads each one's state once a second (${total("checks").toLocaleString("en-US")} checks). Another runs ${formatNumber(lean)} lean clients, which hold the same connections and streams, send the same renewals and pings, and count every lease that expires. L is the default of 3 s. At most ${(1000 * GROUP) / GROUP_PAUSE_MS} clients start per second. ${pinning}`,
         `The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
       ],
     };
   },
 };
+
+/** A start is much more expensive than a renewal, so the clients start in small groups. */
+async function startInGroups(
+  total: number,
+  growTo: (size: number) => Promise<void>,
+): Promise<void> {
+  for (let size = GROUP; size < total + GROUP; size += GROUP) {
+    await growTo(Math.min(size, total));
+    await sleep(GROUP_PAUSE_MS);
+  }
+}

@@ -7,7 +7,6 @@ export const SOURCES = [
   "sdk/writes",
   "fleet/fan-out",
   "fleet/sync-load",
-  "fleet/large",
   "long/soak",
 ] as const;
 

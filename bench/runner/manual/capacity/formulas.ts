@@ -6,7 +6,7 @@ const SESSION_SECONDS = 3_600;
 const VALIDATIONS_PER_SESSION = 12;
 const REVOKED_SHARE = 0.25;
 const MESSAGES_PER_SECOND = 4;
-export const UTILISATION = 0.6;
+const UTILISATION = 0.6;
 /** The retention of an idempotency record, and by default of an ended session. */
 const RETENTION_SECONDS = 600;
 /** The default of `audit_events`, in 16 partitions, for changes and for expiries. */

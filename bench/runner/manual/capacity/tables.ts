@@ -3,8 +3,11 @@ import { mediansOf, type Results } from "../../report/results.js";
 import { markdownTable } from "../../report/tables.js";
 import { percentile } from "../../statistics.js";
 import { type Constants, readConstants, SOURCES, SYMBOLS } from "./constants.js";
-import { BOUND_SECONDS, redisBytes, sizeDeployment, UTILISATION } from "./formulas.js";
+import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
 import { type Costs, simulate, type Fleet } from "./simulate.js";
+
+/** The share of an instance's core that renewals may take, which leaves room for a recovery. */
+const IDLE_CORES_MAX = 0.25;
 
 type Row = readonly (string | number)[];
 
@@ -77,30 +80,20 @@ function instancesTable(c: Constants): string {
 
 /** The cost of fleets that only renew their leases. */
 function fleetsTable(results: Results, c: Constants): string {
-  const small = mediansOf(results, "fleet/sync-load");
-  const large = mediansOf(results, "fleet/large");
-  const megabytes = c.watcher / 1e6;
-  const cores = large("Authority CPU") * (100_000 / 5_000);
-  const instances = Math.ceil(cores / UTILISATION);
+  const measured = mediansOf(results, "fleet/sync-load");
+  const rows = [100, 500, 5_000, 100_000].map((services) => {
+    const isMeasured = services <= 500;
+    const syncCores = (services * c.sync) / 1e6;
+    const instances = Math.ceil(syncCores / IDLE_CORES_MAX);
+    const cores = isMeasured
+      ? measured(`Authority CPU with ${services} idle clients: this build`)
+      : syncCores + instances * c.pulls;
+    const basis = isMeasured ? "CPU measured" : "Extrapolated";
+    return [services, instances, cores, (services * c.watcher) / 1e6, basis];
+  });
   return table(
-    ["Idle services", "Instances", "Authority cores", "Authority memory for them (MB)", "Basis"],
-    [
-      [
-        100,
-        1,
-        small("Authority CPU with 100 idle clients: this build"),
-        100 * megabytes,
-        "CPU measured, memory scaled from 500",
-      ],
-      [5_000, 1, large("Authority CPU"), large("Authority memory for the clients"), "Measured"],
-      [
-        100_000,
-        instances,
-        cores,
-        20 * large("Authority memory for the clients"),
-        "Extrapolated from 5,000",
-      ],
-    ],
+    ["Idle services", "Instances", "Authority cores", "Their memory (MB)", "Basis"],
+    rows,
   );
 }
 
