@@ -44,7 +44,7 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
 
 /** Decodes a Sync response. A response without a staleness bound grants no lease. */
 export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncReply {
-  const { nextSyncMs = 0 } = response;
+  const { nextSyncMs } = response;
   return {
     ranges: response.ranges.map(fromRange),
     events: response.events.map(fromEvent),

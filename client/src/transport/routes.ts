@@ -184,7 +184,7 @@ class RouteFactory {
       },
     });
     const direct = directChannel(channel.client.getChannel().getTarget());
-    const ejector: Ejector<Client> = new Ejector({
+    const ejector = new Ejector<Client>({
       ...{ channel, clock, randomness, dials: this.dials },
       onMoved: () => {
         onMoved?.();

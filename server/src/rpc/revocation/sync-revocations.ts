@@ -45,7 +45,7 @@ export async function serveSync(
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
   // A short timeout reveals a client whose bound is lower, and that cannot wait for L/6.
   const timeoutMs = call.leftMs();
-  const waitMaxMs = request.mayWait === true ? timeoutMs / 3 : 0;
+  const waitMaxMs = request.mayWait ? timeoutMs / 3 : 0;
   // A stream has one renewal at a time, so the limit on streams bounds the waiting ones.
   const onWait = isRenewal ? call.leave.bind(call) : undefined;
   const result = await buildSyncResult(

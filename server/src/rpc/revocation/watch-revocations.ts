@@ -31,7 +31,7 @@ export async function watchRevocations(
       { key: streamKey, caller: caller.name, capacity: watchers.capacity },
       async () =>
         await watchers.serve(
-          { ...subscription, deploymentId, hasSparseProgress: request.sparseProgress === true },
+          { ...subscription, deploymentId, hasSparseProgress: request.sparseProgress },
           sink,
         ),
     );
