@@ -120,7 +120,7 @@ export const scenario: Scenario = {
       }),
       notes: [
         `Each build runs its own authority and SDK, with the default L of 3 s and all clients in one process. The 500 clients run for ${plan.warmUpMs / 1000} s first, because V8 optimizes slowly at such a low load. CPU is then measured for ${plan.measureMs / 1000} s, which includes keepalive pings, and again after 400 clients have closed. No Sync failed and no client lost its position in the revocation log. ${sides[CURRENT].flat()[0]?.pinning ?? ""}`,
-        "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every three to six minutes, which the large fleet includes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own.",
+        "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every three to six minutes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own.",
       ],
     };
   },

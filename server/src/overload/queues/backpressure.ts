@@ -184,7 +184,7 @@ export class Backpressure {
     if (kind === "budgeted") this.budget.markActive(limit);
     const isFlood = this.#outstanding >= FLOOD_CALLS;
     if (isFlood && this.#samplesSinceFlood > 0) this.#onFlood();
-    // Once calls expire in the queue, no client may ever fill its limit or cause a flood.
+    // Calls can expire in the queue although no connection is full and there is no flood.
     const isLosingCalls = this.#samplesSinceLateCall <= 1;
     this.#advertise(limit, kind === "budgeted" && (isFlood || isLosingCalls || limit.isFull));
     if (limit.isLowered) this.#loweredLimits.add(limit);

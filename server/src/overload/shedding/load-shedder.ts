@@ -55,7 +55,7 @@ interface SheddingCounters {
 // rejected clients do not all retry at once.
 const RETRY_MS = { min: 250, max: 750 };
 
-// Creating and encoding an error costs half as much as serving a call. So each class reuses this many
+// Creating and encoding an error is a large part of the cost of a refusal. So each class reuses this many
 // errors in turn, which differ in their retry delay.
 const RETRY_DELAYS = 16;
 const OVERLOADED: Partial<Record<SheddingClass, RpcError[]>> = {};
