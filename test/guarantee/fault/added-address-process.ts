@@ -3,6 +3,8 @@
 
 import assert from "node:assert/strict";
 
+import { systemRandomness } from "#client/base/random.js";
+
 import { createTestClient } from "../../kit/clients/sdk.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
@@ -12,11 +14,14 @@ const STEP_SECONDS = 2;
 const [target = ""] = process.argv.slice(2);
 // grpc-js compares deadlines with the real time, which must not overtake this clock.
 const clock = new ManualClock(Date.now() + 3_600_000);
-const service = createTestClient(target, { clock, deadlineMs: 60_000, cacheEntriesMax: 0 });
+// Each step opens a write stream. With this jitter, every fourth one opens a validation stream too.
+// That is an odd number of streams, so round-robin alternates both kinds between two instances.
+const randomness = { ...systemRandomness, fraction: () => 0.9 };
+const options = { clock, randomness, deadlineMs: 60_000, cacheEntriesMax: 0 };
+const service = createTestClient(target, options);
 
 async function work(seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second += STEP_SECONDS) {
-    // With an even number of unary calls, round-robin alternates the streams between two instances.
     const [{ token, session }] = await Promise.all([service.create(), service.create()]);
     assert.equal((await service.validate(token)).kind, "valid");
     await service.revoke({ sessionId: session.sessionId });
