@@ -52,6 +52,9 @@ const STORE_FRACTION = 0.25;
 const REFUSALS_PER_CANCELLATION = 8;
 const REFUSALS_MAX = 256;
 
+/** The number of other unary calls that a call of RevocationService counts as in its queue. */
+const LOG_CALL_COST = 3;
+
 /** How long after its last such cancellation a client counts as having a queue that is too long. */
 const CANCELLING_MS = 1000;
 
@@ -68,6 +71,11 @@ const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
 export class Backpressure {
   readonly budget: ConcurrencyBudget;
   readonly queue: CallQueue;
+  /**
+   * Paces unary Syncs and new Sync and watch streams. Each costs several times as much as a renewal,
+   * and clients send them after a failed renewal. Unpaced, they would make all renewals fail.
+   */
+  readonly #logQueue: CallQueue;
   readonly #limits: BackpressureLimits;
   readonly #clock: Clock;
   readonly #streamLimits = new Map<ServerHttp2Session, StreamLimit>();
@@ -82,6 +90,7 @@ export class Backpressure {
     this.#clock = clock;
     this.budget = new ConcurrencyBudget(limits);
     this.queue = new CallQueue(clock);
+    this.#logQueue = new CallQueue(clock);
   }
 
   /** Starts tracking a connection, before its first call. */
@@ -115,7 +124,8 @@ export class Backpressure {
     }
     this.#count(call, limit);
     if (kind !== "budgeted") {
-      call.start();
+      if (!isLogCall(call) || this.#logQueue.tryStart(LOG_CALL_COST)) call.start();
+      else this.#queueLogCall(call);
       return;
     }
     const { reads } = limit;
@@ -158,6 +168,16 @@ export class Backpressure {
       this.#advertise(limit, false);
       if (!limit.isLowered) this.#loweredLimits.delete(limit);
     }
+  }
+
+  #queueLogCall(call: ArrivingCall): void {
+    this.#logQueue.add(call.callerKey, {
+      cost: LOG_CALL_COST,
+      start: (waitedMs) => !isClosed(call.stream) && startLate(call, waitedMs, timeoutOf(call)),
+      refuse: () => {
+        if (!isClosed(call.stream)) call.refuse();
+      },
+    });
   }
 
   #count({ stream, kind }: ArrivingCall, limit: StreamLimit): void {
@@ -243,6 +263,10 @@ function timeoutOf({ headers }: ArrivingCall): number {
   const [, amount, unit = ""] = /^(\d{1,8})(\w)$/.exec(String(headers["grpc-timeout"])) ?? [];
   const unitMs = TIMEOUT_UNITS_MS[unit];
   return unitMs === undefined ? Infinity : Number(amount) * unitMs;
+}
+
+function isLogCall({ headers }: ArrivingCall): boolean {
+  return headers[":path"]?.startsWith("/coatcheck.v1.RevocationService/") === true;
 }
 
 /** True if the client has cancelled the call, or the call was reset. */

@@ -4,8 +4,8 @@ import type { Clock } from "../../base/clock.js";
 
 /*
  * Paces unary calls before they enter grpc-js, and the messages of item streams, so that a
- * turn of the event loop stays short however many clients deliver work in it. Revocations and Syncs
- * bypass the queue, and need several turns each. Callers take turns, and the time that calls wait
+ * turn of the event loop stays short however many clients deliver work in it. Revocations and renewals
+ * bypass it, and need several turns each. Callers take turns, and the time that calls wait
  * here is the budget's main signal.
  */
 

@@ -40,7 +40,7 @@ beforeEach(async () => {
     backpressure.admit({
       stream,
       headers,
-      kind: headers[":path"] === "/revoke" ? "priority" : "budgeted",
+      kind: /^\/revoke|RevocationService/.test(headers[":path"] ?? "") ? "priority" : "budgeted",
       callerKey: "shop",
       start: () => started.push({ stream, timeout: headers["grpc-timeout"] }),
       refuse: () => {
@@ -267,5 +267,36 @@ describe("a queued call", () => {
     await eventually(() => started.length > 0);
 
     expect(started.map(({ timeout }) => timeout)).toEqual(["2000m"]);
+  });
+});
+
+describe.each(["SyncRevocations", "StreamSyncs", "WatchRevocations"])("a burst of %s", (method) => {
+  const call = { ":path": `/coatcheck.v1.RevocationService/${method}` };
+
+  it("starts a few calls in each turn, and does not delay other calls", async () => {
+    const client = await open();
+    const startedOnArrival: number[] = [];
+    onArrival = () => startedOnArrival.push(started.length);
+
+    send(client, 100, call);
+    send(client, 1, { ":path": "/revoke" });
+    send(client, 1);
+
+    await eventually(() => started.length === 102);
+    expect(startedOnArrival.slice(-3)).toEqual([22, 23, 24]);
+    expect(refused).toEqual([]);
+  });
+
+  it("loses the calls that have waited for half of their timeout", async () => {
+    const client = await open();
+    onArrival = () => {
+      clock.advance(4);
+    };
+
+    send(client, 100, { ...call, "grpc-timeout": "400m" });
+
+    await eventually(() => started.length + refused.length === 100);
+    // The first 22 start at once, and the last 50 have waited for 200 ms or less.
+    expect([started.length, refused.length]).toEqual([72, 28]);
   });
 });
