@@ -143,7 +143,7 @@ export class RevocationHub {
   }
 
   /**
-   * Returns the next poll, whose pulls start after this call. Its result comes at most half an
+   * Returns the next poll, whose pulls start after this call. Its result comes at most one
    * interval after that. Returns undefined if the wait for the poll could exceed `waitMaxMs`.
    */
   pollHeads(waitMaxMs: number): NextPoll | undefined {
@@ -159,7 +159,7 @@ export class RevocationHub {
         syncs: 0,
         pull: () => {
           const pulls = this.tails.map((tail) => tail.freshHead());
-          const collected = collectWithTimeout(pulls, { clock, timeoutMs: pullIntervalMs / 2 });
+          const collected = collectWithTimeout(pulls, { clock, timeoutMs: pullIntervalMs });
           resolveResult(collected.then((heads) => ({ pulls, heads })));
         },
       };
@@ -200,10 +200,10 @@ export class RevocationHub {
 }
 
 /**
- * A timer this late shows that the process was busy, so the store's replies may only be unread. The
- * wait is then extended a few times. Failing every Sync would make a large fleet retry at once.
+ * A timer this late shows that the process was stalled, so the store has not had its time. The wait
+ * is then extended by the delay. Failing every Sync would make a large fleet retry at once.
  */
-const TIMER_LATE_MS = 10;
+const TIMER_LATE_MS = 50;
 const EXTENSIONS_MAX = 3;
 
 /**
@@ -223,10 +223,11 @@ export async function collectWithTimeout<Value>(
     let extensions = 0;
     let timer = startTimer(timeoutMs);
     function startTimer(delayMs: number): Timer {
-      const lateAtMs = clock.monotonicMs() + delayMs + TIMER_LATE_MS;
+      const dueAtMs = clock.monotonicMs() + delayMs;
       return clock.setTimer(delayMs, () => {
-        if (clock.monotonicMs() < lateAtMs || ++extensions > EXTENSIONS_MAX) resolve();
-        else timer = startTimer(TIMER_LATE_MS);
+        const lateMs = clock.monotonicMs() - dueAtMs;
+        if (lateMs < TIMER_LATE_MS || ++extensions > EXTENSIONS_MAX) resolve();
+        else timer = startTimer(Math.min(lateMs, timeoutMs));
       });
     }
     for (const [index, promise] of promises.entries()) {

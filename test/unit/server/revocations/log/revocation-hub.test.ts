@@ -1,3 +1,4 @@
+import { collectWithTimeout } from "#server/revocations/log/revocation-hub.js";
 import { describe, expect, it } from "vitest";
 
 import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
@@ -324,5 +325,35 @@ describe("an event that the instance wrote itself (P-124)", () => {
 
     expect((await heads).has(2)).toBe(false);
     expect(bench.hub.msSinceLastPulls()[2]).toBe(ageMs + 20);
+  });
+});
+
+describe("a wait for the store", () => {
+  /** Waits up to 500 ms for a promise that never settles. Returns the delay of every timer. */
+  async function timersWith(lateMs: number): Promise<number[]> {
+    const delays: number[] = [];
+    let nowMs = 0;
+    const clock = {
+      monotonicMs: () => nowMs,
+      wallMs: () => nowMs,
+      setTimer: (delayMs: number, run: () => void) => {
+        delays.push(delayMs);
+        queueMicrotask(() => {
+          nowMs += delayMs + lateMs;
+          run();
+        });
+        return { cancel: () => undefined };
+      },
+    };
+    await collectWithTimeout([new Promise(() => undefined)], { clock, timeoutMs: 500 });
+    return delays;
+  }
+
+  it.each([
+    [49, [500]],
+    [200, [500, 200, 200, 200]],
+    [9_000, [500, 500, 500, 500]],
+  ])("with timers that are %d ms late lasts %j ms", async (lateMs, delays) => {
+    expect(await timersWith(lateMs)).toEqual(delays);
   });
 });
