@@ -1,5 +1,5 @@
 import { PARTITION_COUNT } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
+import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { EventRing } from "../log/event-ring.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import type { EventRange, ResetReason } from "../log/watch-codec.js";
@@ -310,6 +310,12 @@ function postponeProgress(state: StreamState, nowMs: number): void {
 /** Moves both `announced` and `scanned` of a partition's cursor to `through`. */
 function markAnnounced(state: StreamState, through: Revision): void {
   const cursor = state.cursors[through.partition];
+  // A new cursor would live until the next Progress message, which makes it costly to collect.
+  const isUnchanged =
+    cursor?.kind === "following" &&
+    compareRevisions(cursor.announced, through) === 0 &&
+    compareRevisions(cursor.scanned, through) === 0;
+  if (isUnchanged) return;
   state.cursors[through.partition] =
     cursor?.kind === "reading"
       ? { kind: "reading", announced: through, scanned: through }
