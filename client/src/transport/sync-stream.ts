@@ -151,14 +151,18 @@ class SyncStream {
     const channelCall = channel.call();
     const peer = this.#peer ?? "";
     return await new Promise((resolve, reject) => {
+      let isSettled = false;
       function onTimeout(): void {
+        if (isSettled) return;
         channelCall.recordTimeout(peer);
         reject(timeoutError("SyncRevocations", "unknown", deadlineMs));
       }
-      const timer = retries.clock.setTimer(deadlineMs, onTimeout);
+      // Timers run before I/O. After a pause of this process, the result may only be unread.
+      const timer = retries.clock.setTimer(deadlineMs, () => setImmediate(onTimeout));
       // After a timeout, the promise is settled. A late result then only shows that the peer lives.
       this.#settle = (outcome) => {
         this.#settle = undefined;
+        isSettled = true;
         timer.cancel();
         if (outcome !== undefined) channelCall.recordEnd(peer, null);
         if (outcome instanceof Error) reject(outcome);

@@ -1,6 +1,6 @@
 // The SDK's Syncs at a real authority (P-126 to P-129).
 
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
@@ -92,7 +92,9 @@ describe("the SDK's Syncs", () => {
   ] as const)(
     "never fail while a proxy %s the stream, which is retried rarely",
     async (_, mode) => {
-      const parts = await startRelayed(mode);
+      const logged: string[] = [];
+      const logger = { info: (line: string) => logged.push(line), warn: () => undefined };
+      const parts = await startRelayed(mode, { logger });
       const { sdk, relay } = parts;
 
       await sdk.sync(28);
@@ -101,6 +103,7 @@ describe("the SDK's Syncs", () => {
       expect(sdk.client.status()).toMatchObject({ state: "fresh", lastFailure: undefined });
       // The attempts are 2, 4, 8 and 16 s apart.
       expect(relay.refusals + relay.syncStreams.length).toBe(4);
+      expect(logged.filter((line) => line.includes("does not accept StreamSyncs"))).toHaveLength(1);
       relay.mode = "forward";
       await untilRenewing(parts);
       await eventually(() => relay.syncStreams.filter(({ isOpen }) => isOpen).length === 1);
@@ -144,6 +147,25 @@ describe("a Sync without a result (P-128)", () => {
     expect(sdk.client.status().partitions).toEqual(partitions);
     await sdk.sync();
     expect([relay.takeForms(), sdk.syncFailures]).toEqual([["renewal", "unary"], 1]);
+  });
+
+  it("does not time out if its result arrived while the process was busy", async () => {
+    const { sdk, stream } = await stall();
+
+    // The result leaves in the check phase of the event loop, and timers run before it is read.
+    stream.release();
+    await setImmediate();
+    await new Promise((resolve) => {
+      setTimeout(() => {
+        sdk.clock.advance(L_MS / 4);
+        resolve(undefined);
+      });
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    });
+    await eventually(() => sdk.client.status().syncAgeMs === 0 || sdk.syncFailures > 0);
+
+    expect(sdk.syncFailures).toBe(0);
+    expect(sdk.client.status().partitions[0]?.leaseAgeMs).toBe(L_MS / 4);
   });
 
   it("fails on a repeat of the previous result, which renews no lease (P-126)", async () => {

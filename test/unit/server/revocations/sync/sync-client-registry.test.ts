@@ -107,10 +107,12 @@ describe("recently synced clients", () => {
     expect(names().size).toBe(5000);
   });
 
-  it("are limited even if every one has a stream", () => {
-    registry = new SyncClientRegistry(clock, () => true);
+  it("are limited even if every one has a stream, with few checks for each eviction", () => {
+    let checks = 0;
+    registry = new SyncClientRegistry(clock, () => ++checks > 0);
     flood(5100);
 
+    expect(checks).toBe(100 * 32);
     expect(names().size).toBe(5000);
     expect(names().has("i0")).toBe(false);
   });
