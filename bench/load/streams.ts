@@ -33,6 +33,15 @@ export async function openStream(
   };
 }
 
+/** Sends a few bytes to the baseline server's echo stream once a second, on a connection of its own. */
+export async function openEchoStream(address: string): Promise<void> {
+  const stream = connect(address).makeBidiStreamRequest(PATHS.echo, passThrough, passThrough);
+  stream.write(REQUEST);
+  await once(stream, "data");
+  stream.resume();
+  setInterval(() => stream.write(REQUEST), 1_000);
+}
+
 /** Revokes a session. Throws unless it was found. */
 export async function revoke(api: SessionApi, { sessionId }: SeededSession): Promise<void> {
   const target = { $case: "sessionId", value: sessionId } as const;

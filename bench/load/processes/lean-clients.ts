@@ -1,8 +1,7 @@
 // Idle clients that send the same messages as the SDK, but use Node's HTTP/2 directly and cache
-// nothing. Any response other than "nothing has changed" ends the process.
+// nothing. They never fall back to unary calls. An event ends the process.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 
 import * as wire from "@coatcheck/proto";
@@ -20,6 +19,7 @@ const LIFETIME_MIN_MS = 180_000;
 const ALL_PARTITIONS = 0xffff;
 const PREFIX_BYTES = 5;
 const RESULT_FIELDS = new Set([wire.ITEM_STATUS_FIELD, SYNC, RENEWAL]);
+const FAILURE = { field: wire.ITEM_STATUS_FIELD, bytes: new Uint8Array() };
 const RENEWAL_REQUEST = encodeSync({ mayWait: true });
 
 const [address = ""] = process.argv.slice(2);
@@ -41,6 +41,10 @@ function call(session: ClientHttp2Session, path: string): ClientHttp2Stream {
   return session.request({ ...headers, te: "trailers" });
 }
 
+function ignore(): void {
+  // The stream closes after an error.
+}
+
 class LeanClient {
   /** When the Sync was sent that gave the current lease. */
   leasedAtMs = Infinity;
@@ -51,27 +55,42 @@ class LeanClient {
   #replaceAtMs = 0;
   #id = 0;
   #sentAtMs = 0;
+  #isWaiting = false;
 
   async start(): Promise<void> {
     const session = connect(`http://${address}`);
-    const request = wire.WatchRevocationsRequest.create({
-      ...this.#identity,
-      sparseProgress: true,
-    });
-    const watch = call(session, watchRevocations.path).on("close", () => {
-      assert.fail("A watch stream has ended");
-    });
-    watch.end(withPrefix(wire.encodeItem(wire.WatchRevocationsRequest, request)));
-    await once(watch, "data");
-    watch.resume();
+    await this.#watch(session);
     setInterval(() => session.ping(() => undefined), KEEPALIVE_MS);
     this.#replaceAtMs = performance.now() + LIFETIME_MIN_MS * (1 + Math.random());
     this.#send();
   }
 
+  /** Keeps a watch stream open. Resolves with its first message. */
+  async #watch(session: ClientHttp2Session): Promise<void> {
+    const request = wire.WatchRevocationsRequest.create({
+      ...this.#identity,
+      sparseProgress: true,
+    });
+    await new Promise((resolve) => {
+      function open(): void {
+        call(session, watchRevocations.path)
+          .on("data", resolve)
+          .on("close", () => setTimeout(open, (BOUND_MS / 3) * (1 + Math.random())))
+          .end(withPrefix(wire.encodeItem(wire.WatchRevocationsRequest, request)));
+      }
+      open();
+    });
+  }
+
   #openStream(): ClientHttp2Stream {
     let unread: Buffer = Buffer.alloc(0);
-    return call(this.#syncs, streamSyncs.path).on("data", (chunk: Buffer) => {
+    const stream = call(this.#syncs, streamSyncs.path).on("close", () => {
+      if (stream !== this.#stream) return;
+      // The authority has refused the stream, so its item has failed.
+      if (this.#isWaiting) this.#receive({ ...FAILURE, id: this.#id });
+      else this.#replaceStream();
+    });
+    return stream.on("error", ignore).on("data", (chunk: Buffer) => {
       unread = unread.length === 0 ? chunk : Buffer.concat([unread, chunk]);
       while (unread.length >= PREFIX_BYTES) {
         const end = PREFIX_BYTES + unread.readUInt32BE(1);
@@ -86,6 +105,13 @@ class LeanClient {
     });
   }
 
+  #replaceStream(): void {
+    this.#stream.end();
+    this.#stream = this.#openStream();
+    this.#id = 0;
+    this.#replaceAtMs = performance.now() + LIFETIME_MIN_MS * (1 + Math.random());
+  }
+
   readonly #send = (): void => {
     const mayWait = this.#position !== undefined;
     // The first Sync has no position, so a complete request must follow it too.
@@ -95,30 +121,30 @@ class LeanClient {
         : { field: RENEWAL, bytes: RENEWAL_REQUEST };
     const item = { id: ++this.#id, ...request, timeoutMs: TIMEOUT_MS, traceparent: "" };
     this.#sentAtMs = performance.now();
+    this.#isWaiting = true;
     this.#stream.write(withPrefix(wire.encodeRequestFrames([item])));
   };
 
   #receive({ id, field, bytes }: wire.ResultFrame): void {
     const nowMs = performance.now();
     assert.equal(id, this.#id);
+    this.#isWaiting = false;
     counts.syncs += 1;
     const isFailure = field === wire.ITEM_STATUS_FIELD;
-    if (isFailure || nowMs - this.#sentAtMs > TIMEOUT_MS) counts.lateSyncs += 1;
+    const isInTime = !isFailure && nowMs - this.#sentAtMs <= TIMEOUT_MS;
+    if (!isInTime) counts.lateSyncs += 1;
     const response = isFailure ? undefined : wire.SyncRevocationsResponse.decode(bytes);
     const isComplete =
       response?.unchangedPartitions === ALL_PARTITIONS || response?.heads.length === 16;
     if (isComplete) {
       assert.equal(response.events.length, 0);
       this.#position ??= { position: response.heads, deploymentId: response.deploymentId };
+    }
+    if (isComplete && isInTime) {
       if (nowMs - this.leasedAtMs > BOUND_MS) counts.lapses += 1;
       this.leasedAtMs = this.#sentAtMs;
     }
-    if (!isComplete || nowMs >= this.#replaceAtMs) {
-      this.#stream.end();
-      this.#stream = this.#openStream();
-      this.#id = 0;
-      this.#replaceAtMs = nowMs + LIFETIME_MIN_MS * (1 + Math.random());
-    }
+    if (!isComplete || nowMs >= this.#replaceAtMs) this.#replaceStream();
     const advisedMs = response?.nextSyncMs ?? 0;
     const intervalMs = advisedMs > 0 ? advisedMs : (BOUND_MS / 3) * (0.9 + Math.random() / 5);
     setTimeout(this.#send, this.#sentAtMs + intervalMs - nowMs);
@@ -136,7 +162,7 @@ const calls = {
   /** `lapses` counts the leases that expired, including those that have not been renewed since. */
   counters() {
     const expired = clients.filter(({ leasedAtMs }) => performance.now() - leasedAtMs > BOUND_MS);
-    return { ...counts, lapses: counts.lapses + expired.length };
+    return { ...counts, lapses: counts.lapses + expired.length, expired: expired.length };
   },
 };
 export type LeanClients = typeof calls;

@@ -10,7 +10,7 @@ import { eventually } from "../../../test/kit/time/eventually.js";
 import { paced, runConcurrently } from "../../runner/concurrency.js";
 import type { SeededSession } from "../../runner/seed.js";
 import { accepts, fillCache, openSdk } from "../sdk.js";
-import { openStream } from "../streams.js";
+import { openEchoStream, openStream } from "../streams.js";
 import { serveCalls } from "./serve-calls.js";
 
 /** The number of clients that cache a session. Every client receives its revocation. */
@@ -67,6 +67,7 @@ async function addStream(): Promise<void> {
     const [next] = expected.values();
     recordArrival(watcher, next && message.includes(next.session.sessionId) ? next : undefined);
   });
+  if (kind === "echoing") await openEchoStream(address);
 }
 
 const calls = {

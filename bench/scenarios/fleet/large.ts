@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { eventually } from "../../../test/kit/time/eventually.js";
 import { PROBE_FLAGS, readMemory } from "../../load/memory.js";
 import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
 import type { LeanClients } from "../../load/processes/lean-clients.js";
@@ -12,11 +13,14 @@ import type { Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { cost, count } from "../../runner/statistics.js";
 
-const FULL = { full: 1_000, lean: 4_000, rounds: 10, seconds: 60 };
-const QUICK = { full: 10, lean: 10, rounds: 1, seconds: 2 };
+const FULL = { full: 1_000, lean: 4_000, rounds: 10, seconds: 60, freezeMs: 3_000 };
+const QUICK = { full: 10, lean: 10, rounds: 1, seconds: 2, freezeMs: 100 };
 const GROUP = 20;
 const GROUP_PAUSE_MS = 400;
 const CONNECTIONS_MAX = 15_000;
+/** The flags that the capacity page recommends for a large fleet. */
+const LARGE_HEAP_FLAGS = ["--max-semi-space-size=128", "--no-memory-reducer"];
+const RECOVERY = "Until every client is fresh again after a freeze";
 const ROWS = [
   "Authority CPU",
   "Redis CPU",
@@ -24,6 +28,8 @@ const ROWS = [
   "Authority memory for the clients",
   "Syncs",
   "Failed Syncs",
+  "Minutes with an expired lease",
+  RECOVERY,
 ];
 
 export const scenario: Scenario = {
@@ -37,11 +43,11 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const { full, lean, rounds, seconds } = bench.quick ? QUICK : FULL;
+    const { full, lean, rounds, seconds, freezeMs } = bench.quick ? QUICK : FULL;
     const redis = await startRedis(bench);
     const { address, child } = await startAuthority(bench, redis, {
       limits: { ...(bench.quick ? {} : DEFAULT_LIMITS), connections_max: CONNECTIONS_MAX },
-      nodeArgs: PROBE_FLAGS,
+      nodeArgs: [...PROBE_FLAGS, ...LARGE_HEAP_FLAGS],
     });
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
     const others = await startRemote<LeanClients>(bench, "lean-clients", { args: [address] });
@@ -55,23 +61,40 @@ export const scenario: Scenario = {
     bench.progress(`starting ${full + lean} clients`);
     await startInGroups(full, (size) => sdks.call("growTo", size));
     await startInGroups(lean, (size) => others.call("growTo", size));
+    async function untilFresh(): Promise<void> {
+      await eventually(
+        async () =>
+          (await sdks.call("checkFreshness", 1)).notFresh === 0 &&
+          (await others.call("counters")).expired === 0,
+        { intervalMs: 0, timeoutMs: 120_000 },
+      );
+    }
+    await untilFresh();
     const leanBefore = await others.call("counters");
     const before = await sdks.call("counters");
-    const results: { checks: number; notFresh: number; cpuUs: Record<string, number> }[] = [];
+    const results: { checks: number; expired: number; cpuUs: Record<string, number> }[] = [];
     while (results.length < rounds) {
       bench.progress(`round ${results.length + 1} of ${rounds}`);
       results.push(
         await measure(processes, async () => {
           const startMs = performance.now();
-          const checks = await sdks.call("checkFreshness", seconds);
-          return { ...checks, count: (performance.now() - startMs) * 1000 };
+          const { lapses } = await others.call("counters");
+          const { checks, notFresh } = await sdks.call("checkFreshness", seconds);
+          const expired = notFresh + (await others.call("counters")).lapses - lapses;
+          return { checks, expired, count: (performance.now() - startMs) * 1000 };
         }),
       );
     }
     const after = await sdks.call("counters");
     const leanAfter = await others.call("counters");
+    child.pause();
+    await sleep(freezeMs);
+    child.resume();
+    const resumedAtMs = performance.now();
+    await untilFresh();
+    const recoveryMs = performance.now() - resumedAtMs;
     const loaded = await readMemory(child);
-    function total(name: "checks" | "notFresh"): number {
+    function total(name: "checks" | "expired"): number {
       return results.reduce((sum, result) => sum + result[name], 0);
     }
     function cores(name: string): number[] {
@@ -80,12 +103,11 @@ export const scenario: Scenario = {
     return {
       figures: [
         {
-          ...count(
-            "Expired leases among 5,000 idle clients",
-            total("notFresh") + leanAfter.lapses - leanBefore.lapses,
-          ),
+          ...count("Expired leases among 5,000 idle clients", total("expired")),
           target: { atMost: 0 },
         },
+        count("Minutes with an expired lease", results.filter(({ expired }) => expired > 0).length),
+        cost(RECOVERY, "ms", [recoveryMs]),
         cost("Authority CPU", "cores", cores("server")),
         cost("Redis CPU", "cores", cores("Redis")),
         cost("CPU of all clients", "cores", cores("SDKs")),
@@ -98,7 +120,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         `One core cannot run 5,000 complete SDK clients. One process therefore runs ${formatNumber(full)} of them, and reads each one's state once a second (${total("checks").toLocaleString("en-US")} checks). Another runs ${formatNumber(lean)} lean clients, which hold the same connections and streams, send the same renewals and pings, and count every lease that expires. L is the default of 3 s. At most ${(1000 * GROUP) / GROUP_PAUSE_MS} clients start per second. ${pinning}`,
-        `The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
+        `The authority runs with \`${LARGE_HEAP_FLAGS.join(" ")}\`. After the ${rounds} minutes, it is frozen for ${freezeMs / 1000} s. The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
       ],
     };
   },

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Memory, PROBE_FLAGS, readMemory } from "../../load/memory.js";
+import type { BareServer } from "../../load/processes/bare-server.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { type BuildOptions, RELEASE } from "../../runner/builds.js";
@@ -15,6 +16,9 @@ const FULL = { sizes: [100, 500], warmUpMs: 40_000, settleMs: 10_000, measureMs:
 const QUICK = { sizes: [5, 20], warmUpMs: 100, settleMs: 100, measureMs: 1_200 } as const;
 const ROUNDS = 3;
 const CURRENT = "this build";
+const FLOOR = "bare grpc-js";
+const RESIDENT = "Authority resident memory per idle client";
+const HEAP = "Authority heap per idle client";
 
 /** The cost of a fleet of one size. CPU is in cores. */
 interface Reading {
@@ -76,12 +80,12 @@ const QUANTITIES: Readonly<Record<string, Quantity>> = {
     of: ({ many }) => coresOf(many, "Redis"),
     atMost: 0.3,
   },
-  "Authority resident memory per idle client": {
+  [RESIDENT]: {
     unit: "B",
     of: ({ many, none }, sizes) => (many.memory.rss - none.rss) / sizes[1],
     atMost: 0.6,
   },
-  "Authority heap per idle client": {
+  [HEAP]: {
     unit: "B",
     of: ({ many, none }, sizes) => (many.memory.heap - none.heap) / sizes[1],
   },
@@ -96,6 +100,11 @@ export const scenario: Scenario = {
       rows: Object.fromEntries(Object.keys(QUANTITIES).map((name) => [name, name])),
       columns: { "This build": `*: ${CURRENT}`, [`Release ${RELEASE}`]: `*: ${RELEASE}` },
     },
+    {
+      heading: "Floor",
+      rows: { "Resident memory per idle client": RESIDENT, "Heap per idle client": HEAP },
+      columns: { "Bare grpc-js": `*: ${FLOOR}` },
+    },
   ],
   async run(bench) {
     const plan = bench.quick ? QUICK : FULL;
@@ -108,19 +117,20 @@ export const scenario: Scenario = {
       [CURRENT]: side("current"),
       [RELEASE]: side(RELEASE),
     });
+    const figures = Object.entries(QUANTITIES).flatMap(([name, { unit, of, atMost }]): Figure[] => {
+      function figureOf(build: keyof typeof sides): Figure {
+        const samples = sides[build].flat().map((round) => of(round, plan.sizes));
+        return cost(`${name}: ${build}`, unit, samples);
+      }
+      const both = [figureOf(CURRENT), figureOf(RELEASE)] as const;
+      if (atMost === undefined) return [...both];
+      return [...both, ratio(`${name}, relative to ${RELEASE}`, both, { atMost })];
+    });
     return {
-      figures: Object.entries(QUANTITIES).flatMap(([name, { unit, of, atMost }]): Figure[] => {
-        function figureOf(build: keyof typeof sides): Figure {
-          const samples = sides[build].flat().map((round) => of(round, plan.sizes));
-          return cost(`${name}: ${build}`, unit, samples);
-        }
-        const both = [figureOf(CURRENT), figureOf(RELEASE)] as const;
-        if (atMost === undefined) return [...both];
-        return [...both, ratio(`${name}, relative to ${RELEASE}`, both, { atMost })];
-      }),
+      figures: [...figures, ...(await measureFloor(bench, plan))],
       notes: [
         `Each build runs its own authority and SDK, with the default L of 3 s and all clients in one process. The 500 clients run for ${plan.warmUpMs / 1000} s first, because V8 optimizes slowly at such a low load. CPU is then measured for ${plan.measureMs / 1000} s, which includes keepalive pings, and again after 400 clients have closed. No Sync failed and no client lost its position in the revocation log. ${sides[CURRENT].flat()[0]?.pinning ?? ""}`,
-        "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every three to six minutes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own.",
+        "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every three to six minutes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own. The floor is one run of a grpc-js server without application logic. It holds the same connections and streams, and echoes one message per client and second.",
       ],
     };
   },
@@ -155,4 +165,19 @@ async function runRound(bench: Bench, plan: Plan, build: BuildOptions["build"]):
   await sdks.child.kill();
   await child.kill("SIGTERM");
   return { none, few, many, pinning };
+}
+
+async function measureFloor(bench: Bench, { sizes, warmUpMs }: Plan): Promise<Figure[]> {
+  const bare = await startRemote<BareServer>(bench, "bare-server", { nodeArgs: PROBE_FLAGS });
+  const args = [await bare.call("listen"), "echoing"];
+  const clients = await startRemote<Watchers>(bench, "watchers", { args });
+  const none = await readMemory(bare.child);
+  await clients.call("growTo", sizes[1]);
+  await sleep(warmUpMs);
+  const many = await readMemory(bare.child);
+  await clients.child.kill();
+  return [
+    cost(`${RESIDENT}: ${FLOOR}`, "B", [(many.rss - none.rss) / sizes[1]]),
+    cost(`${HEAP}: ${FLOOR}`, "B", [(many.heap - none.heap) / sizes[1]]),
+  ];
 }

@@ -8,7 +8,7 @@ import type { Bench, Scenario } from "../../runner/scenario.js";
 import { deploymentOf, startAuthority } from "../../runner/servers.js";
 import { cost, count, fitSlope } from "../../runner/statistics.js";
 
-const FULL = { clients: 1_000, rounds: 45, roundMs: 60_000, freezeMs: 5_000 };
+const FULL = { clients: 500, rounds: 45, roundMs: 60_000, freezeMs: 5_000 };
 const QUICK = { clients: 5, rounds: 16, roundMs: 300, freezeMs: 50 };
 const SERIES = ["Authority resident memory", "Authority heap", "SDK resident memory", "SDK heap"];
 const COUNTS = {
