@@ -53,7 +53,7 @@ function readCounters(
     isReady: context.health.isReady,
     callsInFlight: context.overloadControl.shedder.inFlight,
     loadRatios: context.overloadControl.shedder.loadRatios,
-    queueDelayMs: context.overloadControl.backpressure.queue.delayMs,
+    queueDelayMs: context.overloadControl.backpressure.delayMs,
     concurrencyBudget: context.overloadControl.backpressure.budget.size,
     throttledClients: context.overloadControl.backpressure.budget.throttled,
     connections: context.overloadControl.connections.size,

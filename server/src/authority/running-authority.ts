@@ -185,7 +185,7 @@ export class RunningAuthority implements Authority {
   async #waitForResponses(): Promise<void> {
     await this.#context.itemStreams.drain();
     const { backpressure, shedder } = this.#context.overloadControl;
-    while (backpressure.queue.size > 0) await sleep(RESPONSE_GRACE_MS);
+    while (backpressure.hasWaitingCalls) await sleep(RESPONSE_GRACE_MS);
     await shedder.idle();
     await sleep(RESPONSE_GRACE_MS);
   }

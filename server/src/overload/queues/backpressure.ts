@@ -5,6 +5,8 @@ import {
   type ServerHttp2Stream,
 } from "node:http2";
 
+import { RevocationServiceService } from "@coatcheck/proto";
+
 import type { Clock } from "../../base/clock.js";
 import { CallQueue } from "./call-queue.js";
 import { type BudgetLimits, ConcurrencyBudget } from "./concurrency-budget.js";
@@ -52,7 +54,11 @@ const STORE_FRACTION = 0.25;
 const REFUSALS_PER_CANCELLATION = 8;
 const REFUSALS_MAX = 256;
 
-/** The number of other unary calls that a call of RevocationService counts as in its queue. */
+const LOG_CALL_PATHS = new Set<unknown>(
+  Object.values(RevocationServiceService).map(({ path }) => path),
+);
+
+/** The number of other unary calls that one of those counts as in its queue. */
 const LOG_CALL_COST = 3;
 
 /** How long after its last such cancellation a client counts as having a queue that is too long. */
@@ -93,6 +99,15 @@ export class Backpressure {
     this.#logQueue = new CallQueue(clock);
   }
 
+  get hasWaitingCalls(): boolean {
+    return this.queue.size + this.#logQueue.size > 0;
+  }
+
+  /** How long the oldest call in either queue has waited, in ms. */
+  get delayMs(): number {
+    return Math.max(this.queue.delayMs, this.#logQueue.delayMs);
+  }
+
   /** Starts tracking a connection, before its first call. */
   open(session: ServerHttp2Session): StreamLimit {
     const { streamsPerConnectionMax, queueDelayTargetMs } = this.#limits;
@@ -124,7 +139,8 @@ export class Backpressure {
     }
     this.#count(call, limit);
     if (kind !== "budgeted") {
-      if (!isLogCall(call) || this.#logQueue.tryStart(LOG_CALL_COST)) call.start();
+      const isPaced = LOG_CALL_PATHS.has(call.headers[":path"]);
+      if (!isPaced || this.#logQueue.tryStart(LOG_CALL_COST)) call.start();
       else this.#queueLogCall(call);
       return;
     }
@@ -171,7 +187,8 @@ export class Backpressure {
   }
 
   #queueLogCall(call: ArrivingCall): void {
-    this.#logQueue.add(call.callerKey, {
+    // A unary Sync may be an older SDK's routine one, so it does not wait behind new streams.
+    this.#logQueue.add(`${call.callerKey}\0${call.kind}`, {
       cost: LOG_CALL_COST,
       start: (waitedMs) => !isClosed(call.stream) && startLate(call, waitedMs, timeoutOf(call)),
       refuse: () => {
@@ -263,10 +280,6 @@ function timeoutOf({ headers }: ArrivingCall): number {
   const [, amount, unit = ""] = /^(\d{1,8})(\w)$/.exec(String(headers["grpc-timeout"])) ?? [];
   const unitMs = TIMEOUT_UNITS_MS[unit];
   return unitMs === undefined ? Infinity : Number(amount) * unitMs;
-}
-
-function isLogCall({ headers }: ArrivingCall): boolean {
-  return headers[":path"]?.startsWith("/coatcheck.v1.RevocationService/") === true;
 }
 
 /** True if the client has cancelled the call, or the call was reset. */

@@ -200,8 +200,9 @@ export class RevocationHub {
 }
 
 /**
- * A timer this late shows that the process was stalled, so the store has not had its time. The wait
- * is then extended by the delay. Failing every Sync would make a large fleet retry at once.
+ * A timer this late shows that the process was stalled, so the store has not had its time. If
+ * there is no result at all, the wait is then extended by the delay. Failing every Sync would make a
+ * large fleet retry at once.
  */
 const TIMER_LATE_MS = 50;
 const EXTENSIONS_MAX = 3;
@@ -226,7 +227,7 @@ export async function collectWithTimeout<Value>(
       const dueAtMs = clock.monotonicMs() + delayMs;
       return clock.setTimer(delayMs, () => {
         const lateMs = clock.monotonicMs() - dueAtMs;
-        if (lateMs < TIMER_LATE_MS || ++extensions > EXTENSIONS_MAX) resolve();
+        if (results.size > 0 || lateMs < TIMER_LATE_MS || ++extensions > EXTENSIONS_MAX) resolve();
         else timer = startTimer(Math.min(lateMs, timeoutMs));
       });
     }

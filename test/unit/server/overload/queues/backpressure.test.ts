@@ -25,6 +25,11 @@ let started: { stream: ServerHttp2Stream; timeout: unknown }[];
 let refused: unknown[];
 let onArrival: (stream: ServerHttp2Stream) => void;
 
+function kindOf(path: string) {
+  if (/WatchRevocations|StreamSyncs/.test(path)) return "long-lived";
+  return /^\/revoke|RevocationService/.test(path) ? "priority" : "budgeted";
+}
+
 beforeEach(async () => {
   clock = new ManualClock();
   backpressure = new Backpressure(resolveLimits({}, { hasCallers: false }), clock);
@@ -40,7 +45,7 @@ beforeEach(async () => {
     backpressure.admit({
       stream,
       headers,
-      kind: /^\/revoke|RevocationService/.test(headers[":path"] ?? "") ? "priority" : "budgeted",
+      kind: kindOf(headers[":path"] ?? ""),
       callerKey: "shop",
       start: () => started.push({ stream, timeout: headers["grpc-timeout"] }),
       refuse: () => {
@@ -55,7 +60,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   // A call that started later would be recorded for the next test.
-  await eventually(() => backpressure.queue.size === 0);
+  await eventually(() => !backpressure.hasWaitingCalls);
   for (const { stream } of started) stream.on("error", () => undefined);
   for (const client of clients) client.destroy();
   server.close();
@@ -298,5 +303,35 @@ describe.each(["SyncRevocations", "StreamSyncs", "WatchRevocations"])("a burst o
     await eventually(() => started.length + refused.length === 100);
     // The first 22 start at once, and the last 50 have waited for 200 ms or less.
     expect([started.length, refused.length]).toEqual([72, 28]);
+  });
+});
+
+describe("the queue of Syncs and streams", () => {
+  const service = "/coatcheck.v1.RevocationService";
+
+  it("takes no unknown method, whose name a refusal would add to the metrics", async () => {
+    send(await open(), 100, { ":path": `${service}/Unknown`, "grpc-timeout": "1u" });
+    onArrival = () => {
+      clock.advance(1);
+    };
+
+    await eventually(() => started.length + refused.length === 100);
+    expect(refused).toEqual([]);
+  });
+
+  it("lets a Sync overtake new streams, and reports its delay", async () => {
+    const client = await open();
+    let delayMs = 0;
+    onArrival = () => {
+      clock.advance(1);
+      delayMs = backpressure.delayMs;
+    };
+
+    send(client, 100, { ":path": `${service}/WatchRevocations` });
+    send(client, 1, { ":path": `${service}/SyncRevocations`, "grpc-timeout": "1S" });
+
+    await eventually(() => started.length === 101);
+    expect(started.findIndex(({ timeout }) => timeout !== undefined)).toBe(23);
+    expect(delayMs).toBe(79);
   });
 });

@@ -330,7 +330,7 @@ describe("an event that the instance wrote itself (P-124)", () => {
 
 describe("a wait for the store", () => {
   /** Waits up to 500 ms for a promise that never settles. Returns the delay of every timer. */
-  async function timersWith(lateMs: number): Promise<number[]> {
+  async function timersWith(lateMs: number, others: Promise<unknown>[] = []): Promise<number[]> {
     const delays: number[] = [];
     let nowMs = 0;
     const clock = {
@@ -338,14 +338,14 @@ describe("a wait for the store", () => {
       wallMs: () => nowMs,
       setTimer: (delayMs: number, run: () => void) => {
         delays.push(delayMs);
-        queueMicrotask(() => {
+        setImmediate(() => {
           nowMs += delayMs + lateMs;
           run();
         });
         return { cancel: () => undefined };
       },
     };
-    await collectWithTimeout([new Promise(() => undefined)], { clock, timeoutMs: 500 });
+    await collectWithTimeout([new Promise(() => undefined), ...others], { clock, timeoutMs: 500 });
     return delays;
   }
 
@@ -355,5 +355,9 @@ describe("a wait for the store", () => {
     [9_000, [500, 500, 500, 500]],
   ])("with timers that are %d ms late lasts %j ms", async (lateMs, delays) => {
     expect(await timersWith(lateMs)).toEqual(delays);
+  });
+
+  it("is not extended for one frozen partition", async () => {
+    expect(await timersWith(200, [Promise.resolve()])).toEqual([500]);
   });
 });
