@@ -50,6 +50,9 @@ export const PERSISTENT_FAILURES_MIN = 3;
 /** The authority's limits on watch streams. No other name from a response is logged. */
 const WATCH_LIMITS = ["streams_per_peer_max", "watchers_max"];
 
+/** A retry normally finds another instance within this time, so a drain is not logged earlier. */
+const ROUTINE_DRAIN_MS = 1_000;
+
 /** The maximum number of log lines per minute, however often the cause changes. */
 const LINES_PER_MINUTE = 5;
 
@@ -118,10 +121,12 @@ export class FailureTracker {
   #logState(): void {
     const error = this.#currentErrors.get("sync") ?? this.#currentErrors.get("stream");
     const cause = error && causeOf(error);
+    const failingForMs = this.#clock.monotonicMs() - this.#failingSinceMs;
+    if (cause === "draining" && failingForMs < ROUTINE_DRAIN_MS) return;
     if (cause === this.#loggedCause || !this.#acquireLogSlot()) return;
     this.#loggedCause = cause;
     if (error === undefined) {
-      const afterMs = Math.round(this.#clock.monotonicMs() - this.#failingSinceMs);
+      const afterMs = Math.round(failingForMs);
       this.#logger?.info("receiving revocations from the authority again", { afterMs });
       return;
     }

@@ -92,7 +92,7 @@ function fleetsTable(results: Results, c: Constants): string {
     return [services, instances, cores, (services * c.watcher) / 1e6, basis];
   });
   return table(
-    ["Idle services", "Instances", "Authority cores", "Their memory (MB)", "Basis"],
+    ["Idle services", "Instances", "Authority cores", "Authority memory for them (MB)", "Basis"],
     rows,
   );
 }

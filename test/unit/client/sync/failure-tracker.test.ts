@@ -45,6 +45,19 @@ describe("the SDK's report of Sync and stream failures", () => {
     expect(lines.slice(1)).toEqual(["receiving revocations from the authority again"]);
   });
 
+  it("logs a draining instance only if retries find no other", () => {
+    const { clock, report, lines } = createTracker();
+    report.recordFailure("stream", authorityError("draining"));
+    report.recordSuccess("sync");
+    report.recordSuccess("stream");
+    expect(lines).toEqual([]);
+
+    report.recordFailure("stream", authorityError("draining"));
+    clock.advance(1_000);
+    report.recordFailure("stream", authorityError("draining"));
+    expect(lines).toEqual([`${FAILING} draining`]);
+  });
+
   it("logs each new cause, and prefers the cause of Sync if the stream fails too", () => {
     const { report, lines } = createTracker();
     report.recordFailure("sync", authorityError("store-unavailable"));
