@@ -666,7 +666,7 @@ export const HISTOGRAMS = {
     unit: "s",
     labels: ["rpc.method", "rpc.response.status_code"],
     meaning:
-      "Time from the start of a call's handler until its status is sent. A watch stream is counted when it ends, a validation stream or write stream when it opens, and each of its items as a call of its unary method",
+      "Time from the start of a call's handler until its status is sent. A watch stream is counted when it ends, a validation, write or Sync stream when it opens, and each of its items as a call of its unary method",
   },
   scripts: {
     name: "coatcheck_script_duration_seconds",
