@@ -1,6 +1,6 @@
 // The SDK's Syncs at a real authority (P-126 to P-129).
 
-import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import { setImmediate } from "node:timers/promises";
 
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
@@ -222,10 +222,13 @@ describe("a Sync stream (P-128)", () => {
     const { sdk, serving, instances } = await startPair(30_000);
     const other = instances.filter((one) => one !== serving);
 
-    // The pause lets a new stream be confirmed before the next Sync, as on a real clock. Each Sync
+    // The turns let a new stream be confirmed before the next Sync, as on a real clock. Each Sync
     // ages the stream by 10 s, so these replace it three times.
     const before = other[0]?.stats().syncs ?? 0;
-    for (let syncs = 0; syncs < 85; syncs += 1) await sdk.sync().then(() => sleep(20));
+    for (let syncs = 0; syncs < 85; syncs += 1) {
+      await sdk.sync();
+      for (let turn = 0; turn < 20; turn += 1) await setImmediate();
+    }
 
     expect(other[0]?.stats().syncs).toBeGreaterThan(before + 20);
     expect(sdk.syncFailures).toBe(0);

@@ -160,6 +160,8 @@ describe("the reaper's timer", () => {
       return (await world.state(session)) === "gone";
     });
 
-    expect(clock.timerCount).toBeLessThanOrEqual(1);
+    // Once their rounds have ended, the reaper and the sweeper have one timer each.
+    await eventually(() => clock.timerCount >= 2);
+    expect(clock.timerCount).toBe(2);
   });
 });
