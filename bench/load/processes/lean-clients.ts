@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import { isDeepStrictEqual } from "node:util";
 
 import * as wire from "@coatcheck/proto";
 
@@ -50,7 +51,10 @@ class LeanClient {
   leasedAtMs = Infinity;
   readonly #syncs = connect(`http://${address}`);
   readonly #identity = { tenantIds: [TENANT], clientName: "lean", instanceId: `${clients.length}` };
-  #position: Pick<wire.SyncRevocationsRequest, "position" | "deploymentId"> | undefined;
+  readonly #position = new Map<number, wire.Revision>();
+  #deploymentId = "";
+  /** True if the stream's last request has stated the current position. */
+  #mayRenew = false;
   #stream = this.#openStream();
   #replaceAtMs = 0;
   #id = 0;
@@ -109,21 +113,44 @@ class LeanClient {
     this.#stream.end();
     this.#stream = this.#openStream();
     this.#id = 0;
+    this.#mayRenew = false;
     this.#replaceAtMs = performance.now() + LIFETIME_MIN_MS * (1 + Math.random());
   }
 
+  #completeRequest(): Uint8Array {
+    const position = [...this.#position.values()];
+    const deploymentId = this.#deploymentId;
+    return encodeSync({ ...this.#identity, position, deploymentId, mayWait: position.length > 0 });
+  }
+
   readonly #send = (): void => {
-    const mayWait = this.#position !== undefined;
-    // The first Sync has no position, so a complete request must follow it too.
-    const request =
-      this.#id < 2
-        ? { field: SYNC, bytes: encodeSync({ ...this.#identity, ...this.#position, mayWait }) }
-        : { field: RENEWAL, bytes: RENEWAL_REQUEST };
+    const request = this.#mayRenew
+      ? { field: RENEWAL, bytes: RENEWAL_REQUEST }
+      : { field: SYNC, bytes: this.#completeRequest() };
+    this.#mayRenew = true;
     const item = { id: ++this.#id, ...request, timeoutMs: TIMEOUT_MS, traceparent: "" };
     this.#sentAtMs = performance.now();
     this.#isWaiting = true;
     this.#stream.write(withPrefix(wire.encodeRequestFrames([item])));
   };
+
+  /** Moves the position to the heads, as after a reset. Returns false if a partition is missing. */
+  #follow({
+    events,
+    heads,
+    unchangedPartitions = 0,
+    deploymentId,
+  }: wire.SyncRevocationsResponse): boolean {
+    assert.equal(events.length, 0);
+    this.#deploymentId ||= deploymentId;
+    let partitions = unchangedPartitions;
+    for (const head of heads) {
+      partitions |= 1 << head.partition;
+      this.#mayRenew &&= isDeepStrictEqual(this.#position.get(head.partition), head);
+      this.#position.set(head.partition, head);
+    }
+    return partitions === ALL_PARTITIONS;
+  }
 
   #receive({ id, field, bytes }: wire.ResultFrame): void {
     const nowMs = performance.now();
@@ -134,12 +161,7 @@ class LeanClient {
     const isInTime = !isFailure && nowMs - this.#sentAtMs <= TIMEOUT_MS;
     if (!isInTime) counts.lateSyncs += 1;
     const response = isFailure ? undefined : wire.SyncRevocationsResponse.decode(bytes);
-    const isComplete =
-      response?.unchangedPartitions === ALL_PARTITIONS || response?.heads.length === 16;
-    if (isComplete) {
-      assert.equal(response.events.length, 0);
-      this.#position ??= { position: response.heads, deploymentId: response.deploymentId };
-    }
+    const isComplete = response !== undefined && this.#follow(response);
     if (isComplete && isInTime) {
       if (nowMs - this.leasedAtMs > BOUND_MS) counts.lapses += 1;
       this.leasedAtMs = this.#sentAtMs;

@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { eventually } from "../../../test/kit/time/eventually.js";
@@ -20,6 +21,7 @@ const GROUP_PAUSE_MS = 400;
 const CONNECTIONS_MAX = 15_000;
 /** The flags that the capacity page recommends for a large fleet. */
 const LARGE_HEAP_FLAGS = ["--max-semi-space-size=128", "--no-memory-reducer"];
+const RECOVERY_POLLING = { intervalMs: 0, timeoutMs: 120_000 };
 const RECOVERY = "Until every client is fresh again after a freeze";
 const ROWS = [
   "Authority CPU",
@@ -29,6 +31,8 @@ const ROWS = [
   "Syncs",
   "Failed Syncs",
   "Minutes with an expired lease",
+  "Full garbage collections",
+  "Main-thread time of the longest one",
   RECOVERY,
 ];
 
@@ -47,7 +51,7 @@ export const scenario: Scenario = {
     const redis = await startRedis(bench);
     const { address, child } = await startAuthority(bench, redis, {
       limits: { ...(bench.quick ? {} : DEFAULT_LIMITS), connections_max: CONNECTIONS_MAX },
-      nodeArgs: [...PROBE_FLAGS, ...LARGE_HEAP_FLAGS],
+      nodeArgs: [...PROBE_FLAGS, ...LARGE_HEAP_FLAGS, "--trace-gc"],
     });
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
     const others = await startRemote<LeanClients>(bench, "lean-clients", { args: [address] });
@@ -62,19 +66,25 @@ export const scenario: Scenario = {
     await startInGroups(full, (size) => sdks.call("growTo", size));
     await startInGroups(lean, (size) => others.call("growTo", size));
     async function untilFresh(): Promise<void> {
-      await eventually(
-        async () =>
-          (await sdks.call("checkFreshness", 1)).notFresh === 0 &&
-          (await others.call("counters")).expired === 0,
-        { intervalMs: 0, timeoutMs: 120_000 },
-      );
+      await eventually(async () => {
+        const { notFresh } = await sdks.call("checkFreshness", 1);
+        const { expired } = await others.call("counters");
+        assert(
+          notFresh + expired === 0,
+          `${notFresh} SDK and ${expired} lean clients are not fresh`,
+        );
+        return true;
+      }, RECOVERY_POLLING);
     }
     await untilFresh();
+    const earlierOutput = child.stdout.length;
     const leanBefore = await others.call("counters");
     const before = await sdks.call("counters");
     const results: { checks: number; expired: number; cpuUs: Record<string, number> }[] = [];
     while (results.length < rounds) {
-      bench.progress(`round ${results.length + 1} of ${rounds}`);
+      bench.progress(
+        `round ${results.length + 1} of ${rounds}, ${total("expired")} leases expired`,
+      );
       results.push(
         await measure(processes, async () => {
           const startMs = performance.now();
@@ -87,11 +97,12 @@ export const scenario: Scenario = {
     }
     const after = await sdks.call("counters");
     const leanAfter = await others.call("counters");
+    const collectionsMs = fullCollectionsMs(child.stdout.slice(earlierOutput));
     child.pause();
     await sleep(freezeMs);
     child.resume();
     const resumedAtMs = performance.now();
-    await untilFresh();
+    await untilFresh().catch(() => undefined);
     const recoveryMs = performance.now() - resumedAtMs;
     const loaded = await readMemory(child);
     function total(name: "checks" | "expired"): number {
@@ -107,6 +118,8 @@ export const scenario: Scenario = {
           target: { atMost: 0 },
         },
         count("Minutes with an expired lease", results.filter(({ expired }) => expired > 0).length),
+        count("Full garbage collections", collectionsMs.length),
+        cost("Main-thread time of the longest one", "ms", [Math.max(0, ...collectionsMs)]),
         cost(RECOVERY, "ms", [recoveryMs]),
         cost("Authority CPU", "cores", cores("server")),
         cost("Redis CPU", "cores", cores("Redis")),
@@ -120,7 +133,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         `One core cannot run 5,000 complete SDK clients. One process therefore runs ${formatNumber(full)} of them, and reads each one's state once a second (${total("checks").toLocaleString("en-US")} checks). Another runs ${formatNumber(lean)} lean clients, which hold the same connections and streams, send the same renewals and pings, and count every lease that expires. L is the default of 3 s. At most ${(1000 * GROUP) / GROUP_PAUSE_MS} clients start per second. ${pinning}`,
-        `The authority runs with \`${LARGE_HEAP_FLAGS.join(" ")}\`. After the ${rounds} minutes, it is frozen for ${freezeMs / 1000} s. The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
+        `The authority runs with \`${LARGE_HEAP_FLAGS.join(" ")}\`. After the ${rounds} minutes, it is frozen for ${freezeMs / 1000} s, and the wait for its recovery ends after ${RECOVERY_POLLING.timeoutMs / 1000} s. The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
       ],
     };
   },
@@ -135,4 +148,12 @@ async function startInGroups(
     await growTo(Math.min(size, total));
     await sleep(GROUP_PAUSE_MS);
   }
+}
+
+/** Returns the pause plus the marking steps of each full collection in the output of `--trace-gc`. */
+function fullCollectionsMs(output: string): number[] {
+  const lines = output.matchAll(
+    /Mark-Compact.*? MB, ([\d.]+) \/ [\d.]+ ms +(?:\(\+ ([\d.]+) ms)?/g,
+  );
+  return [...lines].map(([, pauseMs, stepsMs = 0]) => Number(pauseMs) + Number(stepsMs));
 }
