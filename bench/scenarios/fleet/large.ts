@@ -19,7 +19,7 @@ const QUICK = { full: 10, lean: 10, rounds: 1, seconds: 2, freezeMs: 100 };
 const GROUP = 20;
 const GROUP_PAUSE_MS = 400;
 const CONNECTIONS_MAX = 15_000;
-/** The flags that the capacity page recommends for a large fleet. */
+/** Flags that make full garbage collections rarer. */
 const LARGE_HEAP_FLAGS = ["--max-semi-space-size=128", "--no-memory-reducer"];
 const RECOVERY_POLLING = { intervalMs: 0, timeoutMs: 120_000 };
 const RECOVERY = "Until every client is fresh again after a freeze";
