@@ -138,7 +138,7 @@ class LeanClient {
   #follow({
     events,
     heads,
-    unchangedPartitions = 0,
+    unchangedPartitions,
     deploymentId,
   }: wire.SyncRevocationsResponse): boolean {
     assert.equal(events.length, 0);

@@ -22,7 +22,7 @@ const CONNECTIONS_MAX = 15_000;
 /** Flags that make full garbage collections rarer. */
 const LARGE_HEAP_FLAGS = ["--max-semi-space-size=128", "--no-memory-reducer"];
 const RECOVERY_POLLING = { intervalMs: 0, timeoutMs: 120_000 };
-const RECOVERY = "Until every client is fresh again after a freeze";
+const RECOVERY = "Wait for recovery from a freeze, abandoned after 120 s";
 const ROWS = [
   "Authority CPU",
   "Redis CPU",
