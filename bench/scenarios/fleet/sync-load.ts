@@ -102,7 +102,7 @@ export const scenario: Scenario = {
     },
     {
       heading: "Floor",
-      rows: { "Resident memory per idle client": RESIDENT, "Heap per idle client": HEAP },
+      rows: { [RESIDENT]: "Resident memory per idle client", [HEAP]: "Heap per idle client" },
       columns: { "Bare grpc-js": `*: ${FLOOR}` },
     },
   ],
