@@ -53,12 +53,21 @@ const CONFIGURATIONS = {
               stat_prefix: authority
               route_config:
                 virtual_hosts:
-                - { name: all, domains: ["*"], routes: [{ match: { prefix: / }, route: { cluster: authority } }] }
+                - name: all
+                  domains: ["*"]
+                  routes: [{ match: { prefix: / }, route: { cluster: authority } }]
+                  retry_policy:
+                    retry_on: connect-failure
+                    host_selection_retry_max_attempts: 3
+                    retry_host_predicate:
+                    - name: previous_hosts
+                      typed_config: { "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate }
               http_filters:
               - name: router
                 typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router }
       clusters:
       - name: authority
+        circuit_breakers: { thresholds: [{ max_retries: 1024 }] }
         load_assignment:
           cluster_name: authority
           endpoints:
