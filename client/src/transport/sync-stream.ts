@@ -67,8 +67,8 @@ export class SyncStreams {
       this.#confirmWithinMs = Math.min(2 * this.#confirmWithinMs, CONFIRM_MAX_MS);
       if (this.#confirmWithinMs === REPORTED_CONFIRM_MS) {
         this.#context.logger?.info(
-          "the authority or a proxy does not accept StreamSyncs, or is overloaded; until it " +
-            "does, Syncs are unary calls, which cost more CPU",
+          "the authority or a proxy does not accept StreamSyncs, or is overloaded; Syncs are " +
+            "unary calls, which cost more CPU, until a stream opens",
           {},
         );
       }

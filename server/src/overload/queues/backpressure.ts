@@ -54,11 +54,12 @@ const STORE_FRACTION = 0.25;
 const REFUSALS_PER_CANCELLATION = 8;
 const REFUSALS_MAX = 256;
 
+/** The methods of the revocation log: unary Syncs, Sync streams and watch streams. */
 const LOG_CALL_PATHS = new Set<unknown>(
   Object.values(RevocationServiceService).map(({ path }) => path),
 );
 
-/** The number of other unary calls that one of those counts as in its queue. */
+/** The cost of such a call in its queue, relative to a validation. */
 const LOG_CALL_COST = 3;
 
 /** How long after its last such cancellation a client counts as having a queue that is too long. */
