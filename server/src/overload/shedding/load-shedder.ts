@@ -232,9 +232,12 @@ export class LoadShedder {
   }
 }
 
-/** A method that is missing from the table gets the lowest priority. */
+/** The revocation log's streams count as Syncs. Any other unlisted method has the lowest priority. */
 function classOf(path: string): SheddingClass {
-  return SHEDDING_CLASS_OF[path] ?? "list";
+  return (
+    SHEDDING_CLASS_OF[path] ??
+    (path.startsWith("/coatcheck.v1.RevocationService/") ? "sync" : "list")
+  );
 }
 
 function countOne(counts: Map<string, number>, name: string): void {

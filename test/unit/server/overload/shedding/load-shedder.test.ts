@@ -133,6 +133,10 @@ describe("an authority instance with too many calls in flight", () => {
     expect(shedder.counters.shed.get(PATHS.revoke.slice(1))).toBe(0);
   });
 
+  it.each(Object.values(RevocationServiceService))("refuses $path as a Sync", ({ path }) => {
+    expect(createShedder().shed(path).details.metadata).toEqual({ shed: "sync" });
+  });
+
   it("readmits classes in reverse order, each only well below the load at which it was shed", () => {
     const shedder = createShedder();
     hold(shedder, 95);
