@@ -40,7 +40,7 @@ type SyncState =
 /**
  * Renews the lease by sending a Sync every third of the staleness bound, one at a time, whether or
  * not a stream is open. That interval leaves time for one failure: a Sync's deadline is a quarter
- * of the bound, and the next one goes to another authority instance.
+ * of the bound, and retries go to the authority instances in turn.
  */
 export class SyncLoop {
   readonly #context: SyncContext;

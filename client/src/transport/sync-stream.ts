@@ -21,7 +21,7 @@ import { type CallContext, timeoutError } from "./unary-call.js";
  *
  * A stream is opened after a Sync has succeeded, and is used only once the authority has confirmed
  * it. Every other Sync is a unary call. An older authority or a proxy that blocks the stream thus
- * never delays a Sync, and a retry reaches the next authority instance.
+ * never delays a Sync, and a retry can reach another authority instance.
  */
 
 type Context = CallContext<RevocationServiceClient>;
@@ -176,7 +176,8 @@ class SyncStream {
 
   /** Ends the stream. A healthy one is half-closed, because proxies log a cancellation as an error. */
   close(): void {
-    if (this.#state === "closed" || !this.isConfirmed || this.#items.isWaiting) {
+    if (this.#state === "closed") return;
+    if (!this.isConfirmed || this.#items.isWaiting) {
       this.#cancel();
       return;
     }

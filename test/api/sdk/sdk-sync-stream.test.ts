@@ -149,6 +149,16 @@ describe("a Sync without a result (P-128)", () => {
     expect([relay.takeForms(), sdk.syncFailures]).toEqual([["renewal", "unary"], 1]);
   });
 
+  it("half-closes its stream if the result says that the stream is retiring (P-128)", async () => {
+    const { stream } = await stall();
+
+    stream.held = stream.held?.map((response) => ({ ...response, retiring: true }));
+    stream.release();
+    await eventually(() => !stream.isOpen);
+
+    expect(stream.wasCancelled).toBe(false);
+  });
+
   it("does not time out if its result arrived while the process was busy", async () => {
     const { sdk, stream } = await stall();
 

@@ -22,6 +22,8 @@ type Call<Response> = Pick<ServerWritableStream<unknown, Response>, "write" | "e
 /** The responses of one stream, on their way to the client. */
 class RelayedStream<Response> {
   isOpen = true;
+  /** True if the stream closed before the authority had ended it. */
+  wasCancelled = false;
   /** The responses that wait for `release`. Undefined while responses pass. */
   held: Response[] | undefined;
   readonly call: Call<Response>;
@@ -32,6 +34,7 @@ class RelayedStream<Response> {
     upstream.on("error", (error) => call.emit("error", error)).on("end", () => call.end());
     call.on("cancelled", () => {
       this.isOpen = false;
+      this.wasCancelled = !call.writableEnded;
       upstream.cancel();
     });
   }
