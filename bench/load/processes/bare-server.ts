@@ -1,9 +1,18 @@
 // The streaming baseline: grpc-js without application logic. RevokeSession writes the same recorded
-// bytes to every open watch stream, and the echo stream returns each message.
+// bytes to every open watch stream, and the echo stream returns each message. A Sync on a stream is
+// answered at once with "nothing has changed".
 
 import { promisify } from "node:util";
 
-import { RevokeSessionResponse, WatchRevocationsResponse } from "@coatcheck/proto";
+import {
+  decodeRequestFrames,
+  encodeItem,
+  RevocationServiceService,
+  RevokeSessionResponse,
+  StreamSyncsResponse,
+  SyncRevocationsResponse,
+  WatchRevocationsResponse,
+} from "@coatcheck/proto";
 import {
   type sendUnaryData,
   Server,
@@ -24,6 +33,11 @@ const openedMessage = Buffer.from(
     WatchRevocationsResponse.create({ body: { $case: "opened", value: {} } }),
   ).finish(),
 );
+const unchanged = {
+  $case: "renewal",
+  value: SyncRevocationsResponse.create({ unchangedPartitions: 0xffff }),
+} as const;
+const NO_FIELDS = new Set<number>();
 const streams: ServerWritableStream<Buffer, Buffer>[] = [];
 
 function watch(stream: ServerWritableStream<Buffer, Buffer>): void {
@@ -40,9 +54,25 @@ function echo(stream: ServerDuplexStream<Buffer, Buffer>): void {
   stream.on("data", (bytes: Buffer) => stream.write(bytes));
 }
 
+function renew(stream: ServerDuplexStream<Buffer, Uint8Array>): void {
+  stream.on("end", () => stream.end());
+  stream.on("data", (bytes: Buffer) => {
+    const items = decodeRequestFrames(bytes, NO_FIELDS).map(({ id }) => ({
+      id,
+      result: unchanged,
+    }));
+    stream.write(encodeItem(StreamSyncsResponse, { items, credit: 0, retiring: false }));
+  });
+}
+
+function toBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length);
+}
+
 const server = new Server({ "grpc.enable_channelz": 0 });
 server.register(PATHS.watch, watch, passThrough, passThrough, "serverStream");
 server.register(PATHS.revoke, revoke, passThrough, passThrough, "unary");
+server.register(RevocationServiceService.streamSyncs.path, renew, toBuffer, passThrough, "bidi");
 server.register(PATHS.echo, echo, passThrough, passThrough, "bidi");
 
 const calls = {
