@@ -16,13 +16,17 @@ import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { cost, count } from "../../runner/statistics.js";
 
-const FULL = { full: 1_000, lean: 4_000, rounds: 10, seconds: 60, freezeMs: 3_000 };
+const FULL = { full: 500, lean: 4_500, rounds: 10, seconds: 60, freezeMs: 3_000 };
 const QUICK = { full: 10, lean: 10, rounds: 1, seconds: 2, freezeMs: 100 };
 const GROUP = 20;
 const GROUP_PAUSE_MS = 400;
 const CONNECTIONS_MAX = 15_000;
-/** Flags that make full garbage collections rarer. */
-const LARGE_HEAP_FLAGS = ["--max-semi-space-size=128", "--no-memory-reducer"];
+/** Flags that make full garbage collections rarer, and start no threads for them on the one core. */
+const LARGE_HEAP_FLAGS = [
+  "--max-semi-space-size=128",
+  "--no-memory-reducer",
+  "--single-threaded-gc",
+];
 const NODE_ARGS = [...PROBE_FLAGS, ...LARGE_HEAP_FLAGS, "--trace-gc"];
 const RECOVERY_POLLING = { intervalMs: 0, timeoutMs: 120_000 };
 const AUTHORITY = "authority";
