@@ -102,8 +102,10 @@ function delayTable(costs: Costs): string {
   const rows = [BOUND_SECONDS, 10].flatMap((seconds) =>
     [2, 4, 8, 16, 32].map((instances) => {
       const load = { revocationsPerSecond: 20, syncsPerSecond: (3 * services) / seconds };
-      const times = simulated({ services, instances, ...load, isOneProcess: false }, costs);
-      return [`${seconds} s`, instances, ...(times ?? ["Overloaded by Sync requests", "–"])];
+      const fits = (load.syncsPerSecond * costs.sync) / 1000 <= instances * IDLE_CORES_MAX;
+      const fleet = { services, instances, ...load, isOneProcess: false };
+      const times = fits ? simulated(fleet, costs) : undefined;
+      return [`${seconds} s`, instances, ...(times ?? ["Too few instances for the renewals", "–"])];
     }),
   );
   return table(["L", "Instances", "p50 (ms)", "p99 (ms)"], rows);
