@@ -15,7 +15,10 @@ import {
   type status,
 } from "@grpc/grpc-js";
 
-type Call<Response> = Pick<ServerWritableStream<unknown, Response>, "write" | "end" | "emit"> & {
+type Call<Response> = Pick<
+  ServerWritableStream<unknown, Response>,
+  "write" | "end" | "emit" | "writableEnded"
+> & {
   on(event: "cancelled", listener: () => void): unknown;
 };
 
