@@ -86,9 +86,9 @@ export const scenario: Scenario = {
     return {
       figures: [...real.figures, ...floor.figures],
       notes: [
-        `One core cannot run 5,000 complete SDK clients. One process therefore runs ${formatNumber(full)} of them, and reads each one's state once a second. Another runs ${formatNumber(lean)} lean clients, which hold the same connections and streams, send the same renewals and pings, and count every lease that expires. L is the default of 3 s. At most ${(1000 * GROUP) / GROUP_PAUSE_MS} clients start per second. ${real.pinning}`,
+        `One core cannot run 5,000 complete SDK clients. One process therefore runs ${formatNumber(full)} of them, and reads each one's state once a second. Each check that finds one not fresh counts as an expired lease. Another runs ${formatNumber(lean)} lean clients, which hold the same connections and streams, send the same renewals and pings, and count every lease that expires. They never fall back to unary calls. L is the default of 3 s. At most ${(1000 * GROUP) / GROUP_PAUSE_MS} clients start per second. ${real.pinning}`,
         "The bare grpc-js server is the floor. It answers every Sync at once with a fixed result, and all its clients are lean.",
-        `Both servers run with \`${LARGE_HEAP_FLAGS.join(" ")}\`. After the ${rounds} minutes, each is frozen for ${freezeMs / 1000} s. The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
+        `Both servers run with \`${LARGE_HEAP_FLAGS.join(" ")}\`. After the ${rounds} minutes, each is frozen for ${freezeMs / 1000} s, and its recovery is checked once a second. The run raises \`connections_max\` to ${formatNumber(CONNECTIONS_MAX)}, and needs an open-file limit above that. Each client has two connections of its own, and the SDK clients share a third. No callers are configured. With callers, \`connections_per_caller_max\` and \`streams_per_peer_max\` would need raising too.`,
       ],
     };
   },
