@@ -19,6 +19,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Page size of `ListSessions`", 500],
     ["Length of a label", 1024, "bytes"],
   ],
+  "rpc/session/login-markers.ts": [["Age of a login marker", 600_000, "ms"]],
   "rpc/session/lookup-sessions.ts": [
     ["Sessions in a `LookupSessions` response", 100],
     ["Sessions with one label that `LookupSessions` reads in each partition", 500],

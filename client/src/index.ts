@@ -14,11 +14,13 @@ export type { Logger } from "./base/logger.js";
 export type {
   Attributes,
   AuthenticationFacts,
+  BeginLoginOptions,
   CreateDetails,
   CreateOptions,
   DeviceOptions,
   ExchangeOptions,
   GetOptions,
+  GuardedLogin,
   ImportOptions,
   LifetimeOptions,
   ListOptions,
@@ -33,6 +35,7 @@ export type {
   RotateOptions,
   SessionData,
   UpdateOptions,
+  UpdateSubjectOptions,
   WithMaps,
 } from "./mutations/mutation-options.js";
 export type {
@@ -45,6 +48,7 @@ export type {
   SessionLookup,
   SessionPage,
   SubjectRevocation,
+  SubjectUpdate,
   TenantRevocation,
   UpdatedSession,
 } from "./mutations/mutation-results.js";

@@ -6,6 +6,7 @@ import { ClientCore } from "./client-core.js";
 import type { EndedSession } from "./follow/expiry-tracker.js";
 import type { Follow } from "./follow/followers.js";
 import type {
+  BeginLoginOptions,
   CreateOptions,
   ExchangeOptions,
   GetOptions,
@@ -21,6 +22,7 @@ import type {
   RevokeTarget,
   RotateOptions,
   UpdateOptions,
+  UpdateSubjectOptions,
   WithMaps,
 } from "./mutations/mutation-options.js";
 import type {
@@ -33,6 +35,7 @@ import type {
   SessionLookup,
   SessionPage,
   SubjectRevocation,
+  SubjectUpdate,
   TenantRevocation,
   UpdatedSession,
 } from "./mutations/mutation-results.js";
@@ -114,6 +117,12 @@ export interface SessionClient extends AsyncDisposable {
    */
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined;
   /**
+   * Returns an opaque marker for a login. Take it before you read the user's credentials, and pass
+   * it as `loginMarker` to `create` or `rotate` within ten minutes. The login then fails if the
+   * user's sessions were revoked in between, as after a password reset. Requires the `issuer` role.
+   */
+  beginLogin(options?: BeginLoginOptions): Promise<string>;
+  /**
    * Creates a session and returns it with its token. Without a `subject` key, the session is
    * anonymous. The SDK's own retries are idempotent, so they never create a second session.
    * Requires the `issuer` role.
@@ -162,6 +171,13 @@ export interface SessionClient extends AsyncDisposable {
     sessionId: string,
     options: WithSubjectLike<WithMaps<UpdateOptions>, Fake>,
   ): Promise<UpdatedSession>;
+  /**
+   * Sets or removes attributes in all live and recoverable sessions of a subject, as after a role
+   * change, and deletes their `history`. Caches drop the old attributes within the staleness bound,
+   * and logins with an earlier marker fail. If it rejects, some sessions may lack the change.
+   * Requires the `issuer` role.
+   */
+  updateSubject(subject: SubjectLike, options: UpdateSubjectOptions): Promise<SubjectUpdate>;
   /**
    * Replaces a session's token with a new one. With `bindSubject`, it logs an anonymous session in.
    * If the token is not valid, the promise resolves with the kind `invalid` instead of rejecting.
@@ -363,6 +379,10 @@ class AuthorityClient implements SessionClient {
     return this.#core.validator.validateCached(token, options, this.#scope)?.validation;
   }
 
+  async beginLogin(options: BeginLoginOptions = {}): Promise<string> {
+    return await this.#open(async () => await this.#mutations.beginLogin(options));
+  }
+
   async create(options: WithMaps<CreateOptions> = {}): Promise<CreatedSession> {
     return await this.#open(async () => await this.#mutations.create(options));
   }
@@ -389,6 +409,10 @@ class AuthorityClient implements SessionClient {
 
   async update(sessionId: string, options: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
     return await this.#open(async () => await this.#mutations.update(sessionId, options));
+  }
+
+  async updateSubject(subject: string, options: UpdateSubjectOptions): Promise<SubjectUpdate> {
+    return await this.#open(async () => await this.#revocations.updateSubject(subject, options));
   }
 
   async rotate(token: TokenLike, options: RotateOptions): Promise<Rotation> {

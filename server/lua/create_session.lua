@@ -12,7 +12,8 @@
 --          authentication; lib/audit.lua describes the audit values.
 --          `rare` is an object: device, device_max, device_action (absent: no limit per device);
 --          share (most sessions of the tenant in this partition, absent: any number);
---          label (a digest, optional); claim (optional); recovers (absent: none): session, precondition;
+--          label (a digest, optional); claim (optional); recovers (absent: none): session, version,
+--          precondition; checked (optional: a revision, see lib/login_marker.lua);
 --          imported (absent: no): ticket, keep, unused (ms);
 --          progress (of the step before, absent in the first)
 --
@@ -33,6 +34,8 @@
 --   "REFUSED"     outcome, and the packed end if there is one: of the session to recover, which
 --                 cannot be; "valid" where it lives; nothing written, unless this call was the
 --                 reuse of a spent recovery token: then the revision of the end of its heir
+--   "OUTDATED"    the log may refuse the login, or the session to recover is at another version;
+--                 nothing written
 --   "TAKEN"       the id is taken; nothing written (S-02)
 --
 -- A repeat is answered before anything is evicted: a client that lost the reply
@@ -79,6 +82,7 @@ local command
 -- @include lib/survey.lua
 -- @include lib/prescreen.lua
 -- @include lib/recovery.lua
+-- @include lib/login_marker.lua
 
 -- The steps of one creation that settle what a cutoff ended. The rest is the settler's, which
 -- leaves most of the time to others.
@@ -166,6 +170,10 @@ return run_batch(KEYS, ARGV, function(sent, key, budget)
 
 command = decode_command(sent, key)
 local known = recall('create')
+local is_new = not known or known[1] == ''
+if is_new and command.checked and not is_log_harmless_after(command.checked, command.subject_id, budget) then
+  return { 'OUTDATED' }
+end
 -- Of two logins that take over from one session only one may evict for it.
 local claimed = command.claim and redis.call('GET', prefix .. 'r:' .. command.claim)
 local imported = command.imported
@@ -242,6 +250,9 @@ if command.recovers then
   end
   if not recoverable then
     return { 'REFUSED', e.outcome, pack_end(e), '' }
+  end
+  if command.recovers.version and command.recovers.version ~= recovered.version then
+    return { 'OUTDATED' }
   end
 end
 

@@ -7,7 +7,8 @@
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3…]  as lib/batch.lua says. A command has partition, request, arguments, event; precondition
 --          (absent: none), version (expected), invalidate, history (the earlier versions to keep), idle
---          (the new idle timeout in ms; absent to leave it), presented (a token digest, optional), and
+--          (the new idle timeout in ms; absent to leave it), presented (a token digest, optional),
+--          recoverable (true to change a recoverable session too), and
 --          these binary values: facts (absent if unchanged); private (empty to delete the private
 --          attributes, absent to leave them); held (the facts on which the change is based, if the
 --          instance did not read them for this call), with held_in (the generation in which it did)
@@ -68,8 +69,8 @@ local function set_idle(s, idle, ceiling)
   redis.call('ZADD', prefix .. 'x', 'XX', due, counted_member(s), due, deadlines_member(s))
 end
 
-local function updated(s, revision, presented)
-  local reply = { 'UPDATED', revision, pack_record(s, nil) }
+local function updated(s, e, revision, presented)
+  local reply = { 'UPDATED', revision, pack_record(s, e) }
   if presented == s.token then
     reply[4], reply[5] = s.auth and text(s.auth) or '', find_family(s) or ''
   end
@@ -94,7 +95,7 @@ local function update_session(item, key)
   if known then
     return { 'UPDATED', known[1], pack_record(s, e) }
   end
-  if e then
+  if e and not (command.recoverable and select(2, retained_until(s, e))) then
     return { 'NOT_LIVE', pack_record(s, e) }
   end
   -- A failover can reuse a version, and a re-encryption keeps it.
@@ -104,7 +105,7 @@ local function update_session(item, key)
   end
   local facts, private = ARGV[command.facts], ARGV[command.private]
   if not (facts or command.idle) then
-    return updated(s, place(), command.presented)
+    return updated(s, e, place(), command.presented)
   end
   local history = facts and command.history > 0 and extend_history(s, earlier or '', command.history)
   local idle, ceiling
@@ -134,7 +135,7 @@ local function update_session(item, key)
   end
   keep_time(0)
   remember('update', { revision })
-  return updated(s, revision, command.presented)
+  return updated(s, e, revision, command.presented)
 end
 
 require_head({ 'newest:audit' })

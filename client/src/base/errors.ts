@@ -38,7 +38,8 @@ export function retryAfterMsOf(error: SessionAuthorityError): number {
  * - `request-id-reused`: the request id was already used with different arguments.
  * - `request-superseded`: the request was already applied, and its token cannot be returned again.
  * - `session-not-found`: no such session exists for this tenant and subject.
- * - `session-not-live`: the session has ended.
+ * - `session-not-live`: the session has ended, or a login marker has refused the login. In that case,
+ *   the error's `metadata` has `login_marker`.
  * - `version-conflict`: the session is not at `expectedVersion`, or every attempt conflicted with a
  *   concurrent update.
  * - `session-limit-reached`: the subject or device is at its session limit, and the policy denies
@@ -62,7 +63,8 @@ export function retryAfterMsOf(error: SessionAuthorityError): number {
  *   applied.
  * - `key-unavailable`: the authority instance lacks the key that decrypts the session's attributes.
  * - `unsupported-schema`: the stored data was written by a newer version of the authority.
- * - `behind`: the authority instance has not yet read the revocation log as far as the client has.
+ * - `behind`: the authority instance has not yet read the revocation log as far as the client has,
+ *   or a login marker cannot be checked.
  * - `wrong-deployment`: the client's log position comes from another deployment.
  * - `draining`: the authority instance is shutting down.
  * - `not-started`: the call timed out or was cancelled before it reached the session store.

@@ -68,11 +68,21 @@ export interface LifetimeOptions {
   readonly notAfterMs?: number;
 }
 
+/** The option that makes a password reset stop a login in progress. */
+export interface GuardedLogin {
+  /**
+   * The result of `beginLogin`, taken before the credentials were read. The call then fails with
+   * `session-not-live` if the subject's sessions were revoked or changed since, or the marker has
+   * expired, and with `behind` if that cannot be checked. An explicit `undefined` is an error.
+   */
+  readonly loginMarker?: string;
+}
+
 /**
  * The options of `create`. Without a `subject` key, the session is anonymous. An explicit
  * `subject: undefined` is an error unless `anonymous` is `true`.
  */
-export interface CreateOptions extends GivenOwner, CreateDetails {}
+export interface CreateOptions extends GivenOwner, CreateDetails, GuardedLogin {}
 
 /** Keys and values, as a plain object or as a map such as `session.attributes`. */
 export type Attributes = Readonly<Record<string, string>> | ReadonlyMap<string, string>;
@@ -107,7 +117,10 @@ export interface SessionData {
  * The options of `importSession`. They exclude the data that an older authority would ignore,
  * because the response to an import would not reveal that.
  */
-export type ImportOptions = Omit<CreateOptions, "privateAttributes" | "provider" | "label">;
+export type ImportOptions = Omit<
+  CreateOptions,
+  "privateAttributes" | "provider" | "label" | "loginMarker"
+>;
 
 /** The properties of a new session, apart from its subject. */
 export interface CreateDetails
@@ -235,14 +248,24 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
   readonly invalidateCaches?: boolean;
 }
 
+/** The options of `updateSubject`. */
+export interface UpdateSubjectOptions
+  extends RequestOptions, Pick<UpdateOptions, "remove">, Pick<RevocationOptions, "propagation"> {
+  /** The attributes to add or overwrite. Each session's policy limits their number and size. */
+  readonly set?: Attributes;
+}
+
+/** The options of `beginLogin`. */
+export type BeginLoginOptions = Omit<RequestOptions, "requestId">;
+
 /**
- * The options of `rotate`. `policy`, `device`, the lifetime options and the session data apply to
- * the new session that `bindSubject` creates, and are allowed only together with it. Attributes are
- * added to those that the new session inherits. A `periodic` rotation accepts neither `bindSubject`
- * nor authentication data.
+ * The options of `rotate`. `policy`, `device`, `loginMarker`, the lifetime options and the session
+ * data apply to the new session that `bindSubject` creates, and are allowed only together with it.
+ * Attributes are added to those that the new session inherits. A `periodic` rotation accepts neither
+ * `bindSubject` nor authentication data.
  */
 export interface RotateOptions
-  extends RequestOptions, AuthenticationFacts, LifetimeOptions, SessionData {
+  extends RequestOptions, AuthenticationFacts, LifetimeOptions, SessionData, GuardedLogin {
   /** The reason for the rotation, which decides whether the old token gets a grace period. */
   readonly trigger: RotationTrigger;
   /**

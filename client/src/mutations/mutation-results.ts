@@ -172,6 +172,21 @@ export interface SubjectRevocation {
   readonly effectiveWithinMs: number;
 }
 
+/** The result of `updateSubject`. */
+export interface SubjectUpdate {
+  /** The number of live and recoverable sessions that have the change. */
+  readonly updatedCount: number;
+  /** The position of the last change in the log. */
+  readonly revision: Revision | undefined;
+  /** How far the change was confirmed to have spread. It can be less than `propagation`. */
+  readonly achieved: Propagation;
+  /**
+   * The time after which no cache can serve the old attributes, in milliseconds. It is `Infinity`
+   * if the Redis configuration allows no bound.
+   */
+  readonly effectiveWithinMs: number;
+}
+
 /**
  * The result of `revokeTenant`. After a dry run, only `matchedEstimate` and `sampled` are
  * meaningful.

@@ -23,10 +23,12 @@ import { withRequired, nested, type Schema } from "../options/read-options.js";
 import { ENTITIES, PROPAGATIONS, REASONS, TRIGGERS } from "../transport/wire-enums.js";
 import type {
   AuthenticationFacts,
+  BeginLoginOptions,
   CreateDetails,
   DeviceOptions,
   ExchangeOptions,
   GetOptions,
+  GuardedLogin,
   LifetimeOptions,
   ListOptions,
   LookupOptions,
@@ -40,6 +42,7 @@ import type {
   RotateOptions,
   SessionData,
   UpdateOptions,
+  UpdateSubjectOptions,
 } from "./mutation-options.js";
 import type { OwnerCondition } from "./owner.js";
 
@@ -134,7 +137,15 @@ export const IMPORT: Schema<
   actor: text,
 };
 
-export const CREATE: Schema<OwnerCondition & CreateDetails> = { ...SESSION_DATA, ...IMPORT };
+const loginMarker = notUndefined(bytes(1, 1_024));
+
+export const BEGIN_LOGIN: Schema<BeginLoginOptions> = { deadlineMs: REQUEST.deadlineMs, signal };
+
+export const CREATE: Schema<OwnerCondition & CreateDetails & GuardedLogin> = {
+  ...SESSION_DATA,
+  ...IMPORT,
+  loginMarker,
+};
 
 /** The validators for the options of `get`, `getPrivate` and `history`. */
 export const GET: Schema<GetOptions> = {
@@ -165,6 +176,13 @@ export const UPDATE: Schema<UpdateOptions> = {
   invalidateCaches: flag,
 };
 
+export const UPDATE_SUBJECT: Schema<UpdateSubjectOptions> = {
+  ...REQUEST,
+  set: stringMap,
+  remove: UPDATE.remove,
+  propagation: REVOCATION.propagation,
+};
+
 export const ROTATE: Schema<RotateOptions> = {
   ...REQUEST,
   ...AUTHENTICATION,
@@ -175,6 +193,7 @@ export const ROTATE: Schema<RotateOptions> = {
   device: nested(DEVICE),
   ...SESSION_DATA,
   removeAttributes: stringList(0, ATTRIBUTES_MAX),
+  loginMarker,
 };
 
 export const RECOVER: Schema<RecoverOptions> = {

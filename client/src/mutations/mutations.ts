@@ -26,6 +26,7 @@ import {
   updatesAfterRotate,
 } from "./cache-updates.js";
 import type {
+  BeginLoginOptions,
   CreateOptions,
   ExchangeOptions,
   GetOptions,
@@ -49,6 +50,7 @@ import type {
   UpdatedSession,
 } from "./mutation-results.js";
 import {
+  BEGIN_LOGIN,
   CREATE,
   EXCHANGE,
   REVOKE_IMPORTED,
@@ -83,14 +85,21 @@ export class Mutations {
     this.#calls = calls;
   }
 
+  async beginLogin(rawOptions: BeginLoginOptions): Promise<string> {
+    const options = this.#calls.callOptions(readOptions(rawOptions, BEGIN_LOGIN));
+    const { transport } = this.#calls;
+    if (transport.beginLogin === undefined) throw unsupported("beginLogin");
+    return await transport.beginLogin({ tenantId: this.#calls.options.tenantId }, options);
+  }
+
   async create(rawOptions: WithMaps<CreateOptions>): Promise<CreatedSession> {
     const options = readOptions(rawOptions, CREATE);
     const call = this.#buildCreateCall(options);
     const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
     this.#calls.apply(updatesAfterCreate(reply));
-    const { privateAttributes = new Map(), provider } = call;
+    const { privateAttributes = new Map(), provider, loginMarker } = call;
     await this.#revokeIfOptionIgnored(
-      findIgnored({ privateAttributes, provider }, reply),
+      findIgnored({ privateAttributes, provider, loginMarker }, reply),
       reply.token,
     );
     return toCreatedSession(reply);

@@ -15,6 +15,7 @@ const LOGIN_DATA = [
   "privateAttributes",
   "provider",
   "label",
+  "loginMarker",
 ] as const;
 
 /** A session to revoke: its id, and the target to send to the authority. */

@@ -15,11 +15,13 @@ import type {
   RevokeSubjectOptions,
   RevokeTarget,
   RevokeTenantOptions,
+  UpdateSubjectOptions,
 } from "./mutation-options.js";
 import type {
   ProviderRevocation,
   Revocation,
   SubjectRevocation,
+  SubjectUpdate,
   TenantRevocation,
 } from "./mutation-results.js";
 import {
@@ -28,8 +30,10 @@ import {
   REVOKE_PROVIDER,
   REVOKE_SUBJECT,
   REVOKE_TENANT,
+  UPDATE_SUBJECT,
 } from "./mutation-schemas.js";
 import { readScope, readSubject, readTarget } from "./read-arguments.js";
+import { toMap } from "./session-data.js";
 import type { TenantCalls } from "./tenant-calls.js";
 
 /**
@@ -49,7 +53,7 @@ export interface ObservedDelay {
   effectiveWithinMs: number;
 }
 
-/** The calls that end sessions. */
+/** The calls that end sessions, or withdraw their attributes, and can wait for all caches. */
 export class Revocations {
   readonly #calls: TenantCalls;
   readonly #observed: ObservedDelay;
@@ -97,6 +101,22 @@ export class Revocations {
       { kind: "subject-uncertain", tenantId, subject, revision: undefined },
     );
     this.#calls.apply(updatesAfterRevokeSubject(call, reply));
+    return reply;
+  }
+
+  async updateSubject(subjectInput: string, input: UpdateSubjectOptions): Promise<SubjectUpdate> {
+    const owner = { tenantId: this.#calls.options.tenantId, subject: readSubject(subjectInput) };
+    const options = readOptions(input, UPDATE_SUBJECT);
+    const { transport } = this.#calls;
+    if (transport.updateSubject === undefined) throw unsupported("updateSubject");
+    const { propagation, requestId } = this.#commonFields(options);
+    const change = { set: toMap(options.set), remove: options.remove ?? [] };
+    const call = { ...owner, ...change, propagation, requestId };
+    const reply = await this.#calls.invalidateIfUncertain(
+      this.#trackPropagation(transport.updateSubject(call, this.#callOptions(options))),
+      { kind: "subject-uncertain", ...owner, revision: undefined },
+    );
+    this.#calls.apply([{ kind: "subject-uncertain", ...owner, revision: reply.revision }]);
     return reply;
   }
 

@@ -1,7 +1,6 @@
 import { SessionAuthorityError } from "../base/errors.js";
-import type { Session } from "../base/session.js";
-import type { SessionDataCall } from "../transport/transport.js";
-import type { Attributes, SessionData } from "./mutation-options.js";
+import type { CreateReply, SessionDataCall } from "../transport/transport.js";
+import type { Attributes, GuardedLogin, SessionData } from "./mutation-options.js";
 
 /** The parts of a new session's data that an older authority or a custom transport may ignore. */
 type SentData = SessionDataCall & { readonly removeAttributes?: readonly string[] };
@@ -10,20 +9,32 @@ export function toMap(attributes: Attributes = {}): ReadonlyMap<string, string> 
   return new Map(Symbol.iterator in attributes ? attributes : Object.entries(attributes));
 }
 
-export function readSessionData(options: SessionData): Required<SessionDataCall> {
+export function readSessionData(options: SessionData & GuardedLogin): Required<SessionDataCall> {
   return {
     attributes: toMap(options.attributes),
     privateAttributes: toMap(options.privateAttributes),
     provider: options.provider,
     label: options.label,
+    loginMarker: options.loginMarker,
   };
 }
 
 /** Returns the name of an option that the new session does not reflect, if there is one. */
 export function findIgnored(
-  { attributes = new Map(), removeAttributes = [], privateAttributes, provider }: SentData,
-  { session, privateApplied }: { readonly session: Session; readonly privateApplied?: boolean },
+  {
+    attributes = new Map(),
+    removeAttributes = [],
+    privateAttributes,
+    provider,
+    loginMarker,
+  }: SentData,
+  {
+    session,
+    privateApplied,
+    loginMarkerChecked,
+  }: Pick<CreateReply, "session" | "privateApplied" | "loginMarkerChecked">,
 ): string | undefined {
+  if (loginMarker !== undefined && loginMarkerChecked !== true) return "loginMarker";
   if (provider !== undefined && session.provider === undefined) return "provider";
   if ((privateAttributes?.size ?? 0) > 0 && privateApplied !== true) return "privateAttributes";
   // An idempotent retry may return the session as it was changed later.
@@ -39,7 +50,10 @@ export function findIgnored(
 /** Creates the error for an option that was ignored. `effect` says what happened instead. */
 export function ignoredOption(option: string, effect: string): SessionAuthorityError {
   return new SessionAuthorityError({
-    reason: "not-implemented",
+    // A login whose marker cannot be checked is unavailable, whatever the cause.
+    ...(option === "loginMarker"
+      ? { reason: "behind", metadata: new Map([["login_marker", "unchecked"]]) }
+      : { reason: "not-implemented" }),
     applied: "unknown",
     message: `The authority or custom transport does not support ${option}, so ${effect}. Upgrade every authority instance`,
   });

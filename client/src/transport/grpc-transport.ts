@@ -1,4 +1,5 @@
 import {
+  type BeginLoginResponse,
   type ExchangeSessionResponse,
   GetSessionRequest,
   type GetSessionResponse,
@@ -28,6 +29,7 @@ import {
   fromRevokeResponse,
   fromRevokeTenantResponse,
   fromRotateResponse,
+  fromUpdateSubjectResponse,
   fromValidateResponse,
   toCreateRequest,
   toImportRequest,
@@ -40,6 +42,7 @@ import {
   toRotateRequest,
   toTouchRequest,
   toUpdateRequest,
+  toUpdateSubjectRequest,
   toValidateRequest,
 } from "./session-messages.js";
 import { METHODS, validationStream, writeStream } from "./streamed-calls.js";
@@ -222,8 +225,21 @@ function streamedWrites(
 
 function otherMutations(
   context: CallContext<SessionServiceClient>,
-): Pick<Transport, "recover" | "importSession" | "exchange"> {
+): Pick<Transport, "beginLogin" | "updateSubject" | "recover" | "importSession" | "exchange"> {
   return {
+    beginLogin: async (call, options) =>
+      await callWithRetries(context, options, {
+        method: "BeginLogin",
+        send: (client, ...rest) => client.beginLogin(call, ...rest),
+        read: ({ loginMarker }: BeginLoginResponse) => loginMarker,
+      }),
+    updateSubject: async (call, options) =>
+      await callWithRetries(context, options, {
+        method: "UpdateSubjectSessions",
+        send: (client, ...rest) =>
+          client.updateSubjectSessions(toUpdateSubjectRequest(call), ...rest),
+        read: fromUpdateSubjectResponse,
+      }),
     recover: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RecoverSession",

@@ -146,6 +146,7 @@ function fromFailure(
   const isLost = recognized === undefined && error.code === Code.UNAVAILABLE;
   return new SessionAuthorityError({
     ...(recognized ?? CODES.get(error.code) ?? { reason: "internal", applied: "unknown" }),
+    ...(info?.metadata.has("updated_count") === true && { applied: "unknown" }),
     message: `${method} failed: ${isLost ? CONNECTION_FAILURES["connection-lost"] : error.details}`,
     retryable: error.code === Code.UNAVAILABLE,
     retryAfterMs,

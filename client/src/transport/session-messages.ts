@@ -21,6 +21,8 @@ import type {
   SessionUse,
   UpdateCall,
   UpdateReply,
+  UpdateSubjectCall,
+  UpdateSubjectReply,
   RevocationWords,
   RevokeCall,
   RevokedSession,
@@ -171,6 +173,7 @@ export function fromCreateResponse(response: wire.CreateSessionResponse): Create
     evicted: response.evicted,
     revision: fromOptionalRevision(response.revision),
     privateApplied: response.privateApplied,
+    loginMarkerChecked: response.loginMarkerChecked,
   };
 }
 
@@ -196,12 +199,16 @@ export function fromImportResponse({ results }: wire.ImportSessionsResponse): Im
 
 function toSessionData(
   call: SessionDataCall,
-): Pick<wire.CreateSessionRequest, "attributes" | "privateAttributes" | "provider" | "label"> {
+): Pick<
+  wire.CreateSessionRequest,
+  "attributes" | "privateAttributes" | "provider" | "label" | "loginMarker"
+> {
   return {
     attributes: new Map(call.attributes),
     privateAttributes: new Map(call.privateAttributes),
     provider: call.provider && toProvider(call.provider),
     label: call.label ?? "",
+    loginMarker: call.loginMarker ?? "",
   };
 }
 
@@ -246,6 +253,27 @@ export function fromUpdateResponse(response: wire.UpdateSessionResponse): Update
   };
 }
 
+export function toUpdateSubjectRequest(call: UpdateSubjectCall): wire.UpdateSubjectSessionsRequest {
+  const { set, remove, propagation } = call;
+  return {
+    ...call,
+    set: new Map(set),
+    remove: [...remove],
+    propagation: PROPAGATIONS[propagation],
+  };
+}
+
+export function fromUpdateSubjectResponse(
+  response: wire.UpdateSubjectSessionsResponse,
+): UpdateSubjectReply {
+  return {
+    updatedCount: response.updatedCount,
+    revision: fromOptionalRevision(response.revision),
+    achieved: fromPropagation(response.achieved),
+    effectiveWithinMs: fromDuration(response.effectiveWithin, Number.POSITIVE_INFINITY),
+  };
+}
+
 export function toRotateRequest(call: RotateCall): wire.RotateSessionRequest {
   return {
     tenantId: call.tenantId,
@@ -276,6 +304,7 @@ export function fromRotateResponse(response: wire.RotateSessionResponse): Rotate
     replacedRevision: fromOptionalRevision(response.replacedRevision),
     ended: fromSessionEnd(response.ended),
     privateApplied: response.privateApplied,
+    loginMarkerChecked: response.loginMarkerChecked,
   };
 }
 

@@ -76,11 +76,17 @@ export interface SessionDataCall {
   readonly privateAttributes?: ReadonlyMap<string, string>;
   readonly provider?: ProviderLogin | undefined;
   readonly label?: string | undefined;
+  readonly loginMarker?: string | undefined;
 }
 
 /** Whether the request's private attributes were stored. An older authority ignores them. */
 interface PrivateReply {
   readonly privateApplied?: boolean;
+}
+
+/** Whether the request's login marker was checked. An older authority ignores it. */
+interface LoginReply extends PrivateReply {
+  readonly loginMarkerChecked?: boolean;
 }
 
 /** A session to create. */
@@ -101,7 +107,7 @@ export interface CreateCall extends LifetimeCall, SessionDataCall {
 }
 
 /** The reply to a creation. */
-export interface CreateReply extends PrivateReply {
+export interface CreateReply extends LoginReply {
   readonly session: Session;
   readonly token: string;
   /** Empty if the policy does not allow recovery. */
@@ -181,6 +187,20 @@ export interface UpdateReply extends PrivateReply {
   readonly validation?: ValidationReply | undefined;
 }
 
+/** A change of the attributes of all of a subject's sessions. */
+export interface UpdateSubjectCall extends Pick<
+  UpdateCall,
+  "tenantId" | "set" | "remove" | "requestId"
+> {
+  readonly subject: string;
+  readonly propagation: Propagation;
+}
+
+/** The number of changed sessions, and how far the change has spread. */
+export interface UpdateSubjectReply extends Omit<RevokeSubjectReply, "revokedCountEstimate"> {
+  readonly updatedCount: number;
+}
+
 /** A token to replace, and the reason. */
 export interface RotateCall extends LifetimeCall, SessionDataCall {
   /** The tenant that the session must belong to. */
@@ -206,7 +226,7 @@ export interface RotateCall extends LifetimeCall, SessionDataCall {
 }
 
 /** The response to a rotation: the new token, or the outcome that prevented it. */
-export interface RotateReply extends PrivateReply {
+export interface RotateReply extends LoginReply {
   readonly outcome: ValidationOutcome;
   readonly session: Session | undefined;
   readonly token: string;
@@ -394,6 +414,8 @@ export interface Transport {
    * again.
    */
   reportRefusals(call: ReportCall, options: CallOptions): Promise<void>;
+  /** Returns a login marker. */
+  beginLogin?(call: { readonly tenantId: string }, options: CallOptions): Promise<string>;
   /** Creates a session. */
   create(call: CreateCall, options: CallOptions): Promise<CreateReply>;
   get(call: GetCall, options: CallOptions): Promise<Session>;
@@ -407,6 +429,8 @@ export interface Transport {
   lookup?(call: LookupCall, options: CallOptions): Promise<LookupReply>;
   /** Changes a session's attributes or idle timeout. */
   update(call: UpdateCall, options: CallOptions): Promise<UpdateReply>;
+  /** Changes attributes in all of a subject's sessions. */
+  updateSubject?(call: UpdateSubjectCall, options: CallOptions): Promise<UpdateSubjectReply>;
   /** Replaces a session's token. */
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;
   /** Continues a session that expired through inactivity as a new session. */

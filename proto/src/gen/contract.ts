@@ -480,6 +480,23 @@ export interface Status {
 }
 export const Status = google_rpc_status.Status as MessageFns<Status>;
 
+/** The login that is about to begin. Its subject need not be known yet. */
+export interface BeginLoginRequest {
+  /** Required. The tenant that will own the session. */
+  tenantId: string;
+}
+export const BeginLoginRequest = coatcheck_v1_session_service.BeginLoginRequest as MessageFns<BeginLoginRequest>;
+
+/** The position at which a login began. */
+export interface BeginLoginResponse {
+  /**
+   * An opaque value that is valid for ten minutes, at any instance of the deployment. It is not
+   * signed, so keep it on your servers.
+   */
+  loginMarker: string;
+}
+export const BeginLoginResponse = coatcheck_v1_session_service.BeginLoginResponse as MessageFns<BeginLoginResponse>;
+
 /** The session to create. */
 export interface CreateSessionRequest extends Added<{
   /**
@@ -493,6 +510,13 @@ export interface CreateSessionRequest extends Added<{
    * authority ignores this field.
    */
   label: string;
+  /**
+   * A marker from BeginLogin. The call then fails with SESSION_NOT_LIVE if the marker has expired,
+   * or if a later call has revoked or changed the sessions of the subject, or revoked those of the
+   * tenant or all sessions. It fails with BEHIND if the log cannot show that, as after a failover.
+   * In the error metadata, `login_marker` is "expired", "revoked", "changed" or "unchecked".
+   */
+  loginMarker: string;
 }> {
   /** Required. The tenant that will own the session. */
   tenantId: string;
@@ -571,6 +595,11 @@ export interface CreateSessionResponse extends Added<{
    * them.
    */
   privateApplied: boolean;
+  /**
+   * True if the request had a login marker and it was checked. An older authority ignores the
+   * marker. In that case, revoke the session and do not use its token.
+   */
+  loginMarkerChecked: boolean;
 }> {
   /** The new session. */
   session: Session | undefined;
@@ -1267,6 +1296,38 @@ export interface UpdateSessionResponse extends Added<{
 }
 export const UpdateSessionResponse = coatcheck_v1_session_service.UpdateSessionResponse as MessageFns<UpdateSessionResponse>;
 
+/** The attributes to change in all sessions of a subject. */
+export interface UpdateSubjectSessionsRequest {
+  /** Required. The subject's tenant. */
+  tenantId: string;
+  /** Required. The subject whose sessions change. */
+  subject: string;
+  /** The attributes to add or overwrite. */
+  set: Map<string, string>;
+  /** The keys of the attributes to remove. A key must not also be in `set`. */
+  remove: string[];
+  /** How far the change should spread before the call returns. */
+  propagation: coatcheck_v1_session_service.Propagation;
+  /** Idempotency key. A retry changes the sessions that the first attempt did not. */
+  requestId: string;
+}
+export const UpdateSubjectSessionsRequest = coatcheck_v1_session_service.UpdateSubjectSessionsRequest as MessageFns<UpdateSubjectSessionsRequest>;
+
+export { UpdateSubjectSessionsRequest_SetEntry } from "./coatcheck/v1/session_service.js";
+
+/** The result of changing a subject's sessions. */
+export interface UpdateSubjectSessionsResponse {
+  /** The number of sessions that have the change. */
+  updatedCount: number;
+  /** The revision of the last CHANGED event that the call wrote. */
+  revision: Revision | undefined;
+  /** How far the change was confirmed to have spread. */
+  achieved: coatcheck_v1_session_service.Propagation;
+  /** How long a cache may still serve the old attributes. Unset if unbounded. */
+  effectiveWithin: Duration | undefined;
+}
+export const UpdateSubjectSessionsResponse = coatcheck_v1_session_service.UpdateSubjectSessionsResponse as MessageFns<UpdateSubjectSessionsResponse>;
+
 /**
  * The token to rotate. A PERIODIC rotation must not set `bind_subject`, `aal`, `amr` or
  * `authenticated_at`.
@@ -1294,6 +1355,11 @@ export interface RotateSessionRequest extends Added<{
    * Requires `bind_subject`.
    */
   label: string;
+  /**
+   * A marker from BeginLogin, as in CreateSession. If it is refused, the anonymous session stays
+   * valid. Requires `bind_subject`.
+   */
+  loginMarker: string;
 }> {
   /** The token as the user presented it. */
   token: string;
@@ -1329,6 +1395,8 @@ export { RotateSessionRequest_PrivateAttributesEntry } from "./coatcheck/v1/sess
 export interface RotateSessionResponse extends Added<{
   /** True if the request had private attributes and they were stored. */
   privateApplied: boolean;
+  /** True if the request had a login marker and it was checked, as in CreateSessionResponse. */
+  loginMarkerChecked: boolean;
 }> {
   /** VALID if a new token was issued, or else why the presented token was rejected. */
   outcome: coatcheck_v1_session.ValidationOutcome;
@@ -1713,6 +1781,7 @@ export { TouchMode } from "./coatcheck/v1/session_service.js";
 export { ImportOutcome } from "./coatcheck/v1/session_service.js";
 
 export type SessionServiceService = {
+  readonly beginLogin: ServiceMethod<"/coatcheck.v1.SessionService/BeginLogin", BeginLoginRequest, BeginLoginResponse, false>;
   readonly createSession: ServiceMethod<"/coatcheck.v1.SessionService/CreateSession", CreateSessionRequest, CreateSessionResponse, false>;
   readonly validateSession: ServiceMethod<"/coatcheck.v1.SessionService/ValidateSession", ValidateSessionRequest, ValidateSessionResponse, false>;
   readonly batchValidateSessions: ServiceMethod<"/coatcheck.v1.SessionService/BatchValidateSessions", BatchValidateSessionsRequest, BatchValidateSessionsResponse, false>;
@@ -1726,6 +1795,7 @@ export type SessionServiceService = {
   readonly listSessions: ServiceMethod<"/coatcheck.v1.SessionService/ListSessions", ListSessionsRequest, ListSessionsResponse, false>;
   readonly lookupSessions: ServiceMethod<"/coatcheck.v1.SessionService/LookupSessions", LookupSessionsRequest, LookupSessionsResponse, false>;
   readonly updateSession: ServiceMethod<"/coatcheck.v1.SessionService/UpdateSession", UpdateSessionRequest, UpdateSessionResponse, false>;
+  readonly updateSubjectSessions: ServiceMethod<"/coatcheck.v1.SessionService/UpdateSubjectSessions", UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse, false>;
   readonly rotateSession: ServiceMethod<"/coatcheck.v1.SessionService/RotateSession", RotateSessionRequest, RotateSessionResponse, false>;
   readonly revokeSession: ServiceMethod<"/coatcheck.v1.SessionService/RevokeSession", RevokeSessionRequest, RevokeSessionResponse, false>;
   readonly revokeSubjectSessions: ServiceMethod<"/coatcheck.v1.SessionService/RevokeSubjectSessions", RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse, false>;
@@ -1739,12 +1809,14 @@ export type SessionServiceService = {
 export const SessionServiceService = coatcheck_v1_session_service.SessionServiceService as SessionServiceService;
 
 export interface SessionServiceServer extends grpc.UntypedServiceImplementation, Added<{
+  beginLogin: grpc.handleUnaryCall<BeginLoginRequest, BeginLoginResponse>;
   streamValidations: grpc.handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
   streamIssuerWrites: grpc.handleBidiStreamingCall<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
   streamRevokerWrites: grpc.handleBidiStreamingCall<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
   streamValidatorWrites: grpc.handleBidiStreamingCall<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
   reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
   lookupSessions: grpc.handleUnaryCall<LookupSessionsRequest, LookupSessionsResponse>;
+  updateSubjectSessions: grpc.handleUnaryCall<UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse>;
   revokeProviderSessions: grpc.handleUnaryCall<RevokeProviderSessionsRequest, RevokeProviderSessionsResponse>;
   importSessions: grpc.handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
   exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
@@ -1784,6 +1856,13 @@ export interface SessionServiceServer extends grpc.UntypedServiceImplementation,
  * In every request, a tenant id is at most 128 bytes and a subject at most 256 bytes.
  */
 export interface SessionServiceClient extends grpc.Client {
+  /**
+   * Returns a marker of the current position in the revocation log. Take it before you read the
+   * user's credentials, and send it as `login_marker` when you create the session.
+   */
+  beginLogin(request: BeginLoginRequest, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
+  beginLogin(request: BeginLoginRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
+  beginLogin(request: BeginLoginRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
   /** Creates a session and returns its token, which cannot be read back later. */
   createSession(request: CreateSessionRequest, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   createSession(request: CreateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
@@ -1853,6 +1932,15 @@ export interface SessionServiceClient extends grpc.Client {
   updateSession(request: UpdateSessionRequest, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
+  /**
+   * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
+   * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
+   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   */
+  updateSubjectSessions(request: UpdateSubjectSessionsRequest, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  updateSubjectSessions(request: UpdateSubjectSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  updateSubjectSessions(request: UpdateSubjectSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Replaces a session's token. The session keeps its id and absolute deadline, unless
    * `bind_subject` replaces an anonymous session with a new one.

@@ -32,6 +32,8 @@ import type {
 } from "./commands/rotate-session.js";
 import type { HeldRecord, ReadOptions, SessionRecord } from "./commands/session-record.js";
 import type {
+  AnnounceCommand,
+  AnnounceResult,
   RewriteCommand,
   RewriteResult,
   UpdateCommand,
@@ -119,6 +121,8 @@ export interface SessionStore {
   erase(sessionId: string): Promise<EraseResult>;
   /** Replaces the data or idle timeout of a live session, if its version is the expected one. */
   update(command: UpdateCommand): Promise<UpdateResult>;
+  /** Appends the event that precedes a change of all of a subject's sessions. */
+  announceChange(command: AnnounceCommand): Promise<AnnounceResult>;
   /**
    * Replaces only the stored bytes of a session's data and earlier versions, even if the session
    * has ended.

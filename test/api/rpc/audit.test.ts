@@ -15,6 +15,7 @@ import {
   RotationTrigger,
   SessionServiceService,
   SetIncidentModeRequest,
+  UpdateSubjectSessionsRequest,
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
@@ -50,6 +51,7 @@ let aheadMs = 0;
 
 /** The type requires a row for every method of the contract. */
 const EFFECTS: Readonly<Record<MethodName, Effect>> = {
+  beginLogin: "reads",
   createSession: (api, tenantId) => api.create({ tenantId }),
   validateSession: "uses",
   batchValidateSessions: "uses",
@@ -73,6 +75,10 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   updateSession: async (api, tenantId) => {
     const { session } = await api.create({ tenantId });
     await api.update({ sessionId: session?.sessionId ?? "", set: new Map([["plan", "gold"]]) });
+  },
+  updateSubjectSessions: async ({ sessions }, tenantId) => {
+    const request = UpdateSubjectSessionsRequest.create({ tenantId, subject: "nobody" });
+    await invoke(sessions.updateSubjectSessions.bind(sessions), request);
   },
   rotateSession: async (api, tenantId) => {
     const { token } = await api.create({ tenantId });

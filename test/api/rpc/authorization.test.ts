@@ -41,6 +41,7 @@ import {
   TouchSessionsRequest,
   TouchSessionsResponse,
   UpdateSessionRequest,
+  UpdateSubjectSessionsRequest,
   ValidateSessionRequest,
   ValidateSessionResponse,
   ValidationOutcome,
@@ -430,7 +431,9 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
         session: undefined,
       });
       return;
+    case "beginLogin":
     case "createSession":
+    case "updateSubjectSessions":
     case "importSessions":
     case "exchangeSession":
     case "revokeImportedSession":
@@ -495,6 +498,8 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     listSessions: ListSessionsRequest.create({ tenantId: tenant, subject }),
     lookupSessions: { tenantId: tenant, clientId: "", label: subject },
     updateSession: UpdateSessionRequest.create({ sessionId, set: new Map([["a", "b"]]) }),
+    beginLogin: { tenantId: tenant },
+    updateSubjectSessions: UpdateSubjectSessionsRequest.create({ tenantId: tenant, subject }),
     rotateSession: RotateSessionRequest.create({ token, trigger: RotationTrigger.PERIODIC }),
     revokeSession: RevokeSessionRequest.create({
       ...revocation,

@@ -20,6 +20,7 @@ import { describeProviderIndex } from "./cases/index-provider.js";
 import { describeLabels } from "./cases/labels.js";
 import { describeLargeIndex } from "./cases/large-index.js";
 import { describeList } from "./cases/list-sessions.js";
+import { describeLoginMarker } from "./cases/login-marker.js";
 import { describeMeasure } from "./cases/measure-partition.js";
 import { describeModel } from "./cases/model.js";
 import { describeLog } from "./cases/pull-revocations.js";
@@ -55,6 +56,7 @@ export function describeSessionStore(
     describeArchive(test);
     describeStatistics(test);
     describeCreate(test);
+    describeLoginMarker(test);
     describeLargeIndex(test);
     describeDeviceLimit(test);
     describeShippedPolicies(test);

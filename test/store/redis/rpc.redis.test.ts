@@ -28,6 +28,8 @@ await import("../../api/rpc/idempotency.test.js");
 await import("../../api/rpc/bind-subject.test.js");
 await import("../../api/rpc/session-terms.test.js");
 await import("../../api/rpc/private-attributes.test.js");
+await import("../../api/rpc/update-subject.test.js");
+await import("../../api/rpc/login-marker.test.js");
 
 describe("an authority whose Redis had a clock that was an hour ahead (R6)", () => {
   const HOUR_MS = 3_600_000;

@@ -101,6 +101,8 @@ const OBSERVERS = ["auditor", "admin"] as const;
 
 /** One row per method. A caller with several roles may do what any of them may. */
 export const RPC_METHODS: MethodTable = {
+  // Concurrent calls share their reads of the log.
+  beginLogin: { roles: ["issuer"], tenants: "field", shed: "create", weight: 1 },
   createSession: { roles: ["issuer"], tenants: "field", shed: "create", weight: 1 },
   validateSession: { roles: ["validator"], tenants: "field", shed: "validate", weight: 1 },
   batchValidateSessions: {
@@ -137,6 +139,8 @@ export const RPC_METHODS: MethodTable = {
   // One script in each of 16 partitions.
   lookupSessions: { roles: READERS, tenants: "field", shed: "list", weight: 16 },
   updateSession: { roles: ["issuer"], tenants: "record", shed: "create", weight: 1 },
+  // Updates up to 32 sessions at a time.
+  updateSubjectSessions: { roles: ["issuer"], tenants: "field", shed: "create", weight: 16 },
   rotateSession: { roles: ["issuer"], tenants: "record", shed: "validate", weight: 1 },
   revokeSession: { roles: ["revoker", "admin"], tenants: "record", shed: "revoke", weight: 1 },
   revokeSubjectSessions: {

@@ -151,8 +151,8 @@ function refuseNewSessionFields({ rotation, anonymous: bound }: Login): void {
   if (encodeLoginData(rotation.request).length > 0) {
     throw new RpcError(
       "SUBJECT_ALREADY_BOUND",
-      "Cannot set attributes, a label or a provider while rotating a session that already has a " +
-        "subject; revoke it and create a new session",
+      "Cannot set attributes, a label, a provider or a login marker while rotating a session " +
+        "that already has a subject; revoke it and create a new session",
       { metadata },
     );
   }
@@ -272,6 +272,7 @@ function toResponse(
     replacedRevision: replaced === undefined ? undefined : toWireRevision(replaced.revision),
     ended: undefined,
     privateApplied: login.rotation.request.privateAttributes.size > 0,
+    loginMarkerChecked: login.rotation.request.loginMarker !== "",
   };
 }
 
@@ -310,6 +311,7 @@ function successorOf(context: SessionContext, login: Login): NewSession {
       replacesSessionId: anonymous.sessionId,
     },
     label: rotation.request.label,
+    loginMarker: rotation.request.loginMarker,
     privateAttributes,
     policy,
     nonce,

@@ -65,6 +65,7 @@ export async function createSession(
   const session: NewSession = {
     data: sessionDataOf(sessionId, withPolicy),
     label: request.label,
+    loginMarker: request.loginMarker,
     privateAttributes: request.privateAttributes,
     policy,
     nonce,
@@ -98,6 +99,7 @@ export async function createSession(
     evicted: [...result.evicted],
     revision: toWireRevision(result.revision),
     privateApplied: hasPrivate,
+    loginMarkerChecked: request.loginMarker !== "",
   };
 }
 

@@ -34,6 +34,8 @@ export interface NewSession extends Pick<
   readonly data: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout">;
   /** The name by which LookupSessions finds the session. Empty or undefined for none. */
   readonly label?: string | undefined;
+  /** The marker from BeginLogin. Empty or undefined for none. */
+  readonly loginMarker?: string | undefined;
   readonly privateAttributes: ReadonlyMap<string, string>;
   readonly nonce: Buffer;
   /** Undefined if the session cannot be recovered. Only its digest is stored. */
@@ -49,7 +51,7 @@ export async function storeNewSession(
   session: NewSession,
   call: Pick<AdmittedCall, "isAwaited">,
 ): Promise<CreateResult> {
-  const { data, privateAttributes, policy, recoveryToken, label = "" } = session;
+  const { data, privateAttributes, policy, recoveryToken, label = "", loginMarker = "" } = session;
   const { maxIdleTimeoutMs } = policy;
   const command: CreateCommand = {
     sessionId: data.sessionId,
@@ -86,7 +88,10 @@ export async function storeNewSession(
     eventId: randomBase62(22),
     audit: session.audit,
   };
-  return await context.store.create(command, () => call.isAwaited());
+  if (loginMarker === "") return await context.store.create(command, () => call.isAwaited());
+  return await context.loginMarkers.admit(loginMarker, command, (checkedThrough) =>
+    context.store.create({ ...command, checkedThrough }, () => call.isAwaited()),
+  );
 }
 
 /** Throws if the attributes or private attributes of a creation break a rule of its policy. */
@@ -146,6 +151,9 @@ export function refuseUnlessCreated(outcome: CreateResult): Created {
         "The tenant has reached its max_live_sessions; retry after some sessions end, or " +
           "raise the limit",
       );
+    // Only a recovery gets this result, because `LoginMarkers` handles it for a login.
+    case "outdated":
+      throw new RpcError("BEHIND", "The session was changed while it was being recovered; retry");
     case "superseded":
     // Only a login and an import make a claim, and they handle this result themselves.
     case "claimed":
@@ -170,7 +178,8 @@ export function partitionFor(request: CreateSessionRequest): number {
 }
 
 /** The request fields that control the creation but are not stored as session data. */
-type ControlField = "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label";
+type ControlField =
+  "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label" | "loginMarker";
 
 type UnmappedField = Exclude<keyof CreateSessionRequest, keyof SessionData | ControlField>;
 

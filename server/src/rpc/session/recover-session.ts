@@ -43,8 +43,8 @@ import {
  *
  * One atomic store step checks the conditions, creates the new session and revokes the old one with
  * reason REPLACED. So only one of several concurrent calls wins, and no revocation can slip in
- * between. The earlier read only fetches the data to copy, which no longer changes once a session
- * has ended.
+ * between. The earlier read only fetches the data to copy, and the step fails if
+ * UpdateSubjectSessions has changed that data since.
  *
  * A recovery token that was already used gets ROTATED for a short time, to tolerate a double click.
  * Later reuse indicates theft and revokes the recovered session, so that a thief and the owner
@@ -148,7 +148,7 @@ function successorOf(
     nonce,
     tokenDigest: tokenDigest(successor.token),
     recoveryToken: successor.recoveryToken,
-    recovers: { sessionId: presented.sessionId, recoveryDigest },
+    recovers: { sessionId: presented.sessionId, recoveryDigest, version: record.version },
     request: requestRecord({
       method: "RecoverSession",
       scope: [presented.sessionId, recoveryDigest],

@@ -123,7 +123,7 @@ function termsEffect({ policy, lifetime, device }: RotateSessionRequest): (strin
   return terms.length === 0 ? [] : ["(terms)", Buffer.from(terms)];
 }
 
-/** Encodes a login's attribute changes, provider and label. The result is empty if all are unset. */
+/** Encodes a login's attribute changes, provider, label and marker; empty if all are unset. */
 export function encodeLoginData(request: RotateSessionRequest): Buffer {
   const data: RotateSessionRequest = {
     ...RotateSessionRequest.create(),
@@ -132,6 +132,7 @@ export function encodeLoginData(request: RotateSessionRequest): Buffer {
     privateAttributes: sortedAttributes(request.privateAttributes),
     provider: request.provider,
     label: request.label,
+    loginMarker: request.loginMarker,
   };
   return Buffer.from(RotateSessionRequest.encode(data).finish());
 }

@@ -12,6 +12,7 @@ import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import type { SessionStore } from "../../store/session-store.js";
 import type { PropagationWaiter } from "../common/propagation.js";
 import { RpcError } from "../wire/status.js";
+import type { LoginMarkers } from "./login-markers.js";
 
 interface SessionCounters {
   /** Counts the outcome of a ValidateSession call or of one batch item. */
@@ -47,6 +48,7 @@ export interface SessionContext {
   readonly counters: SessionCounters;
   readonly log: Log;
   readonly rateLimits: RateLimits;
+  readonly loginMarkers: LoginMarkers;
   /** Waits until a revocation reaches the requested propagation level. */
   readonly propagation: PropagationWaiter;
   /**

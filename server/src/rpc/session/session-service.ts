@@ -23,7 +23,7 @@ import { tenantOfRotation, withProviderLogin } from "../provider/provider-login.
 import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js";
 import { enforceRules, type RuleTable } from "../validation/field-rules.js";
 import { revokeTenantRules } from "../validation/revoke-rules.js";
-import { clockDependentRules } from "../validation/session-rules.js";
+import { BEGIN_LOGIN_RULES, clockDependentRules } from "../validation/session-rules.js";
 import { toLoggedRpcError } from "../wire/status.js";
 import { batchValidateSessions } from "./batch-validate-sessions.js";
 import { createSession } from "./create-session.js";
@@ -39,6 +39,7 @@ import { rotateSession } from "./rotate-session.js";
 import type { SessionContext } from "./session-context.js";
 import { touchSessions } from "./touch-sessions.js";
 import { updateSession } from "./update-session.js";
+import { updateSubjectSessions } from "./update-subject-sessions.js";
 import { validateSession } from "./validate-session.js";
 
 type HotMethod = "validateSession" | "batchValidateSessions";
@@ -132,6 +133,10 @@ export function createSessionService(
   const tenantRules = revokeTenantRules(() => context.clock.wallMs());
   const batchPath = SessionServiceService.batchValidateSessions.path;
   return {
+    beginLogin: unary(calls, async (request) => {
+      enforceRules(BEGIN_LOGIN_RULES, request);
+      return { loginMarker: await context.loginMarkers.issue() };
+    }),
     createSession: unary(calls, shared.createSession),
     validateSession: unary(calls, shared.validateSession),
     batchValidateSessions: unary(calls, (request, { caller, callerKey, origin }) =>
@@ -157,6 +162,9 @@ export function createSessionService(
       lookupSessions(withTracedStore(context), request, call),
     ),
     updateSession: unary(calls, shared.updateSession),
+    updateSubjectSessions: unary(calls, (request, call) =>
+      updateSubjectSessions(withTracedStore(context), request, call),
+    ),
     rotateSession: unary(calls, shared.rotateSession),
     revokeSession: unary(calls, shared.revokeSession),
     revokeSubjectSessions: unary(calls, shared.revokeSubjectSessions),

@@ -29,6 +29,14 @@ const NO_VERSION = 0;
 /** The longest idle timeout that a policy may have. It limits a policy that has none. */
 const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
 
+/**
+ * A subject-wide change also applies to a recoverable session. It deletes the earlier versions,
+ * whose attributes a recovery could restore, and therefore writes even unchanged data.
+ */
+type ChangeRequest = UpdateSessionRequest & { readonly isSubjectWide?: boolean };
+
+type ChangeCall = Pick<AdmittedCall, "caller" | "origin" | "check">;
+
 /** The record that an update is based on: one that was read for it, or a held one. */
 type BaseRecord = SessionRecord | HeldRecord;
 
@@ -58,23 +66,31 @@ export async function updateSession(
   const request = { ...input, sessionId };
   const attempt = { caller: call.callerKey, tenantId: request.tenantId };
   await context.rateLimits.admitChange(attempt);
-  const response = await context.sessionLocks.runExclusive(sessionId, () =>
-    change(context, request, call),
-  );
+  const response = await changeSession(context, request, call);
   await context.rateLimits.countChange(attempt);
   return response;
 }
 
+/** Applies a validated request, one at a time for each session. */
+export function changeSession(
+  context: SessionContext,
+  request: ChangeRequest,
+  call: ChangeCall,
+): Promise<UpdateSessionResponse> {
+  return context.sessionLocks.runExclusive(request.sessionId, () => change(context, request, call));
+}
+
 async function change(
   context: SessionContext,
-  request: UpdateSessionRequest,
-  call: AdmittedCall,
+  request: ChangeRequest,
+  call: ChangeCall,
 ): Promise<UpdateSessionResponse> {
   const privateData = changesPrivateAttributes(request);
   const precondition = preconditionOf(call.caller, request);
   const shared = {
     sessionId: request.sessionId,
     invalidateCaches: request.invalidateCaches,
+    includesRecoverable: request.isSubjectWide,
     request: requestRecord({
       method: "UpdateSession",
       scope: [request.sessionId],
@@ -131,7 +147,7 @@ export function versionConflict(version: number): RpcError {
  * Derives the change from a held record, or returns undefined if the session must be read. A held
  * record has neither private attributes nor the idle timeout, which changes without a new version.
  */
-function changeOfHeld(context: SessionContext, request: UpdateSessionRequest): Change | undefined {
+function changeOfHeld(context: SessionContext, request: ChangeRequest): Change | undefined {
   if (changesPrivateAttributes(request) || request.idleTimeout !== undefined) return undefined;
   const held = context.store.held?.(request.sessionId);
   if (held === undefined || !isExpected(request, held)) return undefined;
@@ -144,16 +160,12 @@ function changeOfHeld(context: SessionContext, request: UpdateSessionRequest): C
   }
 }
 
-function changeOf(
-  context: SessionContext,
-  request: UpdateSessionRequest,
-  record: BaseRecord,
-): Change {
+function changeOf(context: SessionContext, request: ChangeRequest, record: BaseRecord): Change {
   const session = Session.decode(record.data);
   const policy = context.policies.get(policyNameOf(session.policy));
   return {
     expectedVersion: isExpected(request, record) ? record.version : NO_VERSION,
-    historyVersions: policy?.historyVersions,
+    historyVersions: request.isSubjectWide === true ? 0 : policy?.historyVersions,
     ...changedData(context, request, { record, session }),
     ...("basis" in record
       ? { basis: record.basis }
@@ -172,7 +184,7 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: BaseRecor
 /** Returns the encoded data after the change. Both parts are undefined if nothing changes. */
 function changedData(
   context: SessionContext,
-  request: UpdateSessionRequest,
+  request: ChangeRequest,
   { record, session }: { readonly record: BaseRecord; readonly session: Session },
 ): Pick<UpdateCommand, "data" | "privateData"> {
   const { policy } = session;
@@ -194,7 +206,8 @@ function changedData(
   // Write even an equal private value. Otherwise the version would confirm a guess to a caller that
   // may not read the value.
   const writesPrivate = request.setPrivate.size > 0 || after.size < before.size;
-  if (!writesPrivate && areEqual(attributes, session.attributes)) return { data: undefined };
+  const mustWrite = writesPrivate || request.isSubjectWide === true;
+  if (!mustWrite && areEqual(attributes, session.attributes)) return { data: undefined };
   return {
     data: encodeSessionData(Object.assign(session, { attributes })),
     privateData: writesPrivate ? encodePrivateData(session.tenantId, after) : undefined,

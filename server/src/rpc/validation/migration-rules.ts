@@ -51,6 +51,7 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
     "empty, because LookupSessions finds an imported session by its foreign_id",
     ({ session }) => (session?.label ?? "") === "",
   ),
+  mustBe("session.login_marker", "empty", ({ session }) => (session?.loginMarker ?? "") === ""),
   instant("session.lifetime.not_after", (m) => m.session?.lifetime?.notAfter),
   instant("idle_expires_at", (m) => m.idleExpiresAt),
   mustBe(

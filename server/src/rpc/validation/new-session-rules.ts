@@ -1,5 +1,12 @@
-import type { Device, Duration, RotateSessionRequest, SessionLifetime } from "@coatcheck/proto";
+import type {
+  CreateSessionRequest,
+  Device,
+  Duration,
+  RotateSessionRequest,
+  SessionLifetime,
+} from "@coatcheck/proto";
 
+import { LOGIN_MARKER } from "../../session/login-marker.js";
 import {
   duration,
   type FieldRule,
@@ -44,6 +51,12 @@ export function lifetime<Message extends WithLifetime>(
     notAfter: [futureInstant("lifetime.not_after", (m) => m.lifetime?.notAfter, nowMs)],
   };
 }
+
+export const LOGIN_MARKER_RULE: FieldRule<CreateSessionRequest | RotateSessionRequest> = mustBe(
+  "login_marker",
+  "empty, or the unchanged result of BeginLogin",
+  ({ loginMarker }) => loginMarker === "" || LOGIN_MARKER.test(loginMarker),
+);
 
 /** Allows a field that is fixed at creation only if the rotation creates a new session. */
 export function onlyForNewSession(

@@ -1,15 +1,18 @@
 import {
   type BatchValidateSessionsRequest,
+  type BeginLoginRequest,
   type CreateSessionRequest,
   type GetSessionRequest,
   type ListSessionsRequest,
   type LookupSessionsRequest,
   type RotateSessionRequest,
+  Propagation,
   RotationTrigger,
   type TouchSessionsRequest,
   type TouchSessionsRequest_Item,
   TouchMode,
   type UpdateSessionRequest,
+  type UpdateSubjectSessionsRequest,
   type ValidateSessionRequest,
   type RecoverSessionRequest,
 } from "@coatcheck/proto";
@@ -36,7 +39,13 @@ import {
   utf8Bytes,
   withDetail,
 } from "./field-rules.js";
-import { device, lifetime, onlyForNewSession, timeout } from "./new-session-rules.js";
+import {
+  device,
+  lifetime,
+  LOGIN_MARKER_RULE,
+  onlyForNewSession,
+  timeout,
+} from "./new-session-rules.js";
 import {
   ownedSessionId,
   owner,
@@ -101,6 +110,7 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
       privateAttributes: attributeRules("private_attributes", (req) => req.privateAttributes),
       provider: providerLogin<CreateSessionRequest>("provider", (req) => req.provider),
       label: [freeText("label", (req) => req.label, LABEL_BOUNDS)],
+      loginMarker: [LOGIN_MARKER_RULE],
     }),
     rotate: rulesOf<RotateSessionRequest>(
       {
@@ -126,6 +136,7 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
         privateAttributes: attributeRules("private_attributes", (req) => req.privateAttributes),
         provider: providerLogin<RotateSessionRequest>("provider", (req) => req.provider),
         label: [freeText("label", (req) => req.label, LABEL_BOUNDS)],
+        loginMarker: [LOGIN_MARKER_RULE],
       },
       [
         onlyForNewSession("policy", (req) => req.policy === ""),
@@ -136,6 +147,7 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
         onlyForNewSession("private_attributes", (req) => req.privateAttributes.size === 0),
         onlyForNewSession("provider", (req) => req.provider === undefined),
         onlyForNewSession("label", (req) => req.label === ""),
+        onlyForNewSession("login_marker", (req) => req.loginMarker === ""),
         forbiddenIfPeriodic("bind_subject", (req) => req.bindSubject === ""),
         forbiddenIfPeriodic("aal", (req) => req.aal === 0),
         forbiddenIfPeriodic("amr", (req) => req.amr.length === 0),
@@ -144,6 +156,10 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
     ),
   };
 }
+
+export const BEGIN_LOGIN_RULES = rulesOf<BeginLoginRequest>({
+  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
+});
 
 /** The rules of ValidateSession, and of each item of a batch. */
 export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
@@ -314,6 +330,17 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   invalidateCaches: [],
   requestId: [requestId((req) => req.requestId)],
   ...owner<UpdateSessionRequest>(),
+});
+
+export const UPDATE_SUBJECT_RULES = rulesOf<UpdateSubjectSessionsRequest>({
+  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
+  subject: [
+    identifier("subject", (req) => req.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX }),
+  ],
+  set: attributeRules("set", (req) => req.set),
+  remove: removedKeysRule("remove", (req) => req.remove, { field: "set", read: (req) => req.set }),
+  propagation: [knownEnum("propagation", (req) => req.propagation, Propagation)],
+  requestId: [requestId((req) => req.requestId)],
 });
 
 /** The rules of a map of attributes. The handler checks its size against the session's policy. */

@@ -5,6 +5,9 @@ import type { StatedAuthentication } from "../../session/rules/checks.js";
 import type { Audited, IdempotentRequest, RequestIdReused } from "./common.js";
 import type { SessionRecord } from "./session-record.js";
 
+/** The most events that a creation reads after `checkedThrough`. `lib/login_marker.lua` has a copy. */
+export const UNCHECKED_EVENTS_MAX = 100;
+
 export interface CreateCommand extends Audited {
   /**
    * The id encodes the partition, which is the subject's, or an arbitrary one for an anonymous
@@ -57,8 +60,17 @@ export interface CreateCommand extends Audited {
    * step. The new session inherits its creation time and issue revision, so the same cutoffs apply.
    * It also inherits the authentication time, and cannot outlive the old absolute deadline.
    * It keeps the label, the ceiling, and an idle timeout that a creation or an update requested.
+   * The result is `outdated` if it is no longer at `version`, from which `data` was copied.
    */
-  readonly recovers?: { readonly sessionId: string; readonly recoveryDigest: string } | undefined;
+  readonly recovers?:
+    | { readonly sessionId: string; readonly recoveryDigest: string; readonly version?: number }
+    | undefined;
+  /**
+   * The revision up to which the log is known not to refuse this login. The result is `outdated`
+   * unless the log has all later events, at most `UNCHECKED_EVENTS_MAX` in the same generation, and
+   * each is about a single session or another subject.
+   */
+  readonly checkedThrough?: Revision | undefined;
   /**
    * Set for a session that is imported from another store. The same step stores an import mapping
    * from `mappingKey` to the new session id for `keepMs`. If that mapping already exists, the result is
@@ -118,6 +130,8 @@ export type CreateResult =
    * evicted.
    */
   | { readonly kind: "tenant-full" }
+  /** The caller must check the log or read the session to recover again. Nothing was written. */
+  | { readonly kind: "outdated" }
   /**
    * The request was already applied, but its session has since ended or its token is no longer
    * valid.

@@ -6,6 +6,8 @@ export interface ListQuery {
   readonly subject: string;
   readonly limit: number;
   readonly after: ListCursor | undefined;
+  /** True to list the ended sessions of the index too, which include all recoverable ones. */
+  readonly includesEnded?: boolean;
 }
 
 /** A request for one page of the sessions that have a label, in one partition. */

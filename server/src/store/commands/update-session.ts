@@ -27,6 +27,8 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly basis?: HeldRecord["basis"] | undefined;
   /** The number of earlier versions that the record retains after a change. @default 0 */
   readonly historyVersions?: number | undefined;
+  /** True to change the data of an expired session too, if it can still be recovered. */
+  readonly includesRecoverable?: boolean | undefined;
   /** True if a `changed` event is to be appended. */
   readonly invalidateCaches: boolean;
   readonly request: IdempotentRequest | undefined;
@@ -47,6 +49,21 @@ export type UpdateResult =
   | { readonly kind: "not-live"; readonly record: SessionRecord }
   | { readonly kind: "not-found" }
   | RequestIdReused;
+
+/** A command to append the `changed` event of a whole subject, with an audit entry. */
+export interface AnnounceCommand extends Audited {
+  readonly tenantId: string;
+  readonly subject: string;
+  readonly eventId: string;
+}
+
+export interface AnnounceResult {
+  readonly revision: Revision;
+  /** The time of the event. No existing session of the subject was created later. */
+  readonly atMs: number;
+  /** The largest staleness bound ever granted, in ms. */
+  readonly leaseMaxMs: number;
+}
 
 /**
  * A command to replace the stored bytes of a session's data and earlier versions, for example to

@@ -8,7 +8,11 @@ import {
   STEP_MAX,
 } from "../../session/rules/session-limit.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
-import type { CreateCommand, CreateStep } from "../commands/create-session.js";
+import {
+  type CreateCommand,
+  type CreateStep,
+  UNCHECKED_EVENTS_MAX,
+} from "../commands/create-session.js";
 import { StoreUnavailableError } from "../store-error.js";
 import { sweepSessions } from "./cleanup.js";
 import { removeDead, scanOldest } from "./limit-scan.js";
@@ -70,6 +74,7 @@ export function createSession(
   if (known !== undefined && known.kind !== "evict-all") {
     return known.kind === "create" ? replayCreation(partition, known, nowMs) : REQUEST_ID_REUSED;
   }
+  if (!isLogHarmless(partition, command)) return { kind: "outdated" };
   const claimed = partition.requests.find(claimOf(command), nowMs);
   if (claimed?.kind === "claim" && isLive(partition, claimed.sessionId, nowMs)) {
     return { kind: "claimed", sessionId: claimed.sessionId };
@@ -98,6 +103,23 @@ export function createSession(
     ...{ partition, command, progress: { ...progress, all } },
     ...{ subjectKey, recovered, nowMs },
   });
+}
+
+function isLogHarmless(
+  { log }: MemoryPartition,
+  { checkedThrough, subject }: CreateCommand,
+): boolean {
+  if (checkedThrough === undefined) return true;
+  const { head, verdict, events } = log.pull(checkedThrough, UNCHECKED_EVENTS_MAX + 1);
+  return (
+    verdict === "continue" &&
+    head.generation === checkedThrough.generation &&
+    events.length <= UNCHECKED_EVENTS_MAX &&
+    events.every(
+      ({ target }) =>
+        target.kind === "session" || (target.kind === "subject" && target.subject !== subject),
+    )
+  );
 }
 
 /**

@@ -46,7 +46,7 @@ import {
 } from "./read-sessions.js";
 import { revokeDevice, revokeScope, revokeSession } from "./revoke-sessions.js";
 import { replaceSession, rotateSession } from "./rotate-session.js";
-import { rewriteSession, updateSession } from "./update-session.js";
+import { announceChange, rewriteSession, updateSession } from "./update-session.js";
 import { touchSessions, validateSession } from "./validate-session.js";
 
 /*
@@ -267,6 +267,8 @@ class InProcessStore implements MemoryStore {
         this.#respond(() => eraseSession(this.#bySession(sessionId), sessionId)),
       update: (command) =>
         this.#respond(() => updateSession(this.#bySession(command.sessionId), command)),
+      announceChange: (command) =>
+        this.#respond(() => announceChange(this.#bySubject(command), command)),
       rewrite: (command) =>
         this.#respond(() => rewriteSession(this.#bySession(command.sessionId), command)),
       rotate: (command) =>

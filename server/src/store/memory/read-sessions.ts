@@ -104,6 +104,7 @@ export function hasRequest(partition: MemoryPartition, key: string): boolean {
 export function listSessions(partition: MemoryPartition, query: ListQuery): ListPage {
   const index = partition.indexOf(keyDigest(query.tenantId, query.subject));
   const { records, next } = listIndex(partition, index, query);
+  if (query.includesEnded === true) return { records, next };
   return { records: records.filter(({ state }) => state === "active"), next };
 }
 

@@ -70,30 +70,12 @@ export function revokeDevice(
   }
   const finished = scanned === found.length;
   const notifiesCaches = finished && !(revokedCount === 0 && command.ifAny === true);
-  if (notifiesCaches) revision = appendChangedSubject(partition, command, nowMs);
+  if (notifiesCaches) revision = partition.appendChangedSubject(command, nowMs);
   const progress = { ...from, after, revision, revokedCount };
   if (notifiesCaches || !finished) {
     partition.requests.save(command.request, { kind: "device", progress, finished }, nowMs);
   }
   return { kind: "progress", finished, progress, leaseMaxMs };
-}
-
-function appendChangedSubject(
-  partition: MemoryPartition,
-  { tenantId, subject, eventId }: RevokeDeviceCommand,
-  nowMs: number,
-): Revision {
-  return partition.append({
-    eventId,
-    kind: "changed",
-    trigger: undefined,
-    target: { kind: "subject", subject, except: [] },
-    cutoff: false,
-    tenantId,
-    reason: "unspecified",
-    initiatingEntity: "unspecified",
-    atMs: nowMs,
-  });
 }
 
 function initialProgress(partition: MemoryPartition, nowMs: number): DeviceProgress {

@@ -2,13 +2,15 @@ import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
 import { findToken } from "../../session/rules/token-slots.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type {
+  AnnounceCommand,
+  AnnounceResult,
   RewriteCommand,
   RewriteResult,
   UpdateCommand,
   UpdateResult,
 } from "../commands/update-session.js";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
-import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.js";
+import { failsPrecondition, isRecoverable, type MemoryRecord } from "./partition/memory-record.js";
 
 /** Replaces the data or idle timeout of a live session, if its version is the expected one. */
 export function updateSession(partition: MemoryPartition, command: UpdateCommand): UpdateResult {
@@ -27,7 +29,11 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   if (known !== undefined) {
     return { kind: "updated", record: partition.snapshot(record, nowMs), revision: known.revision };
   }
-  if (partition.statusOf(record, nowMs).kind === "dead") {
+  const verdict = partition.statusOf(record, nowMs);
+  if (
+    verdict.kind === "dead" &&
+    !(command.includesRecoverable === true && isRecoverable(record, verdict, nowMs))
+  ) {
     return { kind: "not-live", record: partition.snapshot(record, nowMs) };
   }
   if (record.version !== command.expectedVersion) {
@@ -80,6 +86,18 @@ function setIdleTimeout(
   record.lastSeenAtMs = nowMs;
   partition.schedule(record, nextDeadlineMs(record));
   return record.idleTimeoutMs < beforeMs;
+}
+
+/** Appends the `changed` event of a whole subject. */
+export function announceChange(
+  partition: MemoryPartition,
+  command: AnnounceCommand,
+): AnnounceResult {
+  const { tenantId, subject, eventId, audit } = command;
+  const atMs = partition.now();
+  const revision = partition.appendChangedSubject(command, atMs);
+  partition.appendAudit(audit, { eventId, tenantId, subject, revision }, atMs);
+  return { revision, atMs, leaseMaxMs: partition.leaseMaxMs };
 }
 
 /** Replaces a session's stored data and history, if its version equals `expectedVersion`. */

@@ -11,7 +11,7 @@ import type { ScriptRunner } from "./connection/script-runner.js";
 import type { HeldRecords } from "./held-records.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
 import { tenantDigest } from "./scripts/keys.js";
-import { decodeRevision, type ReplyList } from "./scripts/reply.js";
+import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
 
 /** One step of a creation. After the first, it has the progress of the step before. */
 type StepCommand = CreateCommand & { readonly progress?: unknown };
@@ -51,6 +51,8 @@ function decodeStep(reply: ReplyList, { sessionId }: CreateCommand): CreateStep<
       return { kind: "device-full", liveSessions: reply.number(1) };
     case "TENANT_FULL":
       return { kind: "tenant-full" };
+    case "OUTDATED":
+      return { kind: "outdated" };
     case "SUPERSEDED":
       return { kind: "superseded", sessionId: reply.text(1) };
     case "CLAIMED":
@@ -132,6 +134,7 @@ function encodeOptionalValues(command: StepCommand): object {
     progress: command.progress,
     label: command.labelDigest,
     claim: command.claim,
+    checked: command.checkedThrough && encodeRevision(command.checkedThrough),
     imported: imported && {
       ticket: imported.mappingKey,
       keep: imported.keepMs,
@@ -139,6 +142,7 @@ function encodeOptionalValues(command: StepCommand): object {
     },
     recovers: recovers && {
       session: recovers.sessionId,
+      version: recovers.version,
       ...encodePrecondition({
         tenantIds: [tenantId],
         subject,

@@ -69,10 +69,9 @@ export async function hasRequest(
 }
 
 /** A request for one page of the index with the key `index`. */
-interface IndexQuery extends Pick<ListQuery, "limit" | "after"> {
+interface IndexQuery extends Pick<ListQuery, "limit" | "after" | "includesEnded"> {
   readonly partition: number;
   readonly index: string;
-  readonly includesEnded: boolean;
 }
 
 /** Reads one page of a subject's live sessions. */
@@ -80,7 +79,7 @@ export async function listSessions(runner: ScriptRunner, query: ListQuery): Prom
   const { tenantId, subject } = query;
   const partition = subjectPartition(tenantId, subject);
   const index = runner.keys.index(partition, keyDigest(tenantId, subject));
-  return await listIndex(runner, { ...query, partition, index, includesEnded: false });
+  return await listIndex(runner, { ...query, partition, index });
 }
 
 /** Reads one page of a partition's live and ended sessions that have a label. */
@@ -108,7 +107,7 @@ async function listIndex(runner: ScriptRunner, query: IndexQuery): Promise<ListP
 }
 
 async function listStep(runner: ScriptRunner, query: IndexQuery): Promise<ListPage> {
-  const { partition, index, limit, after, includesEnded } = query;
+  const { partition, index, limit, after, includesEnded = false } = query;
   const reply = await runner.run("list_sessions", {
     partition,
     attempt: "list sessions",

@@ -51,7 +51,7 @@ import { createBatchingRevoker, revokeDevice, revokeScope } from "./revoke-sessi
 import { replaceSession, rotateSession } from "./rotate-session.js";
 import { createKeySpace } from "./scripts/keys.js";
 import type { ScriptClient } from "./scripts/script-loader.js";
-import { createBatchingUpdater, rewriteSession } from "./update-session.js";
+import { announceChange, createBatchingUpdater, rewriteSession } from "./update-session.js";
 import { createBatchingValidator, touchSessions } from "./validate-session.js";
 
 /*
@@ -343,6 +343,7 @@ class RedisStore implements Store {
         return eraseSession(runner, sessionId);
       },
       update: createBatchingUpdater(runner, held),
+      announceChange: (command) => announceChange(runner, command),
       rewrite: (command) => rewriteSession(runner, command),
       rotate: (command) => rotateSession(runner, command),
       replace: (command) => replaceSession(runner, command),

@@ -1,6 +1,8 @@
-import { partitionOf } from "../../session/partition.js";
+import { partitionOf, subjectPartition } from "../../session/partition.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type {
+  AnnounceCommand,
+  AnnounceResult,
   RewriteCommand,
   RewriteResult,
   UpdateCommand,
@@ -8,7 +10,12 @@ import type {
 } from "../commands/update-session.js";
 import type { SessionStore } from "../session-store.js";
 import { batchMutations } from "./connection/batched-mutation.js";
-import { encodePrecondition, encodeRequest, unexpectedStatus } from "./connection/mutation.js";
+import {
+  encodePrecondition,
+  encodeRequest,
+  mutate,
+  unexpectedStatus,
+} from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
 import type { HeldRecords } from "./held-records.js";
 import { decodeRecord, packHistory } from "./scripts/decode-session.js";
@@ -29,6 +36,7 @@ export function createBatchingUpdater(
       invalidate: command.invalidateCaches,
       history: command.historyVersions ?? 0,
       idle: command.idleTimeoutMs,
+      recoverable: command.includesRecoverable,
       presented: command.tokenDigest,
       facts: attach(command.data),
       private: attach(command.data && command.privateData),
@@ -79,6 +87,28 @@ function decodeCurrentToken(
     authenticatedAtMs: authenticatedAt === "" ? undefined : Number(authenticatedAt),
     tokenFamily: family === "" ? undefined : decodeRevision(partitionOf(sessionId), family),
   };
+}
+
+/** Appends the `changed` event of a whole subject. */
+export async function announceChange(
+  runner: ScriptRunner,
+  { tenantId, subject, eventId, audit }: AnnounceCommand,
+): Promise<AnnounceResult> {
+  const partition = subjectPartition(tenantId, subject);
+  const reply = await mutate(runner, {
+    script: "announce_change",
+    attempt: "change a subject's sessions",
+    partition,
+    keys: [],
+    command: {
+      event: eventId,
+      tenant_id: tenantId,
+      subject_id: subject,
+      ...runner.auditArgument(audit),
+    },
+  });
+  const revision = decodeRevision(partition, reply.text(0));
+  return { revision, atMs: reply.number(1), leaseMaxMs: reply.number(2) };
 }
 
 /** Replaces a session's stored data and its earlier versions, for example after re-encryption. */

@@ -12,7 +12,7 @@
  * with the gRPC status code.
  *
  * The failed call changed nothing, except possibly with REQUEST_SUPERSEDED, STORE_OUTCOME_UNKNOWN,
- * UNSUPPORTED_SCHEMA or INTERNAL.
+ * UNSUPPORTED_SCHEMA or INTERNAL, or if the error metadata has `updated_count`.
  */
 export const ErrorReason = {
   /** UNSPECIFIED - Never returned. */
@@ -32,7 +32,10 @@ export const ErrorReason = {
   REQUEST_SUPERSEDED: 3,
   /** SESSION_NOT_FOUND - NOT_FOUND: no session has that id. */
   SESSION_NOT_FOUND: 4,
-  /** SESSION_NOT_LIVE - FAILED_PRECONDITION: the session has ended. */
+  /**
+   * SESSION_NOT_LIVE - FAILED_PRECONDITION: the session has ended. If the error metadata has `login_marker`, the login
+   * was refused and must begin again.
+   */
   SESSION_NOT_LIVE: 5,
   /**
    * VERSION_CONFLICT - ABORTED: the session's version differs from `expected_version`, or every attempt conflicted
@@ -76,7 +79,8 @@ export const ErrorReason = {
   STORE_OUTCOME_UNKNOWN: 16,
   /**
    * BEHIND - UNAVAILABLE: this authority instance has not yet read the revocation log up to the revision
-   * that the caller sent. Try another instance.
+   * that the caller sent. Try another instance. It also means that a login marker cannot be checked,
+   * or that a session was changed while it was being recovered.
    */
   BEHIND: 17,
   /**

@@ -124,6 +124,21 @@ export namespace ImportOutcome {
   export type MISSING = typeof ImportOutcome.MISSING;
 }
 
+/** The login that is about to begin. Its subject need not be known yet. */
+export interface BeginLoginRequest {
+  /** Required. The tenant that will own the session. */
+  tenantId?: string | undefined;
+}
+
+/** The position at which a login began. */
+export interface BeginLoginResponse {
+  /**
+   * An opaque value that is valid for ten minutes, at any instance of the deployment. It is not
+   * signed, so keep it on your servers.
+   */
+  loginMarker?: string | undefined;
+}
+
 /** The session to create. */
 export interface CreateSessionRequest {
   /** Required. The tenant that will own the session. */
@@ -207,7 +222,16 @@ export interface CreateSessionRequest {
    * bytes. It is not a credential and need not be unique. Only its digest is stored. An older
    * authority ignores this field.
    */
-  label?: string | undefined;
+  label?:
+    | string
+    | undefined;
+  /**
+   * A marker from BeginLogin. The call then fails with SESSION_NOT_LIVE if the marker has expired,
+   * or if a later call has revoked or changed the sessions of the subject, or revoked those of the
+   * tenant or all sessions. It fails with BEHIND if the log cannot show that, as after a failover.
+   * In the error metadata, `login_marker` is "expired", "revoked", "changed" or "unchecked".
+   */
+  loginMarker?: string | undefined;
 }
 
 export interface CreateSessionRequest_AttributesEntry {
@@ -279,7 +303,14 @@ export interface CreateSessionResponse {
    * True if the request had private attributes and they were stored. An older authority ignores
    * them.
    */
-  privateApplied?: boolean | undefined;
+  privateApplied?:
+    | boolean
+    | undefined;
+  /**
+   * True if the request had a login marker and it was checked. An older authority ignores the
+   * marker. In that case, revoke the session and do not use its token.
+   */
+  loginMarkerChecked?: boolean | undefined;
 }
 
 /**
@@ -1134,6 +1165,55 @@ export interface UpdateSessionResponse {
   validation?: ValidateSessionResponse | undefined;
 }
 
+/** The attributes to change in all sessions of a subject. */
+export interface UpdateSubjectSessionsRequest {
+  /** Required. The subject's tenant. */
+  tenantId?:
+    | string
+    | undefined;
+  /** Required. The subject whose sessions change. */
+  subject?:
+    | string
+    | undefined;
+  /** The attributes to add or overwrite. */
+  set?:
+    | Map<string, string>
+    | undefined;
+  /** The keys of the attributes to remove. A key must not also be in `set`. */
+  remove?:
+    | string[]
+    | undefined;
+  /** How far the change should spread before the call returns. */
+  propagation?:
+    | Propagation
+    | undefined;
+  /** Idempotency key. A retry changes the sessions that the first attempt did not. */
+  requestId?: string | undefined;
+}
+
+export interface UpdateSubjectSessionsRequest_SetEntry {
+  key: string;
+  value: string;
+}
+
+/** The result of changing a subject's sessions. */
+export interface UpdateSubjectSessionsResponse {
+  /** The number of sessions that have the change. */
+  updatedCount?:
+    | number
+    | undefined;
+  /** The revision of the last CHANGED event that the call wrote. */
+  revision?:
+    | Revision
+    | undefined;
+  /** How far the change was confirmed to have spread. */
+  achieved?:
+    | Propagation
+    | undefined;
+  /** How long a cache may still serve the old attributes. Unset if unbounded. */
+  effectiveWithin?: Duration | undefined;
+}
+
 /**
  * The token to rotate. A PERIODIC rotation must not set `bind_subject`, `aal`, `amr` or
  * `authenticated_at`.
@@ -1213,7 +1293,14 @@ export interface RotateSessionRequest {
    * The new session's label, as in CreateSession. The anonymous session's label is not inherited.
    * Requires `bind_subject`.
    */
-  label?: string | undefined;
+  label?:
+    | string
+    | undefined;
+  /**
+   * A marker from BeginLogin, as in CreateSession. If it is refused, the anonymous session stays
+   * valid. Requires `bind_subject`.
+   */
+  loginMarker?: string | undefined;
 }
 
 export interface RotateSessionRequest_AttributesEntry {
@@ -1267,7 +1354,11 @@ export interface RotateSessionResponse {
     | SessionEnd
     | undefined;
   /** True if the request had private attributes and they were stored. */
-  privateApplied?: boolean | undefined;
+  privateApplied?:
+    | boolean
+    | undefined;
+  /** True if the request had a login marker and it was checked, as in CreateSessionResponse. */
+  loginMarkerChecked?: boolean | undefined;
 }
 
 /** The session to revoke, and the reason. */
@@ -1729,6 +1820,116 @@ export interface RevokeImportedSessionResponse {
   sessionId?: string | undefined;
 }
 
+function createBaseBeginLoginRequest(): BeginLoginRequest {
+  return { tenantId: "" };
+}
+
+export const BeginLoginRequest: MessageFns<BeginLoginRequest> = {
+  encode(message: BeginLoginRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BeginLoginRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBeginLoginRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<BeginLoginRequest>): BeginLoginRequest {
+    return BeginLoginRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BeginLoginRequest>): BeginLoginRequest {
+    const message = createBaseBeginLoginRequest();
+    message.tenantId = object.tenantId ?? "";
+    return message;
+  },
+};
+
+function createBaseBeginLoginResponse(): BeginLoginResponse {
+  return { loginMarker: "" };
+}
+
+export const BeginLoginResponse: MessageFns<BeginLoginResponse> = {
+  encode(message: BeginLoginResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.loginMarker !== undefined && message.loginMarker !== "") {
+      writer.uint32(10).string(message.loginMarker);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BeginLoginResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBeginLoginResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.loginMarker = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<BeginLoginResponse>): BeginLoginResponse {
+    return BeginLoginResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BeginLoginResponse>): BeginLoginResponse {
+    const message = createBaseBeginLoginResponse();
+    message.loginMarker = object.loginMarker ?? "";
+    return message;
+  },
+};
+
 function createBaseCreateSessionRequest(): CreateSessionRequest {
   return {
     tenantId: "",
@@ -1748,6 +1949,7 @@ function createBaseCreateSessionRequest(): CreateSessionRequest {
     privateAttributes: new Map(),
     provider: undefined,
     label: "",
+    loginMarker: "",
   };
 }
 
@@ -1805,6 +2007,9 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     }
     if (message.label !== undefined && message.label !== "") {
       writer.uint32(138).string(message.label);
+    }
+    if (message.loginMarker !== undefined && message.loginMarker !== "") {
+      writer.uint32(146).string(message.loginMarker);
     }
     return writer;
   },
@@ -1967,6 +2172,14 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
             message.label = reader.string();
             continue;
           }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.loginMarker = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2025,6 +2238,7 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
       ? ProviderLogin.fromPartial(object.provider)
       : undefined;
     message.label = object.label ?? "";
+    message.loginMarker = object.loginMarker ?? "";
     return message;
   },
 };
@@ -2268,7 +2482,15 @@ export const SessionLifetime: MessageFns<SessionLifetime> = {
 };
 
 function createBaseCreateSessionResponse(): CreateSessionResponse {
-  return { session: undefined, token: "", recoveryToken: "", evicted: [], revision: undefined, privateApplied: false };
+  return {
+    session: undefined,
+    token: "",
+    recoveryToken: "",
+    evicted: [],
+    revision: undefined,
+    privateApplied: false,
+    loginMarkerChecked: false,
+  };
 }
 
 export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
@@ -2292,6 +2514,9 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
     }
     if (message.privateApplied !== undefined && message.privateApplied !== false) {
       writer.uint32(48).bool(message.privateApplied);
+    }
+    if (message.loginMarkerChecked !== undefined && message.loginMarkerChecked !== false) {
+      writer.uint32(56).bool(message.loginMarkerChecked);
     }
     return writer;
   },
@@ -2360,6 +2585,14 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
             message.privateApplied = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.loginMarkerChecked = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2387,6 +2620,7 @@ export const CreateSessionResponse: MessageFns<CreateSessionResponse> = {
       ? Revision.fromPartial(object.revision)
       : undefined;
     message.privateApplied = object.privateApplied ?? false;
+    message.loginMarkerChecked = object.loginMarkerChecked ?? false;
     return message;
   },
 };
@@ -6787,6 +7021,299 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
   },
 };
 
+function createBaseUpdateSubjectSessionsRequest(): UpdateSubjectSessionsRequest {
+  return { tenantId: "", subject: "", set: new Map(), remove: [], propagation: 0, requestId: "" };
+}
+
+export const UpdateSubjectSessionsRequest: MessageFns<UpdateSubjectSessionsRequest> = {
+  encode(message: UpdateSubjectSessionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.subject !== undefined && message.subject !== "") {
+      writer.uint32(18).string(message.subject);
+    }
+    (message.set || new Map()).forEach((value, key) => {
+      UpdateSubjectSessionsRequest_SetEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    if (message.remove !== undefined && message.remove.length !== 0) {
+      for (const v of message.remove) {
+        writer.uint32(34).string(v!);
+      }
+    }
+    if (message.propagation !== undefined && message.propagation !== 0) {
+      writer.uint32(40).int32(message.propagation);
+    }
+    if (message.requestId !== undefined && message.requestId !== "") {
+      writer.uint32(50).string(message.requestId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UpdateSubjectSessionsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUpdateSubjectSessionsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = UpdateSubjectSessionsRequest_SetEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.set!.set(entry3.key, entry3.value);
+            }
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.remove!.push(el);
+            }
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.propagation = reader.int32() as any;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.requestId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<UpdateSubjectSessionsRequest>): UpdateSubjectSessionsRequest {
+    return UpdateSubjectSessionsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<UpdateSubjectSessionsRequest>): UpdateSubjectSessionsRequest {
+    const message = createBaseUpdateSubjectSessionsRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.subject = object.subject ?? "";
+    message.set = (() => {
+      const m = new Map();
+      (object.set as Map<string, string> ?? new Map()).forEach((value, key) => {
+        if (value !== undefined) {
+          m.set(key, globalThis.String(value));
+        }
+      });
+      return m;
+    })();
+    message.remove = object.remove?.map((e) => e) || [];
+    message.propagation = object.propagation ?? 0;
+    message.requestId = object.requestId ?? "";
+    return message;
+  },
+};
+
+function createBaseUpdateSubjectSessionsRequest_SetEntry(): UpdateSubjectSessionsRequest_SetEntry {
+  return { key: "", value: "" };
+}
+
+export const UpdateSubjectSessionsRequest_SetEntry: MessageFns<UpdateSubjectSessionsRequest_SetEntry> = {
+  encode(message: UpdateSubjectSessionsRequest_SetEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UpdateSubjectSessionsRequest_SetEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUpdateSubjectSessionsRequest_SetEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<UpdateSubjectSessionsRequest_SetEntry>): UpdateSubjectSessionsRequest_SetEntry {
+    return UpdateSubjectSessionsRequest_SetEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<UpdateSubjectSessionsRequest_SetEntry>): UpdateSubjectSessionsRequest_SetEntry {
+    const message = createBaseUpdateSubjectSessionsRequest_SetEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseUpdateSubjectSessionsResponse(): UpdateSubjectSessionsResponse {
+  return { updatedCount: 0, revision: undefined, achieved: 0, effectiveWithin: undefined };
+}
+
+export const UpdateSubjectSessionsResponse: MessageFns<UpdateSubjectSessionsResponse> = {
+  encode(message: UpdateSubjectSessionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.updatedCount !== undefined && message.updatedCount !== 0) {
+      writer.uint32(8).uint32(message.updatedCount);
+    }
+    if (message.revision !== undefined) {
+      Revision.encode(message.revision, writer.uint32(18).fork()).join();
+    }
+    if (message.achieved !== undefined && message.achieved !== 0) {
+      writer.uint32(24).int32(message.achieved);
+    }
+    if (message.effectiveWithin !== undefined) {
+      Duration.encode(message.effectiveWithin, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UpdateSubjectSessionsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUpdateSubjectSessionsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.updatedCount = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.revision = Revision.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.achieved = reader.int32() as any;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.effectiveWithin = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<UpdateSubjectSessionsResponse>): UpdateSubjectSessionsResponse {
+    return UpdateSubjectSessionsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<UpdateSubjectSessionsResponse>): UpdateSubjectSessionsResponse {
+    const message = createBaseUpdateSubjectSessionsResponse();
+    message.updatedCount = object.updatedCount ?? 0;
+    message.revision = (object.revision !== undefined && object.revision !== null)
+      ? Revision.fromPartial(object.revision)
+      : undefined;
+    message.achieved = object.achieved ?? 0;
+    message.effectiveWithin = (object.effectiveWithin !== undefined && object.effectiveWithin !== null)
+      ? Duration.fromPartial(object.effectiveWithin)
+      : undefined;
+    return message;
+  },
+};
+
 function createBaseRotateSessionRequest(): RotateSessionRequest {
   return {
     token: "",
@@ -6805,6 +7332,7 @@ function createBaseRotateSessionRequest(): RotateSessionRequest {
     privateAttributes: new Map(),
     provider: undefined,
     label: "",
+    loginMarker: "",
   };
 }
 
@@ -6861,6 +7389,9 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
     }
     if (message.label !== undefined && message.label !== "") {
       writer.uint32(130).string(message.label);
+    }
+    if (message.loginMarker !== undefined && message.loginMarker !== "") {
+      writer.uint32(138).string(message.loginMarker);
     }
     return writer;
   },
@@ -7018,6 +7549,14 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
             message.label = reader.string();
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.loginMarker = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7075,6 +7614,7 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
       ? ProviderLogin.fromPartial(object.provider)
       : undefined;
     message.label = object.label ?? "";
+    message.loginMarker = object.loginMarker ?? "";
     return message;
   },
 };
@@ -7229,6 +7769,7 @@ function createBaseRotateSessionResponse(): RotateSessionResponse {
     replacedRevision: undefined,
     ended: undefined,
     privateApplied: false,
+    loginMarkerChecked: false,
   };
 }
 
@@ -7260,6 +7801,9 @@ export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
     }
     if (message.privateApplied !== undefined && message.privateApplied !== false) {
       writer.uint32(72).bool(message.privateApplied);
+    }
+    if (message.loginMarkerChecked !== undefined && message.loginMarkerChecked !== false) {
+      writer.uint32(80).bool(message.loginMarkerChecked);
     }
     return writer;
   },
@@ -7349,6 +7893,14 @@ export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
             message.privateApplied = reader.bool();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.loginMarkerChecked = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7385,6 +7937,7 @@ export const RotateSessionResponse: MessageFns<RotateSessionResponse> = {
       ? SessionEnd.fromPartial(object.ended)
       : undefined;
     message.privateApplied = object.privateApplied ?? false;
+    message.loginMarkerChecked = object.loginMarkerChecked ?? false;
     return message;
   },
 };
@@ -9440,6 +9993,19 @@ export const RevokeImportedSessionResponse: MessageFns<RevokeImportedSessionResp
  */
 export type SessionServiceService = typeof SessionServiceService;
 export const SessionServiceService = {
+  /**
+   * Returns a marker of the current position in the revocation log. Take it before you read the
+   * user's credentials, and send it as `login_marker` when you create the session.
+   */
+  beginLogin: {
+    path: "/coatcheck.v1.SessionService/BeginLogin" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: BeginLoginRequest): Buffer => Buffer.from(BeginLoginRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): BeginLoginRequest => BeginLoginRequest.decode(value),
+    responseSerialize: (value: BeginLoginResponse): Buffer => Buffer.from(BeginLoginResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): BeginLoginResponse => BeginLoginResponse.decode(value),
+  },
   /** Creates a session and returns its token, which cannot be read back later. */
   createSession: {
     path: "/coatcheck.v1.SessionService/CreateSession" as const,
@@ -9612,6 +10178,23 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): UpdateSessionResponse => UpdateSessionResponse.decode(value),
   },
   /**
+   * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
+   * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
+   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   */
+  updateSubjectSessions: {
+    path: "/coatcheck.v1.SessionService/UpdateSubjectSessions" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: UpdateSubjectSessionsRequest): Buffer =>
+      Buffer.from(UpdateSubjectSessionsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): UpdateSubjectSessionsRequest => UpdateSubjectSessionsRequest.decode(value),
+    responseSerialize: (value: UpdateSubjectSessionsResponse): Buffer =>
+      Buffer.from(UpdateSubjectSessionsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): UpdateSubjectSessionsResponse => UpdateSubjectSessionsResponse.decode(value),
+  },
+  /**
    * Replaces a session's token. The session keeps its id and absolute deadline, unless
    * `bind_subject` replaces an anonymous session with a new one.
    */
@@ -9741,6 +10324,11 @@ export const SessionServiceService = {
 } as const;
 
 export interface SessionServiceServer extends UntypedServiceImplementation {
+  /**
+   * Returns a marker of the current position in the revocation log. Take it before you read the
+   * user's credentials, and send it as `login_marker` when you create the session.
+   */
+  beginLogin: handleUnaryCall<BeginLoginRequest, BeginLoginResponse>;
   /** Creates a session and returns its token, which cannot be read back later. */
   createSession: handleUnaryCall<CreateSessionRequest, CreateSessionResponse>;
   /** Checks a token and, by default, records activity on its session in the same atomic step. */
@@ -9789,6 +10377,13 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   /** Changes the attributes or the idle timeout of an active session. */
   updateSession: handleUnaryCall<UpdateSessionRequest, UpdateSessionResponse>;
   /**
+   * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
+   * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
+   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   */
+  updateSubjectSessions: handleUnaryCall<UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse>;
+  /**
    * Replaces a session's token. The session keeps its id and absolute deadline, unless
    * `bind_subject` replaces an anonymous session with a new one.
    */
@@ -9829,6 +10424,25 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
 }
 
 export interface SessionServiceClient extends Client {
+  /**
+   * Returns a marker of the current position in the revocation log. Take it before you read the
+   * user's credentials, and send it as `login_marker` when you create the session.
+   */
+  beginLogin(
+    request: BeginLoginRequest,
+    callback: (error: ServiceError | null, response: BeginLoginResponse) => void,
+  ): ClientUnaryCall;
+  beginLogin(
+    request: BeginLoginRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: BeginLoginResponse) => void,
+  ): ClientUnaryCall;
+  beginLogin(
+    request: BeginLoginRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: BeginLoginResponse) => void,
+  ): ClientUnaryCall;
   /** Creates a session and returns its token, which cannot be read back later. */
   createSession(
     request: CreateSessionRequest,
@@ -10029,6 +10643,27 @@ export interface SessionServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: UpdateSessionResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
+   * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
+   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   */
+  updateSubjectSessions(
+    request: UpdateSubjectSessionsRequest,
+    callback: (error: ServiceError | null, response: UpdateSubjectSessionsResponse) => void,
+  ): ClientUnaryCall;
+  updateSubjectSessions(
+    request: UpdateSubjectSessionsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: UpdateSubjectSessionsResponse) => void,
+  ): ClientUnaryCall;
+  updateSubjectSessions(
+    request: UpdateSubjectSessionsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: UpdateSubjectSessionsResponse) => void,
   ): ClientUnaryCall;
   /**
    * Replaces a session's token. The session keeps its id and absolute deadline, unless

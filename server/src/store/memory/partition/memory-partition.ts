@@ -6,6 +6,7 @@ import { findToken } from "../../../session/rules/token-slots.js";
 import type { AuditOrigin } from "../../commands/common.js";
 import type { SessionRecord } from "../../commands/session-record.js";
 import type { IncidentMode } from "../../incident.js";
+import type { AnnounceCommand } from "../../commands/update-session.js";
 import { TimeFloor } from "../../time-floor.js";
 import { MemoryArchive } from "../audit/memory-archive.js";
 import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../audit/memory-audit.js";
@@ -196,6 +197,21 @@ export class MemoryPartition {
       tenantId: record.tenantId,
       reason: "unspecified",
       initiatingEntity: "unspecified",
+    });
+  }
+
+  /** Appends a `changed` event, which makes caches revalidate all sessions of the subject. */
+  appendChangedSubject({ tenantId, subject, eventId }: AnnounceCommand, atMs: number): Revision {
+    return this.append({
+      eventId,
+      kind: "changed",
+      trigger: undefined,
+      target: { kind: "subject", subject, except: [] },
+      cutoff: false,
+      tenantId,
+      reason: "unspecified",
+      initiatingEntity: "unspecified",
+      atMs,
     });
   }
 

@@ -27,7 +27,7 @@ export function findRecoverable(
   partition: MemoryPartition,
   command: CreateCommand,
   nowMs: number,
-): MemoryRecord | Unrecoverable | undefined {
+): MemoryRecord | Unrecoverable | { readonly kind: "outdated" } | undefined {
   const { recovers, tenantId, subject } = command;
   if (recovers === undefined) {
     return undefined;
@@ -45,7 +45,7 @@ export function findRecoverable(
     return refuse("valid");
   }
   if (isRecoverable(record, verdict, nowMs)) {
-    return record;
+    return (recovers.version ?? record.version) === record.version ? record : { kind: "outdated" };
   }
   const latest = findLatestRecovered(partition, record);
   if (

@@ -23,6 +23,7 @@ const COMMENT_LINE = /^ *--.*$/gm;
 
 /** The names of the scripts. Each is a file of `server/lua/`, whose header is its contract. */
 export const SCRIPT_NAMES = [
+  "announce_change",
   "append_denied",
   "check_rights",
   "create_session",

@@ -12,6 +12,7 @@ import {
 } from "#server/rpc/validation/revoke-rules.js";
 import {
   BATCH_RULES,
+  BEGIN_LOGIN_RULES,
   GET_RULES,
   LIST_RULES,
   LOOKUP_RULES,
@@ -19,6 +20,7 @@ import {
   TOUCH_ITEM_RULES,
   TOUCH_RULES,
   UPDATE_RULES,
+  UPDATE_SUBJECT_RULES,
   VALIDATE_RULES,
 } from "#server/rpc/validation/session-rules.js";
 import {
@@ -36,6 +38,7 @@ import {
   RotationTrigger,
   TouchSessionsRequest,
   UpdateSessionRequest,
+  UpdateSubjectSessionsRequest,
   ValidateSessionRequest,
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
@@ -92,6 +95,12 @@ const RULE_CASES: readonly RuleCase[] = [
     name: "UpdateSession",
     table: UPDATE_RULES,
     valid: UpdateSessionRequest.create({ sessionId: SESSION_ID, tenantId: "t" }),
+  },
+  { name: "BeginLogin", table: BEGIN_LOGIN_RULES, valid: { tenantId: "t" } },
+  {
+    name: "UpdateSubjectSessions",
+    table: UPDATE_SUBJECT_RULES,
+    valid: UpdateSubjectSessionsRequest.create({ tenantId: "t", subject: "s" }),
   },
   { name: "RevokeSession", table: REVOKE_RULES, valid: revokeRequest() },
   {

@@ -1,0 +1,181 @@
+// S-65 on Redis: a password reset stops logins in progress, also through a failover or a restore.
+
+import { createServer } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { SessionClient } from "@coatcheck/client";
+import { session } from "@coatcheck/client/express-session";
+import express, { type RequestHandler } from "express";
+import passports from "passport";
+import { Strategy as LocalStrategy } from "passport-local";
+import { describe, expect, it } from "vitest";
+
+import { deployment } from "../../kit/deployment/vitest.js";
+import { listenDuringTest } from "../../kit/network/listen.js";
+import { SEED } from "../../kit/random/seed.js";
+import { seededRandom } from "../../kit/random/seeded-random.js";
+import { backUp } from "../../kit/redis/snapshots.js";
+import { eventually } from "../../kit/time/eventually.js";
+
+const UNCHECKED = { reason: "behind", metadata: new Map([["login_marker", "unchecked"]]) };
+
+async function startInstance(redisUrl: string, env: Record<string, string> = {}) {
+  const instance = await deployment.startAuthorityProcess({ redisUrl, env });
+  const sessions = deployment.sdk(instance, { deadlineMs: 30_000 });
+  await eventually(() => sessions.list("ada"));
+  return { ...instance, sessions };
+}
+
+/** A user, whose `onRead` runs between the read of the password and the end of its check. */
+interface User {
+  password: string;
+  onRead?: (() => Promise<unknown>) | undefined;
+}
+
+async function startApplication(sessions: SessionClient, users: User[], isGuarded: boolean) {
+  const passport = new passports.Passport().use(
+    new LocalStrategy((id, given, done) => {
+      const { password, onRead } = users[Number(id)] ?? {};
+      Promise.resolve(onRead?.()).then(() => {
+        done(null, given === password && { id });
+      }, done);
+    }),
+  );
+  passport.serializeUser((user, done) => {
+    done(null, (user as { id: string }).id);
+  });
+  const app = express()
+    .use(
+      session(sessions, {
+        cookie: { secure: false },
+        ...(isGuarded && { guardLogin: ({ path }) => path === "/login" }),
+      }),
+    )
+    .get("/", (_request, response) => response.end())
+    .post(
+      "/login",
+      passport.authenticate("local", { failureRedirect: "/" }) as RequestHandler,
+      (_request, response) => response.end(),
+    )
+    .set("env", "test");
+  return `http://127.0.0.1:${await listenDuringTest(createServer(app))}`;
+}
+
+/** Races a login with the old password against a reset, once for each user. */
+async function race(count: number, isGuarded: boolean) {
+  const { url } = await deployment.startRedis();
+  const instances = await Promise.all([startInstance(url), startInstance(url)]);
+  const users = Array.from({ length: count }, (): User => ({ password: "old" }));
+  const origins = await Promise.all(
+    instances.map(({ sessions }) => startApplication(sessions, users, isGuarded)),
+  );
+  const random = seededRandom(SEED);
+  const totals = { survivors: 0, refusedDuringReset: 0, refusedAfterReset: 0 };
+
+  async function logIn(id: number, password: string, cookie = ""): Promise<number> {
+    const path = `/login?username=${id}&password=${password}`;
+    const init = { method: "POST", redirect: "manual", headers: { cookie } } as const;
+    const response = await fetch(`${origins[id % 2] ?? ""}${path}`, init);
+    await response.text();
+    return response.status;
+  }
+
+  async function raceOnce(user: User, id: number): Promise<void> {
+    // A reset goes through the other instance than the login.
+    const { sessions } = instances[(id + 1) % 2] ?? expect.fail();
+    async function reset(): Promise<void> {
+      user.password = "new";
+      await sessions.revokeSubject(String(id), { reason: "credential-change" });
+    }
+    const visit = id % 4 < 2 ? await fetch(origins[0] ?? "") : undefined;
+    const cookie = visit?.headers.getSetCookie()[0]?.split(";")[0];
+    let resetting: Promise<void> | undefined;
+    // The reset ends before the login goes on, or starts at about the time of its creation.
+    user.onRead = async () => {
+      resetting = id % 3 === 0 ? reset() : sleep(random() * 40).then(reset);
+      await (id % 3 === 0 ? resetting : sleep(random() * 20));
+    };
+
+    const status = await logIn(id, "old", cookie);
+    await resetting;
+
+    expect([200, 401]).toContain(status);
+    if (status === 401) totals.refusedDuringReset += 1;
+    totals.survivors += (await sessions.list(String(id))).sessions.length;
+    user.onRead = undefined;
+    await reset();
+    if ((await logIn(id, "new")) !== 200) totals.refusedAfterReset += 1;
+  }
+
+  const pending = users.entries();
+  await Promise.all(
+    Array.from({ length: 8 }, async () => {
+      for (const [id, user] of pending) await raceOnce(user, id);
+    }),
+  );
+  return totals;
+}
+
+describe("a slow Passport login that races a reset on two instances", () => {
+  it("never survives in 1,000 races, and no later login is refused", async () => {
+    const totals = await race(1_000, true);
+
+    expect(totals).toMatchObject({ survivors: 0, refusedAfterReset: 0 });
+    expect(totals.refusedDuringReset).toBeGreaterThanOrEqual(334);
+  }, 240_000);
+
+  it("survives without guardLogin", async () => {
+    expect((await race(30, false)).survivors).toBeGreaterThanOrEqual(10);
+  });
+});
+
+describe("a login in progress of a subject without sessions", () => {
+  it("is unavailable after a failover that lost the reset", async () => {
+    const redis = await deployment.startRedis({ topology: "replicated" });
+    const { sessions } = await startInstance(redis.url);
+    const loginMarker = await sessions.beginLogin();
+    await redis.admin.wait(2, 10_000);
+
+    await redis.failOverLosingWrites(async () => {
+      await sessions.revokeSubject("ada");
+    });
+    redis.redirectEndpoint();
+    await eventually(() => sessions.list("ada"));
+
+    await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(UNCHECKED);
+    expect((await sessions.list("ada")).sessions).toEqual([]);
+    await sessions.create({ subject: "ada", loginMarker: await sessions.beginLogin() });
+  });
+
+  it("is unavailable after a restore and a replay of the journal", async () => {
+    const redis = await deployment.startRedis();
+    const env = { COATCHECK_JOURNAL_DIR: deployment.folder() };
+    const before = await startInstance(redis.url, env);
+    const { token } = await before.sessions.create({ subject: "bob" });
+    const loginMarker = await before.sessions.beginLogin();
+    const restore = await backUp(redis);
+    await before.sessions.revokeSubject("ada");
+    await before.sessions.revokeSubject("bob");
+    await before.child.kill();
+    await restore();
+
+    const { sessions } = await startInstance(redis.url, env);
+
+    expect(await sessions.validate(token)).toMatchObject({ outcome: "revoked" });
+    await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(UNCHECKED);
+    await sessions.create({ subject: "ada", loginMarker: await sessions.beginLogin() });
+  });
+
+  it("is unavailable if the log no longer has the reset", async () => {
+    const redis = await deployment.startRedis();
+    const { sessions } = await startInstance(redis.url);
+    const loginMarker = await sessions.beginLogin();
+    const { revision } = await sessions.revokeSubject("ada");
+
+    const logs = await redis.admin.keys("*:log");
+    await redis.admin.del(logs);
+
+    expect([logs.length, revision?.sequence]).toEqual([1, 1]);
+    await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(UNCHECKED);
+  });
+});
