@@ -30,7 +30,7 @@ export function accountRoutes(sessions: SessionClient, users: Users): Router {
       res.status(400).send(accountPage(req, subject, "The new password is too short."));
       return;
     }
-    if ((await users.checkPassword(subject, field(req, "current"))) === undefined) {
+    if (!(await users.checkPassword(subject, field(req, "current")))) {
       res.status(400).send(accountPage(req, subject, "The current password is wrong."));
       return;
     }

@@ -25,7 +25,12 @@ const HEADERS = {
  * Creates one instance of the shop. All instances must share the user database and the CSRF secret.
  */
 export function createShop(sessions: SessionClient, users: Users, csrfSecret: string): Express {
-  const auth = coatcheck(sessions, { csrf: { secrets: [csrfSecret] }, onRefusal });
+  const auth = coatcheck(sessions, {
+    csrf: { secrets: [csrfSecret] },
+    // A password change then also stops a login that is still checking the old password.
+    guardLogin: (req) => req.method === "POST" && req.path === "/login",
+    onRefusal,
+  });
 
   const app = express().disable("x-powered-by");
   app.use((_req, res, next) => {

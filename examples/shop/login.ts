@@ -15,17 +15,13 @@ export function loginRoutes(users: Users): Router {
   routes.post("/login", async (req, res) => {
     const subject = field(req, "name");
     const next = ownPage(field(req, "next"));
-    const credential = await users.checkPassword(subject, field(req, "password"));
-    if (credential === undefined) {
+    if (!(await users.checkPassword(subject, field(req, "password")))) {
       res.status(400).send(loginPage(req, next, "The name or the password is wrong."));
       return;
     }
     // `login` carries the cart over to a new session, and invalidates the visitor's anonymous
     // token.
     await req.coatcheck.login({ subject, aal: 1, amr: ["pwd"], device: { name: deviceName(req) } });
-    // If the password changed after the check above, the revocation that followed may have missed
-    // this new session, so log it out.
-    if (!users.isCurrent(subject, credential)) await req.coatcheck.logout();
     res.redirect(303, next);
   });
 

@@ -36,21 +36,16 @@ export class Users {
   }
 
   /**
-   * Returns the user's credential if the password is correct. An unknown name takes as long as a
-   * known one, so that timing does not reveal which users exist.
+   * Returns true if the password is correct. An unknown name takes as long as a known one,
+   * so that timing does not reveal which users exist.
    */
-  async checkPassword(name: string, password: string): Promise<Credential | undefined> {
+  async checkPassword(name: string, password: string): Promise<boolean> {
     await this.#countGuess(`password ${name}`);
     const credential = this.#users.get(name)?.credential;
     const { hash } = await derive(password, credential?.salt);
-    if (credential === undefined || !timingSafeEqual(hash, credential.hash)) return undefined;
+    if (credential === undefined || !timingSafeEqual(hash, credential.hash)) return false;
     await this.#guesses.delete(`password ${name}`);
-    return credential;
-  }
-
-  /** True unless the password was changed after `checkPassword` read it. */
-  isCurrent(name: string, credential: Credential): boolean {
-    return this.#users.get(name)?.credential === credential;
+    return true;
   }
 
   async setPassword(name: string, password: string): Promise<void> {

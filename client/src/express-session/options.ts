@@ -75,7 +75,7 @@ export type LoginDetails = Omit<
 /** The gate's options that this adapter passes on. */
 type SharedOptions = Pick<
   GateOptions<Request>,
-  "rotation" | "clientId" | "tenantId" | "binding" | "logger" | "clock"
+  "rotation" | "guardLogin" | "clientId" | "tenantId" | "binding" | "logger" | "clock"
 >;
 
 /**
@@ -195,6 +195,7 @@ const OPTIONS: Schema<SessionOptions> = {
   unset: oneOf({ destroy: true, keep: true }),
   csrf: unchecked(),
   rotation: unchecked(),
+  guardLogin: unchecked(),
   clientId: unchecked(),
   tenantId: unchecked(),
   binding: unchecked(),

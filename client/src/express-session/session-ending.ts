@@ -83,6 +83,10 @@ export class SessionEnding {
   async #endLoaded(session: Session, reason: EndReason): Promise<void> {
     const state = this.#state;
     const { token = "" } = state;
+    // Until its successor exists, a replaced login has no session that a revocation could end.
+    const isGuarded = state.context.options.guardLogin !== undefined && session.subject !== "";
+    if (isGuarded && reason === "replaced")
+      await (state.login?.marker ?? state.beginLogin(session.subject));
     const loss = await this.#revoke(session, token, reason);
     if (session.subject !== "") {
       this.previous = session;

@@ -166,14 +166,14 @@ export class SessionLoader {
 
   #gateOptions(secure: boolean): GateOptions<Request> {
     const options = this.#options;
-    const { rotation, clientId, tenantId, binding, logger, clock } = options;
+    const { rotation, guardLogin, clientId, tenantId, binding, logger, clock } = options;
     const { csrf = { exempt: () => true } } = options;
     const imported = {
       name: oldCookieName(options),
       idOf: (value: string) => this.#oldSessions.idInCookie(value),
       keep: this.#directory.storeOptions.oldStore !== undefined,
     };
-    const shared = { csrf, rotation, clientId, tenantId, binding, logger, clock };
+    const shared = { csrf, rotation, guardLogin, clientId, tenantId, binding, logger, clock };
     // The gate accepts an explicit `undefined` for each of the shared options.
     return { ...shared, imported, cookie: gateCookie(options, secure) } as GateOptions<Request>;
   }

@@ -9,9 +9,9 @@ import { NO_TOKEN, type VisitState } from "./visit-state.js";
 const warned = new WeakSet<object>();
 
 /**
- * Runs the steps before a handler: origin check, exchange of an imported cookie, validation, CSRF
- * token check and periodic rotation. Returns a refusal if the request must stop. A request without
- * a valid session is let through, because each route decides whether it needs one.
+ * Runs the steps before a handler: origin check, login marker, exchange of an imported cookie,
+ * validation, CSRF token check and periodic rotation. Returns a refusal if the request must stop. A
+ * request without a valid session is let through, because each route decides whether it needs one.
  */
 export async function admit<Native>(
   state: VisitState<Native>,
@@ -32,6 +32,7 @@ export async function admit<Native>(
   const needsToken = isForgeable && isUnsafe && context.csrfTokens !== undefined;
   const submitted = needsToken ? await submittedCsrfToken(state) : undefined;
 
+  if (context.options.guardLogin?.(request.native)) await takeMarker(state);
   const { importedId } = state;
   if (importedId !== undefined && !isHandshake) await exchange(state, importedId);
   if (state.token !== undefined) await state.validate();
@@ -53,6 +54,14 @@ async function submittedCsrfToken<Native>({ request }: VisitState<Native>): Prom
   if (inHeader !== undefined) return inHeader;
   const form = await request.form?.();
   return typeof form === "object" && form !== null ? Reflect.get(form, "_csrf") : undefined;
+}
+
+/** If this fails, the handler still runs, and only its login is refused. */
+async function takeMarker<Native>(state: VisitState<Native>): Promise<void> {
+  await state.beginLogin().catch((refusal: unknown) => {
+    const { reason } = toSessionAuthorityError((refusal as SessionRefusal).cause);
+    report(state.context, "could not take a login marker", reason);
+  });
 }
 
 /**

@@ -41,6 +41,13 @@ export interface GateOptions<Native> {
    * no token, the adapter exchanges it for a token. Requires the `issuer` role.
    */
   readonly imported?: ImportedCookie;
+  /**
+   * Selects the requests that check credentials, such as `POST /login`. The adapter takes a login
+   * marker when such a request arrives, so that its login fails with 401 if a password reset revokes
+   * the user's sessions meanwhile. A login without a marker then fails with an error. Requires the
+   * `issuer` role.
+   */
+  readonly guardLogin?: (request: Native) => boolean;
   /** The client id of the sessions that this adapter creates. By default, they have none. */
   readonly clientId?: string;
   /**
@@ -163,6 +170,7 @@ export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions
       keep: flag,
       domain: matching(/^[\d.a-z-]{1,253}$/, "a lower-case domain name"),
     }),
+    guardLogin: callback(),
     clientId: name,
     tenantId: callback(),
     binding: callback(),

@@ -1,8 +1,10 @@
+import type { Added } from "../base/added.js";
 import type { Session } from "../base/session.js";
 import type { Follow } from "../follow/followers.js";
 import type {
   AuthenticationFacts,
   CreateDetails,
+  GuardedLogin,
   LifetimeOptions,
   RevocationOptions,
   RotateOptions,
@@ -26,12 +28,16 @@ export type Issued = Pick<CreatedSession, "session" | "token" | "recoveryToken">
  */
 export type StartOptions = Omit<CreateDetails, "requestId">;
 
-/** The options of `login`. `authenticatedAtMs` defaults to the current time. */
+/**
+ * The options of `login`. `authenticatedAtMs` defaults to the current time, and `loginMarker` to the
+ * latest marker that this request took.
+ */
 export interface LoginOptions
   extends
     AuthenticationFacts,
     LifetimeOptions,
     SessionData,
+    GuardedLogin,
     Pick<StartOptions, "policy" | "device">,
     Pick<RotateOptions, "removeAttributes"> {
   /** The user who has just authenticated, 1 to 256 bytes. */
@@ -47,6 +53,15 @@ export interface RenewOptions extends AuthenticationFacts {
   readonly trigger: Exclude<RotateOptions["trigger"], "periodic" | "login">;
 }
 
+interface LoginMarking {
+  /**
+   * Takes a new marker for this request's login, and returns it. Call it after the handler has
+   * itself revoked the user's sessions, or to guard a login that takes several requests. Requires
+   * the `issuer` role.
+   */
+  readonly beginLogin: () => Promise<string>;
+}
+
 /**
  * The session of one request, and the operations that a handler can perform on it. The adapter
  * updates the cookies automatically, even if the handler fails afterwards.
@@ -56,7 +71,7 @@ export interface RenewOptions extends AuthenticationFacts {
  * client's own errors. Await these methods before you respond: once the response headers are sent,
  * a method that issues a token rejects and changes nothing.
  */
-export interface RequestSession {
+export interface RequestSession extends Added<LoginMarking> {
   /** The request's valid session, which may be anonymous, or `undefined` if it has none. */
   readonly session: Session | undefined;
   /**

@@ -40,6 +40,7 @@ const LOGIN: Schema<LoginOptions> = {
   notAfterMs: ROTATE.notAfterMs,
   ...SESSION_DATA,
   removeAttributes: ROTATE.removeAttributes,
+  loginMarker: ROTATE.loginMarker,
 };
 
 /**
@@ -106,6 +107,10 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
+  async beginLogin(): Promise<string> {
+    return await this.#state.beginLogin();
+  }
+
   /** `unchanged` has further attributes, for the case that no anonymous session passes them on. */
   async login(options: LoginOptions, unchanged?: ReadonlyMap<string, string>): Promise<Issued> {
     // Validate the options first, so that an invalid login never revokes the current session.
@@ -116,6 +121,7 @@ export class SessionActions<Native> implements RequestSession {
       const details = {
         authenticatedAtMs: context.clock.wallMs(),
         ...this.#label(),
+        ...(input.loginMarker === undefined && (await this.#marker(subject))),
         ...input,
         device: this.#deviceOf(input),
       };
@@ -283,6 +289,20 @@ export class SessionActions<Native> implements RequestSession {
   #label(): Pick<StartOptions, "label"> {
     const { label = "" } = this.#state;
     return label !== "" && Buffer.byteLength(label) <= 1_024 ? { label } : {};
+  }
+
+  /**
+   * Throws if the login should have a marker and has none. Otherwise an attacker could avoid the
+   * marker with a spelling of the path that the router accepts and `guardLogin` does not.
+   */
+  async #marker(subject: string): Promise<Pick<LoginOptions, "loginMarker">> {
+    const { login, context } = this.#state;
+    if (login !== undefined && (login.onlyFor ?? subject) === subject)
+      return { loginMarker: await login.marker };
+    if (context.options.guardLogin === undefined) return {};
+    throw new Error(
+      "Cannot log the user in: guardLogin does not select this request. Add its route, or call coatcheck.beginLogin() before checking the credentials",
+    );
   }
 
   #deviceOf({ device }: Pick<StartOptions, "device">): DeviceOptions {

@@ -1,4 +1,8 @@
-import { type FailureReason, SessionAuthorityError } from "../base/errors.js";
+import {
+  type FailureReason,
+  SessionAuthorityError,
+  toSessionAuthorityError,
+} from "../base/errors.js";
 import { ageMs, type Instant, instantOf } from "../base/instant.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOf } from "../base/token.js";
@@ -53,6 +57,8 @@ export class VisitState<Native> {
   hasResponded = false;
   /** The label of the sessions that this request starts. */
   label: string | undefined;
+  /** The marker for this request's login. It rejects with a 503 refusal if none could be taken. */
+  login: { readonly marker: Promise<string>; readonly onlyFor: string | undefined } | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
@@ -132,6 +138,16 @@ export class VisitState<Native> {
     process.nextTick(() => (this.#reusable = undefined));
   }
 
+  /** Takes a new marker for this request's login, of any subject or `onlyFor` one. */
+  beginLogin(onlyFor?: string): Promise<string> {
+    const marker = this.sessions.beginLogin().catch((thrown: unknown) => {
+      const cause = toSessionAuthorityError(thrown);
+      throw new SessionRefusal("unavailable", { retryAfterMs: cause.retryAfterMs, cause });
+    });
+    this.login = { marker, onlyFor };
+    return marker;
+  }
+
   /**
    * Makes a newly issued token the request's token. If its session is `shared`, the browser's other
    * requests have that session too, and can end the token before this response is sent.
@@ -202,13 +218,16 @@ export function abortedFollow(reason: Validation): Follow {
   return { signal: AbortSignal.abort(reason), close: () => undefined };
 }
 
-/** Awaits a call, and converts a temporary failure to a 503 refusal. */
+/** Awaits a call, and converts a temporary failure to a 503 refusal and a refused login to a 401. */
 export async function orUnavailable<Result>(call: Promise<Result>): Promise<Result> {
   try {
     return await call;
   } catch (cause) {
-    if (!(cause instanceof SessionAuthorityError) || !TRANSIENT_REASONS.has(cause.reason))
-      throw cause;
+    if (!(cause instanceof SessionAuthorityError)) throw cause;
+    const marker = cause.reason === "session-not-live" && cause.metadata.get("login_marker");
+    if (typeof marker === "string")
+      throw new SessionRefusal(marker === "expired" ? "expired-absolute" : "revoked", { cause });
+    if (!TRANSIENT_REASONS.has(cause.reason)) throw cause;
     throw new SessionRefusal("unavailable", { retryAfterMs: cause.retryAfterMs, cause });
   }
 }

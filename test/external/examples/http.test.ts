@@ -102,15 +102,20 @@ describe("the shop, over two instances", () => {
   it("leaves no session if the password changes during a login", async () => {
     class RacingUsers extends Users {
       override async checkPassword(name: string, password: string) {
-        const credential = await super.checkPassword(name, password);
+        const isCorrect = await super.checkPassword(name, password);
         await this.setPassword(name, NEW_PASSWORD);
-        return credential;
+        await sessions.revokeSubject(name);
+        return isCorrect;
       }
     }
     const { one, sessions } = await startTwoShops(new RacingUsers());
 
-    await new Shopper().logIn(one);
+    const { status } = await new Shopper().submit(`${one}/login`, {
+      name: "ada",
+      password: PASSWORD,
+    });
 
+    expect(status).toBe(401);
     expect((await sessions.list("ada")).sessions).toEqual([]);
   });
 

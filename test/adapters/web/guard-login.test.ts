@@ -1,0 +1,81 @@
+import { describe, expect, it, vi } from "vitest";
+
+import { deployment } from "../../kit/deployment/vitest.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { onNode } from "./frameworks/http.js";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+
+const GUARDED = { guardLogin: () => true };
+
+describe.each(FRAMEWORKS)("guardLogin on %s", (_name, framework) => {
+  it.each([false, true])(
+    "refuses a login that a reset overtook (visitor first: %s)",
+    async (wasVisitor) => {
+      const { browser, sessions } = await openSite(framework, GUARDED);
+      if (wasVisitor) await browser.post((c) => c.ensure());
+
+      const { is } = await browser.post(async (c) => {
+        await sessions.revokeSubject("ada");
+        await c.login({ subject: "ada" });
+      });
+
+      expect(is).toBe("401 revoked");
+      expect((await sessions.list("ada")).sessions).toEqual([]);
+      expect((await browser.logIn()).is).toBe("200 ada");
+    },
+  );
+});
+
+describe("a guarded login", () => {
+  it("succeeds with a marker that the handler took after its own revocation", async () => {
+    const { browser, sessions } = await openSite(onNode, GUARDED);
+
+    const { is } = await browser.post(async (c) => {
+      await sessions.revokeSubject("ada");
+      await c.beginLogin();
+      await c.login({ subject: "ada" });
+    });
+
+    expect(is).toBe("200 ada");
+  });
+
+  it("uses the marker of an earlier request, until that expires", async () => {
+    const { browser, sessions, clock } = await openSite(onNode, GUARDED);
+    let loginMarker = "";
+    await browser.post(async (c) => (loginMarker = await c.beginLogin()));
+    await sessions.revokeSubject("ada");
+
+    expect((await browser.logIn({ loginMarker })).is).toBe("401 revoked");
+    expect((await browser.logIn({ subject: "bob", loginMarker })).is).toBe("200 bob");
+    clock.shiftMs += 601_000;
+    expect((await browser.logIn({ subject: "bob", loginMarker })).is).toBe("401 expired-absolute");
+  });
+
+  it("is unavailable if the request got no marker, even once the authority is back", async () => {
+    const { authority, sessions } = await openSite(onNode);
+    const client = connect(authority.address);
+    const unreachable = deployment.sdk(`127.0.0.1:${await freePort()}`);
+    vi.spyOn(client, "beginLogin").mockImplementationOnce(() => unreachable.beginLogin());
+    const warn = vi.fn();
+    const options = { ...GUARDED, logger: { info: vi.fn(), warn } };
+    const browser = new Browser([await startApplication(onNode, client, options)]);
+
+    expect((await browser.logIn()).is).toBe("503 unavailable");
+
+    expect((await sessions.list("ada")).sessions).toEqual([]);
+    expect(warn).toHaveBeenCalledWith("could not take a login marker", { reason: "unreachable" });
+    expect((await browser.logIn()).is).toBe("200 ada");
+  });
+
+  it("fails on a route that is not selected, unless the handler takes a marker", async () => {
+    const { browser } = await openSite(onNode, { guardLogin: () => false });
+
+    const { is } = await browser.post(async (c) => {
+      await expect(c.login({ subject: "bob" })).rejects.toThrow(/guardLogin does not select/);
+      await c.beginLogin();
+      await c.login({ subject: "ada" });
+    });
+
+    expect(is).toBe("200 ada");
+  });
+});
