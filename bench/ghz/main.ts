@@ -1,21 +1,26 @@
+// `npm run bench:ghz`: `coatcheck load-test` in two steps, which keeps its sessions and ghz files.
+
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 import { printable } from "#server/base/sanitize.js";
 import { connect } from "#server/cli/common/connection.js";
+import type { GhzReport } from "#server/cli/load/ghz.js";
+import { bySecond, latencyOf } from "#server/cli/load/latencies.js";
+import { runLoad } from "#server/cli/load/run-load.js";
+import { addressesOf, jobsOf, seedLoad, SUBJECTS_MAX } from "#server/cli/load/seed-load.js";
+import { TENANT } from "#server/cli/load/sessions.js";
+import { WORKLOAD_NAMES } from "#server/cli/load/workloads.js";
 
+import { installedGhz, pathWithGhz } from "../../test/kit/process/ghz.js";
 import { runCommand } from "../runner/command.js";
 import { formatNumber } from "../runner/report/format.js";
-import { TENANT } from "../runner/seed.js";
-import { bySecond, latencyOf } from "./latencies.js";
-import { type GhzReport, installedGhz } from "./program.js";
-import { runLoad } from "./run-load.js";
-import { seedLoad } from "./seed-load.js";
-import { WORKLOAD_NAMES } from "./workloads.js";
 
 const USAGE = `Usage: npm run bench:ghz -- seed|run <workload> [options] [-- flags for ghz]
 
-Load-tests a running authority with ghz.
+Load-tests a running authority with ghz, and keeps the sessions and files for further runs.
+"coatcheck load-test" does both steps and cleans up.
 
 Commands:
   seed                 create the workload's sessions and write its ghz configuration
@@ -37,16 +42,14 @@ Options for seed:
   --subjects N         number of subjects to create sessions for (default: set by the workload)
 
 Options for run:
-  --replica HOST:PORT  address of an authority instance behind a load balancer; repeat it for
+  --instance HOST:PORT address of an authority instance behind a load balancer; repeat it for
                        every instance, so that the check can read all their counters
+  --replica HOST:PORT  the same as --instance
   --shared             allow the counters to rise by more than the calls sent, because other
                        clients also use the authority
 
 To authenticate with a service key, set COATCHECK_SERVICE_KEY_FILE to the file that contains it.
 See docs/operations/load-testing.md.`;
-
-/** The limit for `--subjects`. All requests are in one JSON file, which ghz holds in memory. */
-const SUBJECTS_MAX = 500_000;
 
 await runCommand(async () => {
   const { values, positionals } = parseArgs({
@@ -61,6 +64,7 @@ await runCommand(async () => {
       tenant: { type: "string", default: TENANT },
       data: { type: "string", default: "bench/ghz/data" },
       subjects: { type: "string" },
+      instance: { type: "string", multiple: true },
       replica: { type: "string", multiple: true },
       shared: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
@@ -89,16 +93,29 @@ await runCommand(async () => {
     return true;
   }
 
-  const instances = values.replica?.map((target) => connect({ ...values, target }));
+  for (const { files } of jobsOf(loadTarget, load)) {
+    if (existsSync(files.data)) continue;
+    throw new Error(
+      `${files.data} does not exist. Run "seed" for this workload first, with the same --data directory`,
+    );
+  }
+  process.env["PATH"] = pathWithGhz();
+  const listed = [...(values.instance ?? []), ...(values.replica ?? [])];
+  const addresses = listed.length > 0 ? listed : addressesOf(values.target);
   const reports = await runLoad(loadTarget, load, {
-    flags: [...flags, values.target],
-    instances,
+    flags,
+    instances: addresses.map((target) => connect({ ...values, target })),
+    allowsRefusals: true,
     isShared: values.shared,
   });
-  for (const { name, count, seconds, statuses, calls } of reports) {
+  for (const { name, count, succeeded, seconds, statuses, calls } of reports) {
     console.log(
       `${name}: ${formatNumber(count / seconds)} calls/s, ${describe(calls)}, ${JSON.stringify(statuses)}`,
     );
+    if (succeeded < count)
+      console.log(
+        `  goodput ${formatNumber(succeeded / seconds)} calls/s, ${count - succeeded} calls failed`,
+      );
     if (name !== "stepped") continue;
     for (const [second, group] of bySecond(calls).entries()) {
       const ok = group.filter(({ isOk }) => isOk).length;

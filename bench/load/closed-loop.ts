@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { checkOutcomes, readCounts } from "../ghz/outcomes.js";
+import { checkOutcomes, readCounts } from "#server/cli/load/outcomes.js";
+
 import { measure, type Throughput } from "../runner/rounds.js";
 import type { BenchInstance } from "./instance.js";
 import { LeanConnection } from "./lean-connection.js";

@@ -1,7 +1,9 @@
-import { latencyOf } from "../ghz/latencies.js";
-import { findGhz, type GhzReport } from "../ghz/program.js";
-import { runLoad } from "../ghz/run-load.js";
-import { seedLoad } from "../ghz/seed-load.js";
+import type { GhzReport } from "#server/cli/load/ghz.js";
+import { latencyOf } from "#server/cli/load/latencies.js";
+import { runLoad } from "#server/cli/load/run-load.js";
+import { seedLoad } from "#server/cli/load/seed-load.js";
+
+import { pathWithGhz } from "../../test/kit/process/ghz.js";
 import { endedChildrenUs, type Processes } from "../runner/cpu.js";
 import { interleave, measure, type Throughput, throughputFigures } from "../runner/rounds.js";
 import type { Bench, Figure } from "../runner/scenario.js";
@@ -12,6 +14,11 @@ import { roundSeconds, seedHotSet, type BenchInstance, startInstance } from "./i
 interface GhzRound extends Throughput {
   readonly p50: number;
   readonly p99: number;
+}
+
+/** Puts ghz on this process's PATH. Call it before measuring, because it may build ghz. */
+export function provideGhz(): void {
+  process.env["PATH"] = pathWithGhz();
 }
 
 /**
@@ -29,7 +36,7 @@ export async function measureGhz(
   processes: Processes,
   run: () => Promise<GhzReport>,
 ): Promise<GhzRound> {
-  findGhz();
+  provideGhz();
   const beforeUs = endedChildrenUs();
   const { perSecond, cpuUs, count, calls } = await measure(processes, run);
   const ghzCpuUs =

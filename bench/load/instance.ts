@@ -2,8 +2,8 @@ import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 
 import { connect } from "#server/cli/common/connection.js";
+import type { LoadTarget } from "#server/cli/load/seed-load.js";
 
-import type { LoadTarget } from "../ghz/seed-load.js";
 import type { Bench } from "../runner/scenario.js";
 import { type SeededSession, seedSessions, TENANT } from "../runner/seed.js";
 import {

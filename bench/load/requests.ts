@@ -1,3 +1,4 @@
+import { BATCH_ITEMS, inBatches } from "#server/cli/load/workloads.js";
 import {
   BatchValidateSessionsRequest,
   RevokeSessionRequest,
@@ -9,7 +10,6 @@ import {
 } from "@coatcheck/proto";
 
 import { grpcMessage } from "../../test/kit/clients/http2-frames.js";
-import { BATCH_ITEMS, inBatches } from "../ghz/workloads.js";
 import { type SeededSession, TENANT } from "../runner/seed.js";
 
 /** Encoded requests of one method, for the lean generator. */

@@ -1,4 +1,8 @@
+import { percentile } from "#server/cli/load/latencies.js";
+
 import type { Figure, Target } from "./scenario.js";
+
+export { percentile };
 
 /** Consecutive readings are correlated, so the fit uses the means of this many blocks. */
 const BLOCKS = 8;
@@ -37,12 +41,6 @@ function sumOf(points: readonly Point[], term: (point: Point) => number): number
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   return ((sorted[(sorted.length - 1) >> 1] ?? NaN) + (sorted[sorted.length >> 1] ?? NaN)) / 2;
-}
-
-/** The nearest-rank percentile, for `percent` from 0 to 100. Returns NaN for an empty list. */
-export function percentile(values: ArrayLike<number>, percent: number): number {
-  const sorted = Float64Array.from(values).sort();
-  return sorted[Math.max(0, Math.ceil((percent * sorted.length) / 100) - 1)] ?? NaN;
 }
 
 /**

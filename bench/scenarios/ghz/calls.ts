@@ -1,6 +1,7 @@
 import { randomInt } from "node:crypto";
 
-import { seedLoad } from "../../ghz/seed-load.js";
+import { seedLoad } from "#server/cli/load/seed-load.js";
+
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
 import { durationFlags, ghzFigures, ghzRound } from "../../load/ghz-rounds.js";
 import { seedHotSet, startInstance } from "../../load/instance.js";

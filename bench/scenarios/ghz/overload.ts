@@ -1,6 +1,7 @@
-import { findGhz, runGhz } from "../../ghz/program.js";
-import { filesOf, seedLoad } from "../../ghz/seed-load.js";
-import { ghzRound } from "../../load/ghz-rounds.js";
+import { runGhz } from "#server/cli/load/ghz.js";
+import { seedLoad } from "#server/cli/load/seed-load.js";
+
+import { ghzRound, provideGhz } from "../../load/ghz-rounds.js";
 import { seedHotSet, type BenchInstance, startInstance } from "../../load/instance.js";
 import {
   DEADLINE_MS,
@@ -59,12 +60,14 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    findGhz();
+    provideGhz();
     const limits = bench.quick ? {} : DEFAULT_LIMITS;
     const instance = await startInstance(bench, { limits, nodeArgs: ["--jitless"] });
     const { server, Redis } = instance.processes;
     const cores = pinToCores({ "the authority": server }, { ghz: process.pid, Redis });
-    await seedLoad(instance, LOAD, { sessions: await seedHotSet(bench, instance) });
+    const [config = ""] = await seedLoad(instance, LOAD, {
+      sessions: await seedHotSet(bench, instance),
+    });
     const sdks = await Promise.all(Array.from({ length: SDKS }, () => openSdk(instance.address)));
     for (const sdk of sdks) bench.defer(() => sdk.close());
     const sides = Object.entries(CASES).map(([name, flagsAt]) => {
@@ -73,7 +76,11 @@ export const scenario: Scenario = {
         const { perSecond } = await ghzRound(instance, LOAD, [
           `--duration=${Math.min(2, seconds)}s`,
         ]);
-        return await overload(instance, flagsAt(perSecond), { capacity: perSecond, seconds });
+        return await overload(instance, flagsAt(perSecond), {
+          config,
+          capacity: perSecond,
+          seconds,
+        });
       }
       return [name, side] as const;
     });
@@ -115,11 +122,11 @@ function atRate(perSecond: number): string[] {
 async function overload(
   instance: BenchInstance,
   flags: readonly string[],
-  { capacity, seconds }: { readonly capacity: number; readonly seconds: number },
+  { config, capacity, seconds }: Readonly<{ config: string; capacity: number; seconds: number }>,
 ): Promise<Record<Quantity, number>> {
   const sendPriorityCalls = await preparePriorityCalls(instance, seconds);
   const [{ calls }, priority] = await Promise.all([
-    runGhz(filesOf(instance, LOAD, LOAD).config, [
+    runGhz(config, [
       ...flags,
       `--timeout=${DEADLINE_MS}ms`,
       `--duration=${seconds}s`,

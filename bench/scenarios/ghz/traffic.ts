@@ -1,9 +1,10 @@
+import { bySecond, latencyOf } from "#server/cli/load/latencies.js";
+import { readCounts } from "#server/cli/load/outcomes.js";
+import { runLoad } from "#server/cli/load/run-load.js";
+import { seedLoad } from "#server/cli/load/seed-load.js";
+
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { bySecond, latencyOf } from "../../ghz/latencies.js";
-import { readCounts } from "../../ghz/outcomes.js";
-import { runLoad } from "../../ghz/run-load.js";
-import { seedLoad } from "../../ghz/seed-load.js";
-import { durationFlags } from "../../load/ghz-rounds.js";
+import { durationFlags, provideGhz } from "../../load/ghz-rounds.js";
 import { startInstance } from "../../load/instance.js";
 import { startCpuCount } from "../../runner/cpu.js";
 import { formatNumber } from "../../runner/report/format.js";
@@ -41,6 +42,7 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
+    provideGhz();
     // A stream must open within L/6, which a busy machine may miss with the default L.
     const instance = await startInstance(bench, {
       env: bench.quick ? { COATCHECK_MAX_STALENESS: "30000" } : {},

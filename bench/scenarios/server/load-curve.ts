@@ -1,5 +1,6 @@
+import { checkOutcomes, readCounts } from "#server/cli/load/outcomes.js";
+
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { checkOutcomes, readCounts } from "../../ghz/outcomes.js";
 import { closedLoop } from "../../load/closed-loop.js";
 import {
   roundSeconds,

@@ -1,6 +1,7 @@
-import { checkStatuses } from "../../ghz/outcomes.js";
-import { runGhz } from "../../ghz/program.js";
-import { seedLoad } from "../../ghz/seed-load.js";
+import { runGhz } from "#server/cli/load/ghz.js";
+import { checkStatuses } from "#server/cli/load/outcomes.js";
+import { seedLoad } from "#server/cli/load/seed-load.js";
+
 import { closedLoop, leanRound } from "../../load/closed-loop.js";
 import { durationFlags, ghzFigures, ghzRound, measureGhz } from "../../load/ghz-rounds.js";
 import { roundSeconds, seedHotSet, startInstance } from "../../load/instance.js";

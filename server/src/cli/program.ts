@@ -14,6 +14,7 @@ import { addEdgeCommand } from "./commands/edge.js";
 import { addImportCommand } from "./commands/import.js";
 import { addIncidentCommands } from "./commands/incident.js";
 import { addInitCommand } from "./commands/init.js";
+import { addLoadTestCommand } from "./commands/load-test.js";
 import { addProbeCommand } from "./commands/probe.js";
 import { addRestoreCommand } from "./commands/restore.js";
 import { addServeCommand } from "./commands/serve.js";
@@ -166,6 +167,7 @@ export function createProgram(): Command {
   }
   addProbeCommand(program, allAuthorities);
   addConsoleCommand(program, allAuthorities);
+  addLoadTestCommand(program, authority, printer);
   addConfigurationCommands(program, printer);
   addArchiveCommands(program);
   for (const command of program.commands) {

@@ -116,6 +116,23 @@ describe("coatcheck init", () => {
     expect(secrets.filter((path) => (statSync(join(directory, path)).mode & 0o77) > 0)).toEqual([]);
   });
 
+  it("writes the caller for load tests only on request", async () => {
+    const other = join(folder, "load");
+
+    const { stdout } = await runCli(["init", other, "--json", "--load-test"]);
+
+    expect(JSON.parse(stdout)).toHaveProperty(
+      "load_test_command",
+      expect.stringContaining(` load-test validate-hot --env ${other}/load-test.env`),
+    );
+    expect(readFileSync(join(other, "coatcheck.yaml"), "utf8")).toContain(
+      'name: load-test\n    roles: [issuer, validator, revoker, auditor]\n    tenants: "*"',
+    );
+    expect(runInSetup("cat", "coatcheck.yaml") + runInSetup("ls", "-R") + run.stdout).not.toMatch(
+      /load.test/,
+    );
+  });
+
   it("refuses to run twice", async () => {
     expect(await errorOf("init", directory)).toMatch(/already contains secrets, data/);
   });

@@ -5,6 +5,7 @@ import { join } from "node:path";
 
 import { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
+import { pathWithGhz } from "../../kit/process/ghz.js";
 import { eventually } from "../../kit/time/eventually.js";
 import type { Cell } from "./cell.js";
 import { documentedLines, documentedProgram } from "./documents.js";
@@ -55,6 +56,10 @@ async function quickstart(sandbox: Sandbox): Promise<void> {
     const [url] = await terminal.waitForLine(/http:\/\/127\.0\.0\.1:\d+\S*/);
     assert((await fetch(url, { redirect: "manual" })).status < 400, "The console refused its link");
 
+    const loadTest = documentedLines("quickstart load test");
+    assert(terminal.stdout.includes(`  ${loadTest}\n`), `init did not print: ${loadTest}`);
+    await checkLoadTest(folder, loadTest, addresses);
+
     await shell(documentedLines("quickstart revoke"), folder);
     assert.equal(await check(folder, `ipv4:${addresses.join()}`, token), "invalid\n");
   } finally {
@@ -62,6 +67,20 @@ async function quickstart(sandbox: Sandbox): Promise<void> {
   }
   // The output ends only when every background process has exited.
   await eventually(() => terminal.hasEnded);
+}
+
+/** Runs ghz against both instances, and checks that only the page's own session remains. */
+async function checkLoadTest(folder: string, line: string, addresses: string[]): Promise<void> {
+  const report = await shell(line, folder, [pathWithGhz()]);
+  for (const address of addresses) {
+    assert.match(report, new RegExp(`^validate-hot +${address} +[1-9]`, "m"));
+  }
+  assert.match(report, /^The run is valid/m);
+  const stats = await shell(
+    "node_modules/.bin/coatcheck stats --env trial/operator.env --days 1 --json",
+    folder,
+  );
+  assert.match(stats, /"active\w*": 1\b/);
 }
 
 /** Runs the page's SDK program against `target`, and returns its output. */

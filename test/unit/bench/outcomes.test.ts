@@ -1,12 +1,13 @@
 import { connect } from "#server/cli/common/connection.js";
-import { describe, expect, it } from "vitest";
-
 import {
   checkNoRepeats,
   checkOutcomes,
   checkStatuses,
+  hasOnlyRefusals,
   readCounts,
-} from "../../../bench/ghz/outcomes.js";
+} from "#server/cli/load/outcomes.js";
+import { describe, expect, it } from "vitest";
+
 import { closedLoop } from "../../../bench/load/closed-loop.js";
 import { validateRequests } from "../../../bench/load/requests.js";
 import { seedSessions } from "../../../bench/runner/seed.js";
@@ -56,6 +57,23 @@ describe("the outcome check of a load test", () => {
     expect(() => {
       checkStatuses({ statuses: {} }, "OK", true);
     }).toThrow("The run is invalid: calls should end with the status OK");
+  });
+
+  it("takes only the statuses of an overloaded authority for refusals", () => {
+    const overloaded = { OK: 1, ResourceExhausted: 1, DeadlineExceeded: 1, Unavailable: 1 };
+
+    expect(hasOnlyRefusals(overloaded, "OK")).toBe(true);
+    expect(hasOnlyRefusals({ ...overloaded, PermissionDenied: 1 }, "OK")).toBe(false);
+  });
+
+  it("accepts an overload run in which every call was shed or late, but not one without a connection", () => {
+    expect(() => {
+      checkStatuses({ statuses: { ResourceExhausted: 9, Unavailable: 1 } }, "OK", true);
+      checkStatuses({ statuses: { DeadlineExceeded: 10 } }, "OK", true);
+    }).not.toThrow();
+    expect(() => {
+      checkStatuses({ statuses: { Unavailable: 10 } }, "OK", true);
+    }).toThrow("The run is invalid");
   });
 
   it("refuses more mutations than there were sessions", () => {

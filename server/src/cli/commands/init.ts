@@ -6,11 +6,11 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { systemClock } from "../../base/clock.js";
 import { printable } from "../../base/sanitize.js";
 import { readLaunchVariables } from "../../configuration/environment/read-environment.js";
-import { tenantId } from "../../configuration/fields.js";
+import { parseWholeNumber, tenantArgument } from "../common/arguments.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import type { Printer } from "../common/print.js";
 import { busyPortWarnings } from "../init/busy-ports.js";
-import { edgeCommand, nextCommands } from "../init/next-commands.js";
+import { edgeCommand, loadTestCommand, nextCommands } from "../init/next-commands.js";
 import { planSetup, type SetupOptions } from "../init/plan-setup.js";
 import { SetupError, writeSetup } from "../init/write-setup.js";
 
@@ -21,6 +21,7 @@ interface InitFlags {
   readonly redisPort: number;
   readonly host: readonly string[];
   readonly days: number;
+  readonly loadTest?: boolean;
   readonly json?: boolean;
 }
 
@@ -67,6 +68,10 @@ export function addInitCommand(program: Command, printer: () => Printer): void {
       (t) => parseWholeNumber(t, DAYS_MAX),
       90,
     )
+    .option(
+      "--load-test",
+      "also write a caller for the load-test command; it can create sessions in every tenant",
+    )
     .action(async (directory: string, _options: unknown, command: Command) => {
       await init(directory, command.optsWithGlobals<InitFlags>(), printer());
     });
@@ -83,6 +88,7 @@ async function init(directory: string, flags: InitFlags, print: Printer): Promis
   const invocation = { script, cwd: process.cwd(), env: readLaunchVariables() };
   const commands = nextCommands(setup, invocation);
   const edge = edgeCommand(setup, invocation);
+  const loadTest = setup.hasLoadTest === true ? loadTestCommand(setup, invocation) : undefined;
   const expiry = setup.expiresAt.toISOString();
   if (flags.json === true) {
     print.one({
@@ -90,6 +96,7 @@ async function init(directory: string, flags: InitFlags, print: Printer): Promis
       certificates_expire_at: expiry,
       commands,
       edge_command: edge,
+      load_test_command: loadTest,
     });
   }
   const lines = [
@@ -103,13 +110,14 @@ async function init(directory: string, flags: InitFlags, print: Printer): Promis
     "To check sessions for a reverse proxy, also start the edge:",
     "",
     `  ${edge}`,
+    ...(loadTest === undefined ? [] : ["", "To run a light load test:", "", `  ${loadTest}`]),
   ];
   for (const line of lines) print.note(line);
   for (const warning of await busyPortWarnings(setup)) process.stderr.write(`${warning}\n`);
 }
 
 function toSetup(directoryArgument: string, flags: InitFlags): SetupOptions {
-  const { tenant, ports, redisPort, host: hosts, days } = flags;
+  const { tenant, ports, redisPort, host: hosts, days, loadTest: hasLoadTest = false } = flags;
   const directory = resolve(directoryArgument);
   // systemd treats a backslash as an escape and Docker does not, so no spelling suits both.
   if (
@@ -142,23 +150,11 @@ function toSetup(directoryArgument: string, flags: InitFlags): SetupOptions {
   const instances = ports.map((port, index) => ({ port, healthPort: healthPorts[index] ?? 0 }));
   // A certificate holds whole seconds.
   const expiresAt = new Date(Math.floor(systemClock.wallMs() / 1000) * 1000 + days * DAY_MS);
-  return { directory, tenant, instances, redisPort, hosts, expiresAt };
-}
-
-function parseWholeNumber(text: string, max: number): number {
-  const number = /^\d+$/.test(text.trim()) ? Number(text) : NaN;
-  if (number >= 1 && number <= max) return number;
-  throw new InvalidArgumentError(`Use whole numbers from 1 to ${max}.`);
+  return { directory, tenant, instances, redisPort, hosts, expiresAt, hasLoadTest };
 }
 
 function portsArgument(text: string): readonly number[] {
   return text.split(",").map((port) => parseWholeNumber(port, PORT_MAX));
-}
-
-function tenantArgument(text: string): string {
-  const { error } = tenantId().safeParse(text);
-  if (error === undefined) return text;
-  throw new InvalidArgumentError(`It must be ${String(error.issues[0]?.message)}.`);
 }
 
 function hostArgument(text: string): string {

@@ -2,6 +2,7 @@ import { InvalidArgumentError } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
 import { InstantError, parseInstant } from "../../base/instant.js";
+import { tenantId } from "../../configuration/fields.js";
 import { paragraphs } from "./help.js";
 
 export const INSTANT_HELP = paragraphs(
@@ -36,4 +37,16 @@ export function parseTimeArgument(
 /** Prints how a time option was interpreted, so that the operator can check it. */
 export function echoInstant(option: string, atMs: number): void {
   process.stderr.write(`${option} is ${new Date(atMs).toISOString()}\n`);
+}
+
+export function parseWholeNumber(text: string, max: number): number {
+  const number = /^\d+$/.test(text.trim()) ? Number(text) : NaN;
+  if (number >= 1 && number <= max) return number;
+  throw new InvalidArgumentError(`Use whole numbers from 1 to ${max}.`);
+}
+
+export function tenantArgument(text: string): string {
+  const { error } = tenantId().safeParse(text);
+  if (error === undefined) return text;
+  throw new InvalidArgumentError(`It must be ${String(error.issues[0]?.message)}.`);
 }

@@ -70,7 +70,7 @@ export function sdkOptions(options: ConnectionOptions, serviceKey = readServiceK
  * Reads the TLS files. Throws a `CommandError` if a file is unusable, or if the options would
  * connect to a non-loopback address without TLS and without `--plaintext`.
  */
-export function readTransportSecurity(options: ConnectionOptions): Security {
+function readTransportSecurity(options: ConnectionOptions): Security {
   const { cert, key } = options;
   if ((cert === undefined) !== (key === undefined)) {
     throw new CommandError(

@@ -10,9 +10,10 @@ import {
 /** Under npm or npx, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
 const SIGNAL_DEBOUNCE_MS = 1000;
 
-/** Runs `work` with a signal that aborts on SIGINT or SIGTERM. A second signal ends the process. */
+/** Runs `work` with a signal that aborts on one of `signals`. A second signal ends the process. */
 export async function untilStopped<Result>(
   work: (stop: AbortSignal) => Promise<Result>,
+  signals: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM"],
 ): Promise<Result> {
   const stopping = new AbortController();
   let firstAtMs: number | undefined;
@@ -22,11 +23,11 @@ export async function untilStopped<Result>(
     if (systemClock.monotonicMs() - firstAtMs < SIGNAL_DEBOUNCE_MS) return;
     process.off(signal, stop).kill(process.pid, signal);
   }
-  process.on("SIGINT", stop).on("SIGTERM", stop);
+  for (const signal of signals) process.on(signal, stop);
   try {
     return await work(stopping.signal);
   } finally {
-    process.off("SIGINT", stop).off("SIGTERM", stop);
+    for (const signal of signals) process.off(signal, stop);
   }
 }
 

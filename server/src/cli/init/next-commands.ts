@@ -42,6 +42,12 @@ export function edgeCommand(setup: SetupOptions, invocation: Invocation): string
   return `${commandName(invocation)} edge ${rules} --env ${variables} &`;
 }
 
+/** Returns the shell command for a light load test of a setup. */
+export function loadTestCommand(setup: SetupOptions, invocation: Invocation): string {
+  const variables = quoteForShell(join(displayPath(setup.directory, invocation), "load-test.env"));
+  return `${commandName(invocation)} load-test validate-hot --env ${variables} --subjects 100 -- --rps=100 --duration=2s`;
+}
+
 /**
  * Returns the words that run this same program from the user's shell. It avoids npx and Yarn 1,
  * because they run the program through `sh`, which may not pass SIGTERM on.

@@ -16,6 +16,8 @@ export interface SetupOptions {
   /** The names and addresses for the authority's certificate, besides those of loopback. */
   readonly hosts: readonly string[];
   readonly expiresAt: Date;
+  /** True to add the caller for `coatcheck load-test`. */
+  readonly hasLoadTest?: boolean;
 }
 
 interface InstancePorts {
@@ -23,12 +25,32 @@ interface InstancePorts {
   readonly healthPort: number;
 }
 
-const CALLERS = [
+interface Caller {
+  readonly name: string;
+  readonly roles: string;
+  readonly purpose: string;
+  readonly hasAllTenants?: boolean;
+}
+
+const CALLERS: readonly Caller[] = [
   { name: "login", roles: "issuer, validator, revoker", purpose: "Logs users in and out" },
   { name: "orders", roles: "validator", purpose: "An example of a service that checks sessions" },
   { name: "edge", roles: "validator, revoker", purpose: "Checks and ends sessions for a proxy" },
-  { name: "operator", roles: "admin, privacy", purpose: "The command line and the console" },
-] as const;
+  {
+    name: "operator",
+    roles: "admin, privacy",
+    purpose: "The command line and the console",
+    hasAllTenants: true,
+  },
+];
+
+/** Only an auditor of all tenants can read an instance's counters. */
+const LOAD_TEST_CALLER: Caller = {
+  name: "load-test",
+  roles: "issuer, validator, revoker, auditor",
+  purpose: "Runs coatcheck load-test. Remove it afterwards: it can log in as anyone in any tenant",
+  hasAllTenants: true,
+};
 
 const EDGE_SAMPLE = new URL("../../../edge/edge.yaml", import.meta.url);
 
@@ -41,6 +63,7 @@ const CLOCK_SKEW_MS = 3_600_000;
 /** Generates the content of a setup, with new secrets. A directory precedes its files. */
 export async function planSetup(options: SetupOptions): Promise<readonly Entry[]> {
   const tenant = JSON.stringify(options.tenant);
+  const callers = options.hasLoadTest === true ? [...CALLERS, LOAD_TEST_CALLER] : CALLERS;
   const edge = readFileSync(EDGE_SAMPLE, "utf8").replace(/^#.*\r?\n/, "");
   return [
     // Each of these ignores itself, so the setup can go into a directory that has a .gitignore.
@@ -48,12 +71,12 @@ export async function planSetup(options: SetupOptions): Promise<readonly Entry[]
       { path, isPrivate: true },
       { path: `${path}/.gitignore`, text: "*\n", isPrivate: true },
     ]),
-    ...(await certificateFiles(options)),
+    ...(await certificateFiles(options, callers)),
     ...redisFiles(options),
-    { path: "coatcheck.yaml", text: configuration(tenant) },
+    { path: "coatcheck.yaml", text: configuration(tenant, callers) },
     { path: "edge.yaml", text: edge.replace(/^tenant: .*/m, () => `tenant: ${tenant}`) },
     ...options.instances.flatMap((instance, index) => instanceFiles(options, instance, index + 1)),
-    ...CALLERS.map(({ name }) => callerFile(options, name)),
+    ...callers.map(({ name }) => callerFile(options, name)),
   ];
 }
 
@@ -61,7 +84,10 @@ function dnsNameOf(caller: string): string {
   return `${caller}.coatcheck.test`;
 }
 
-async function certificateFiles({ hosts, expiresAt }: SetupOptions): Promise<Entry[]> {
+async function certificateFiles(
+  { hosts, expiresAt }: SetupOptions,
+  callers: readonly Caller[],
+): Promise<Entry[]> {
   const { createCa } = await import("./certificates.js");
   const notBefore = new Date(systemClock.wallMs() - CLOCK_SKEW_MS);
   const ca = await createCa({ notBefore, notAfter: expiresAt });
@@ -70,7 +96,7 @@ async function certificateFiles({ hosts, expiresAt }: SetupOptions): Promise<Ent
     ["ca", ca],
     ["authority", await ca.issue("serverAuth", [...serverNames])],
   ]);
-  for (const { name } of CALLERS) {
+  for (const { name } of callers) {
     identities.set(name, await ca.issue("clientAuth", [dnsNameOf(name)]));
   }
   return [
@@ -101,16 +127,16 @@ function redisFiles({ directory, redisPort: port }: SetupOptions): Entry[] {
 }
 
 /** `tenant` is quoted for YAML. */
-function configuration(tenant: string): string {
+function configuration(tenant: string, callers: readonly Caller[]): string {
   return [
     "# The authority reloads this file when it changes. It can also hold policies, tenants and",
     "# limits: see reference/configuration.md in the manual.",
     "callers:",
-    ...CALLERS.flatMap(({ name, roles, purpose }) => [
+    ...callers.flatMap(({ name, roles, purpose, hasAllTenants = false }) => [
       `  # ${purpose}.`,
       `  - name: ${name}`,
       `    roles: [${roles}]`,
-      `    tenants: ${name === "operator" ? '"*"' : `[${tenant}]`}`,
+      `    tenants: ${hasAllTenants ? '"*"' : `[${tenant}]`}`,
       `    dns_names: [${dnsNameOf(name)}]`,
     ]),
     "",

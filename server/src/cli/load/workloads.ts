@@ -1,15 +1,18 @@
 import { randomBytes, randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
 
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-
-import { type SeededSession, SESSION_DATA } from "../runner/seed.js";
+import { DEFAULT_POLICY } from "../../session/policy.js";
+import { CommandError, EXIT } from "../common/exit.js";
 import type { Counts } from "./outcomes.js";
+import { type SeededSession, SESSION_DATA } from "./sessions.js";
 
 export const BATCH_ITEMS = 64;
 
-/** The data and the expected effect of the file with the same name in `configs/`. */
+const SESSIONS = "coatcheck.v1.SessionService";
+
+/** The calls that ghz sends, and their expected effect. */
 interface Workload {
+  /** Keys of ghz's configuration file. */
+  readonly config: { readonly total?: number; readonly [key: string]: unknown };
   /** The subjects that are seeded by default. */
   readonly subjects: number;
   /** @default 1 */
@@ -21,7 +24,7 @@ interface Workload {
   /** @default "OK" */
   readonly status?: string;
   readonly isSingleUse?: boolean;
-  /** True if the load is meant to exceed the capacity, so that calls may fail. */
+  /** True if the load is meant to exceed the capacity, so that calls may fail in any way. */
   readonly isOverload?: boolean;
 }
 
@@ -39,8 +42,9 @@ export function inBatches<Item>(items: readonly Item[]): Item[][] {
   );
 }
 
-function mutation(fields: object): Workload {
+function mutation(method: string, fields: object): Workload {
   return {
+    config: { call: `${SESSIONS}.${method}` },
     subjects: 10_000,
     requests: (tenantId, sessions) =>
       sessions.map(({ token }) => ({ tenantId, token, requestId: randomUUID(), ...fields })),
@@ -49,19 +53,39 @@ function mutation(fields: object): Workload {
   };
 }
 
-const HOT: Workload = { subjects: 1_000, requests: validations, effect: { VALID: 1 } };
+const HOT: Workload = {
+  config: { call: `${SESSIONS}.ValidateSession`, duration: "10s" },
+  subjects: 1_000,
+  requests: validations,
+  effect: { VALID: 1 },
+};
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   "validate-hot": HOT,
-  "validate-uniform": { ...HOT, subjects: 100_000 },
-  stepped: { ...HOT, isOverload: true },
+  "validate-uniform": { ...HOT, config: { ...HOT.config, duration: "30s" }, subjects: 100_000 },
+  stepped: {
+    ...HOT,
+    config: {
+      ...HOT.config,
+      duration: "30s",
+      timeout: "1s",
+      "load-schedule": "step",
+      "load-start": 1000,
+      "load-step": 1000,
+      "load-step-duration": "3s",
+      async: true,
+    },
+    isOverload: true,
+  },
   batch: {
+    config: { call: `${SESSIONS}.BatchValidateSessions`, concurrency: 16, duration: "10s" },
     subjects: 1_024,
     requests: (tenantId, sessions) =>
       inBatches(validations(tenantId, sessions)).map((items) => ({ items })),
     effect: { VALID: BATCH_ITEMS },
   },
   create: {
+    config: { call: `${SESSIONS}.CreateSession`, duration: "10s", "disable-template-data": false },
     subjects: 1_000,
     // Each subject is at its limit, so each creation evicts.
     sessionsEach: DEFAULT_POLICY.maxSessionsPerSubject,
@@ -75,9 +99,17 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
       })),
     effect: { created: 1, events: 1 },
   },
-  rotate: mutation({ trigger: "ROTATION_TRIGGER_PERIODIC" }),
-  revoke: mutation({ reason: "REVOCATION_REASON_USER_LOGOUT" }),
+  rotate: mutation("RotateSession", { trigger: "ROTATION_TRIGGER_PERIODIC" }),
+  revoke: mutation("RevokeSession", { reason: "REVOCATION_REASON_USER_LOGOUT" }),
   watch: {
+    config: {
+      call: "coatcheck.v1.RevocationService.WatchRevocations",
+      concurrency: 1000,
+      connections: 20,
+      rps: 200,
+      total: 1000,
+      timeout: "10s",
+    },
     subjects: 0,
     requests: (tenantId) => [{ tenantIds: [tenantId], clientName: "ghz", instanceId: "ghz" }],
     effect: { watchers: 1 },
@@ -86,27 +118,41 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   },
 };
 
+/** The parts of `mixed`, and their changes to the configuration. */
+const MIXED = {
+  "validate-hot": { rps: 2000 },
+  create: { rps: 50 },
+  rotate: { rps: 25, total: 250 },
+  revoke: { rps: 25, total: 250 },
+  watch: { concurrency: 20, total: 20 },
+};
+
+const COMMON_CONFIG = {
+  concurrency: 50,
+  connections: 4,
+  "duration-stop": "wait",
+  "disable-template-functions": true,
+  "disable-template-data": true,
+};
+
 export const WORKLOAD_NAMES = [...Object.keys(WORKLOADS), "mixed"];
 
-/** The part of a workload that one ghz process sends. */
+/** The calls of one method in a workload. */
 export interface WorkloadPart extends Workload {
   readonly name: string;
-  readonly config: { readonly total?: number };
 }
 
 /** Lists the parts of a load. A ghz process calls one method, so `mixed` has several. */
 export function partsOf(load: string): WorkloadPart[] {
-  const overrides = load === "mixed" ? readConfig(load) : { [load]: {} };
+  const overrides = load === "mixed" ? MIXED : { [load]: {} };
   return Object.entries(overrides).map(([name, override]: [string, object]) => {
-    const workload = WORKLOADS[name];
-    if (workload === undefined)
-      throw new Error(`Unknown workload "${name}". Valid workloads: ${WORKLOAD_NAMES.join(", ")}`);
-    return { ...workload, name, config: { ...readConfig(name), ...override } };
+    const workload = WORKLOAD_NAMES.includes(name) ? WORKLOADS[name] : undefined;
+    if (workload === undefined) {
+      throw new CommandError(
+        EXIT.usage,
+        `Unknown workload "${name}". Valid workloads: ${WORKLOAD_NAMES.join(", ")}`,
+      );
+    }
+    return { ...workload, name, config: { ...COMMON_CONFIG, ...workload.config, ...override } };
   });
-}
-
-function readConfig(name: string): object {
-  return JSON.parse(
-    readFileSync(new URL(`configs/${name}.json`, import.meta.url), "utf8"),
-  ) as object;
 }

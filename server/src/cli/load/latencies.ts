@@ -1,7 +1,12 @@
-import { percentile } from "../runner/statistics.js";
-import type { GhzReport } from "./program.js";
+import type { GhzReport } from "./ghz.js";
 
 type Calls = GhzReport["calls"];
+
+/** Returns the nearest-rank percentile, or NaN if there are no values. */
+export function percentile(values: ArrayLike<number>, percent: number): number {
+  const sorted = Float64Array.from(values).sort();
+  return sorted[Math.max(0, Math.ceil((percent * sorted.length) / 100) - 1)] ?? NaN;
+}
 
 /** Returns a latency percentile of the successful calls, in ms, or NaN if none succeeded. */
 export function latencyOf(calls: Calls, percent: number): number {

@@ -1,5 +1,7 @@
-import { call, type Connection } from "#server/cli/common/connection.js";
 import { GetStatsRequest, type GetStatsResponse, ValidationOutcome } from "@coatcheck/proto";
+
+import { call, type Connection } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
 
 /*
  * The authority rejects an invalid token with the gRPC status OK, and at far less cost than it
@@ -65,8 +67,8 @@ export function checkOutcomes({
     return isRight ? [] : [`${name} rose by ${rise} instead of ${wanted}`];
   });
   if (mismatches.length > 0) {
-    throw new Error(
-      `The run is invalid: the authority's counters do not match the calls sent (${mismatches.join(", ")}). If the authority rejected tokens, which ghz counts as OK, seed again. If the target has several instances, list each with --replica. If other clients use the authority, pass --shared`,
+    throw invalidRun(
+      `the authority's counters do not match the calls sent (${mismatches.join(", ")}). ghz counts a rejected token as OK. If the target has several instances, list each with --instance. If other clients use the authority, pass --shared`,
     );
   }
 }
@@ -77,24 +79,39 @@ export function checkOutcomes({
  */
 export function checkNoRepeats(calls: number, requests: number): void {
   if (calls > requests) {
-    throw new Error(
-      `The run is invalid: ghz sent ${calls} calls for ${requests} sessions, but this workload can use each session only once. Omit --duration and --total, and set the number of calls with "seed --subjects N"`,
+    throw invalidRun(
+      `ghz sent ${calls} calls for ${requests} sessions, but this workload can use each session only once. Omit --duration and --total, and set the number of calls with --subjects`,
     );
   }
 }
 
+/** The statuses with which an overloaded or rate-limited authority fails a call. */
+const REFUSALS = ["ResourceExhausted", "DeadlineExceeded", "Unavailable"];
+
+/** True if every call ended with the expected status or was refused. */
+export function hasOnlyRefusals(statuses: Counts, expected: string): boolean {
+  return Object.keys(statuses).every((status) => status === expected || REFUSALS.includes(status));
+}
+
 /**
- * Throws unless some calls ended with the expected status and, except in an overload test, all did.
+ * Throws unless all calls ended with the expected status. In an overload test, it is enough that
+ * some were served, shed or timed out. Without a connection, all calls are `Unavailable`.
  */
 export function checkStatuses(
   { statuses, errors = {} }: { readonly statuses: Counts; readonly errors?: Counts },
   expected: string,
   isOverload: boolean,
 ): void {
-  const hasOthers = Object.keys(statuses).some((status) => status !== expected);
-  if (!(expected in statuses) || (hasOthers && !isOverload)) {
-    throw new Error(
-      `The run is invalid: calls should end with the status ${expected}, but the counts by status were ${JSON.stringify(statuses)}\n${Object.keys(errors).slice(0, 5).join("\n")}`,
+  const isValid = isOverload
+    ? [expected, "ResourceExhausted", "DeadlineExceeded"].some((status) => status in statuses)
+    : Object.keys(statuses).join() === expected;
+  if (!isValid) {
+    throw invalidRun(
+      `calls should end with the status ${expected}, but the counts by status were ${JSON.stringify(statuses)}\n${Object.keys(errors).slice(0, 5).join("\n")}`,
     );
   }
+}
+
+function invalidRun(reason: string): CommandError {
+  return new CommandError(EXIT.failed, `The run is invalid: ${reason}`);
 }

@@ -1,0 +1,113 @@
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join } from "node:path";
+
+import { describeFileError } from "../../base/files.js";
+import { type ConnectionOptions, usesTls } from "../common/credentials.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import {
+  createSessions,
+  newSubjects,
+  type SeededSession,
+  type Supervision,
+  type TestTenant,
+} from "./sessions.js";
+import { partsOf, type WorkloadPart } from "./workloads.js";
+
+/** The limit for `--subjects`. All requests are in one JSON file, which ghz holds in memory. */
+export const SUBJECTS_MAX = 500_000;
+
+/** The authority under test, and the absolute path of the directory for its ghz files. */
+export interface LoadTarget extends TestTenant {
+  readonly options: ConnectionOptions;
+  readonly folder: string;
+}
+
+/** The work of one ghz process: a part of a workload, sent to one address. */
+export interface Job extends WorkloadPart {
+  readonly address: string;
+  readonly files: Readonly<Record<"config" | "data" | "metadata", string>>;
+}
+
+/** Splits an `ipv4:` or `ipv6:` target, which ghz does not understand, into its addresses. */
+export function addressesOf(target: string): string[] {
+  return /^ipv[46]:/.test(target) ? target.slice("ipv4:".length).split(",") : [target];
+}
+
+export function jobsOf({ options, folder }: LoadTarget, load: string): Job[] {
+  return partsOf(load).flatMap((part) =>
+    addressesOf(options.target).map((address, index) => {
+      const base = join(folder, load, index === 0 ? part.name : `${part.name}-${index + 1}`);
+      const files = {
+        config: `${base}.json`,
+        data: `${base}.data.json`,
+        metadata: `${base}.metadata.json`,
+      };
+      return { ...part, address, files };
+    }),
+  );
+}
+
+interface SeedOptions extends Supervision {
+  /** Overrides each part's number of subjects. */
+  readonly subjects?: number | undefined;
+  /** The start of each subject's name. */
+  readonly prefix?: string;
+  /** Existing sessions to use instead of new ones. */
+  readonly sessions?: readonly SeededSession[];
+}
+
+/** Creates the sessions of a load and writes its files. Returns the paths for `ghz --config`. */
+export async function seedLoad(
+  target: LoadTarget,
+  load: string,
+  seeding: SeedOptions = {},
+): Promise<string[]> {
+  const jobs = jobsOf(target, load);
+  for (const part of partsOf(load)) {
+    const shares = jobs.filter(({ name }) => name === part.name);
+    const count = Math.max(shares.length, seeding.subjects ?? part.config.total ?? part.subjects);
+    const subjects = part.subjects === 0 ? [] : newSubjects(count, seeding.prefix);
+    const owners = Array.from({ length: part.sessionsEach ?? 1 }, () => subjects).flat();
+    const sessions = seeding.sessions ?? (await createSessions(target, owners, seeding));
+    for (const [share, job] of shares.entries()) {
+      writeFiles(
+        target,
+        job,
+        sessions.filter((_session, index) => index % shares.length === share),
+      );
+    }
+  }
+  return jobs.map(({ files }) => files.config);
+}
+
+/** Tokens and the service key go in files, because other users can read a command line. */
+function writeFiles(target: LoadTarget, job: Job, sessions: readonly SeededSession[]): void {
+  const { options, connection, tenantId } = target;
+  const { files } = job;
+  writePrivate(files.data, job.requests(tenantId, sessions));
+  writePrivate(files.metadata, connection.metadata.getMap());
+  writePrivate(files.config, {
+    ...job.config,
+    ...(job.isSingleUse === true && { total: sessions.length }),
+    host: job.address,
+    insecure: !usesTls(options),
+    cacert: options.ca,
+    cert: options.cert,
+    key: options.key,
+    protoset: createRequire(import.meta.url).resolve("@coatcheck/proto/descriptors.binpb"),
+    "data-file": files.data,
+    "metadata-file": files.metadata,
+  });
+}
+
+function writePrivate(path: string, content: object): void {
+  try {
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    // An existing file would keep its mode.
+    rmSync(path, { force: true });
+    writeFileSync(path, JSON.stringify(content, undefined, 1), { mode: 0o600, flag: "wx" });
+  } catch (error) {
+    throw new CommandError(EXIT.failed, `Cannot write ${path} ${describeFileError(error)}`);
+  }
+}

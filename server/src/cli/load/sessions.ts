@@ -1,0 +1,160 @@
+import { randomBytes } from "node:crypto";
+
+import {
+  CreateSessionRequest,
+  type CreateSessionResponse,
+  ListSessionsRequest,
+  type ListSessionsResponse,
+  RevocationReason,
+  RevokeSessionRequest,
+  type RevokeSessionResponse,
+} from "@coatcheck/proto";
+
+import { sleep } from "../../base/clock.js";
+import { call, type Connection } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
+
+/** The default tenant of test sessions. */
+export const TENANT = "bench";
+
+/** The data of each test session, in protobuf's JSON format. */
+export const SESSION_DATA = {
+  clientId: "web",
+  device: { id: "phone" },
+  attributes: { locale: "en" },
+};
+
+export interface SeededSession {
+  readonly token: string;
+  readonly sessionId: string;
+  readonly subject: string;
+}
+
+/** The authority and the tenant that hold the test sessions. */
+export interface TestTenant {
+  readonly connection: Connection;
+  readonly tenantId: string;
+}
+
+/** Observes and stops work on many subjects. */
+export interface Supervision {
+  readonly stop?: AbortSignal;
+  /** Called before the first request for a subject, with its position from 1. */
+  readonly onSubject?: (subject: string, position: number, total: number) => void;
+}
+
+const CONCURRENCY = 32;
+/** Keeps the total weight of the concurrent lists within a caller's default limit. */
+const PAGE_SIZE = 8;
+/** Enough to outlast a short stall of Redis, and few enough to report a wrong address soon. */
+const ATTEMPTS_MAX = 4;
+const RETRY_PAUSE_MS = 1_000;
+
+/** Makes names of subjects that have no session yet. */
+export function newSubjects(count: number, prefix = ""): string[] {
+  const start = prefix + randomBytes(4).toString("hex");
+  return Array.from({ length: count }, (_, index) => `${start}-${String(index).padStart(6, "0")}`);
+}
+
+/** Creates a session for each entry of `subjects`. It backs off if it is rate limited. */
+export async function createSessions(
+  { connection, tenantId }: TestTenant,
+  subjects: readonly string[],
+  supervision: Supervision = {},
+): Promise<SeededSession[]> {
+  const create = connection.sessions.createSession.bind(connection.sessions);
+  const attributes = new Map(Object.entries(SESSION_DATA.attributes));
+  const seeded: SeededSession[] = [];
+  await forEachSubject(subjects, supervision, async (subject) => {
+    const request = CreateSessionRequest.create({ ...SESSION_DATA, attributes, tenantId, subject });
+    const { token, session } = await withRetries<CreateSessionResponse>(
+      async () => await call(connection, create, request),
+    );
+    seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
+  });
+  return seeded;
+}
+
+/**
+ * Revokes the subjects' sessions, and returns their number. Listing them finds those that ghz
+ * created or whose response was lost. Revoking by subject instead would displace real cutoffs from
+ * the clients' caches, and is rate limited for subjects without sessions.
+ */
+export async function revokeSessions(
+  tenant: TestTenant,
+  subjects: readonly string[],
+  supervision: Supervision,
+): Promise<number> {
+  const { connection, tenantId } = tenant;
+  const list = connection.sessions.listSessions.bind(connection.sessions);
+  let revoked = 0;
+  await forEachSubject(subjects, supervision, async (subject) => {
+    const ids: string[] = [];
+    const request = ListSessionsRequest.create({ tenantId, subject, pageSize: PAGE_SIZE });
+    let pageToken = "";
+    do {
+      const page = await withRetries<ListSessionsResponse>(
+        async () => await call(connection, list, { ...request, pageToken }),
+      );
+      ids.push(...page.sessions.map(({ sessionId }) => sessionId));
+      pageToken = page.nextPageToken;
+    } while (pageToken !== "");
+    for (const value of ids) await revoke(tenant, { $case: "sessionId", value });
+    revoked += ids.length;
+  });
+  return revoked;
+}
+
+/** Throws if the caller could not clean up. A malformed token revokes nothing. */
+export async function checkRightToRevoke(tenant: TestTenant): Promise<void> {
+  await revoke(tenant, { $case: "token", value: "load-test" });
+}
+
+async function revoke(
+  { connection, tenantId }: TestTenant,
+  target: RevokeSessionRequest["target"],
+): Promise<void> {
+  const method = connection.sessions.revokeSession.bind(connection.sessions);
+  const request = RevokeSessionRequest.create({
+    tenantId,
+    target,
+    reason: RevocationReason.ADMIN,
+    reasonAdmin: "End of a load test",
+  });
+  await withRetries<RevokeSessionResponse>(async () => await call(connection, method, request));
+}
+
+/** After a failure or a stop, it waits for the steps in flight, so that none outlives a cleanup. */
+async function forEachSubject(
+  subjects: readonly string[],
+  { stop, onSubject }: Supervision,
+  step: (subject: string) => Promise<void>,
+): Promise<void> {
+  const queue = subjects.entries();
+  const failures: unknown[] = [];
+  async function work(): Promise<void> {
+    for (const [index, subject] of queue) {
+      if (failures.length > 0 || stop?.aborted === true) return;
+      onSubject?.(subject, index + 1, subjects.length);
+      await step(subject).catch((error: unknown) => failures.push(error));
+    }
+  }
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  stop?.throwIfAborted();
+  if (failures.length > 0) throw failures[0];
+}
+
+/** Retries while the authority is unavailable, overloaded or limits the caller's rate. */
+export async function withRetries<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  for (let attempts = 1; ; attempts += 1) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const isTransient =
+        error instanceof CommandError &&
+        (error.exitCode === EXIT.unavailable || error.message.startsWith("RESOURCE_EXHAUSTED"));
+      if (!isTransient || attempts === ATTEMPTS_MAX) throw error;
+    }
+    await sleep(RETRY_PAUSE_MS);
+  }
+}

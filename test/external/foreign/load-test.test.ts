@@ -1,0 +1,269 @@
+// `coatcheck load-test` and `npm run bench:ghz` with the real ghz, at low rates.
+
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { SessionState } from "@coatcheck/proto";
+import { describe, expect, inject, it } from "vitest";
+
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { pathWithGhz } from "../../kit/process/ghz.js";
+import { eventually } from "../../kit/time/eventually.js";
+
+// Built during collection, so that a slow download does not time a test out.
+const PATH = pathWithGhz();
+const TESTER = keyedCaller("load-test", ["issuer", "validator", "revoker", "auditor"], "*");
+const ISSUER = keyedCaller("issuer", ["issuer", "validator", "auditor"], "*");
+const FEW_CALLS = ["--duration=0s", "--total=10", "--concurrency=2", "--connections=1"];
+const ENDLESS = ["--rps=10", "--duration=10m"];
+
+interface Result {
+  readonly workload: string;
+  readonly target: string;
+  readonly sent: number;
+  readonly failed: number;
+  readonly goodput_per_s: number;
+  readonly failures: readonly string[];
+}
+
+/** Starts an instance on Redis, with a session of another user in the tenant of the test. */
+async function start(limits: object = {}) {
+  const configuration = {
+    ...callersSection([TESTER, ISSUER]),
+    limits,
+  };
+  // A stream must open within L/6, which a busy machine may miss with the default L.
+  const options = { configuration, maxStalenessMs: 30_000, redis: { url: inject("redisUrl") } };
+  const authority = await deployment.startAuthority(options);
+  const api = deployment.api(authority, { serviceKey: TESTER.key });
+  await api.create({ tenantId: "bench", subject: "ada" });
+  const folder = deployment.folder();
+  const env = { PATH, TMPDIR: folder, COATCHECK_SERVICE_KEY: TESTER.key };
+  return {
+    authority,
+    options,
+    api,
+    env,
+    loadTest: (args: readonly string[], variables: object = {}) =>
+      deployment.startCli(["--target", authority.address, "--json", "load-test", ...args], {
+        ...env,
+        ...variables,
+      }),
+    secretFolders: () =>
+      readdirSync(folder)
+        .filter((name) => name.startsWith("coatcheck-load-"))
+        .map((name) => join(folder, name)),
+    liveSubjects: async () => {
+      const subjects: string[] = [];
+      let pageToken = "";
+      do {
+        const page = await api.find({ tenantId: "bench", state: SessionState.ACTIVE, pageToken });
+        subjects.push(...page.sessions.map(({ subject }) => subject));
+        pageToken = page.nextPageToken;
+      } while (pageToken !== "");
+      return subjects;
+    },
+  };
+}
+
+async function resultsOf(child: Child): Promise<Result[]> {
+  const { code } = await child.exited;
+  expect(code, child.stderr).toBe(0);
+  return JSON.parse(child.stdout) as Result[];
+}
+
+describe("coatcheck load-test", () => {
+  it.each(["validate-uniform", "batch", "create", "rotate", "revoke"])(
+    "runs %s and leaves only the sessions of others",
+    async (workload) => {
+      const { loadTest, liveSubjects, secretFolders } = await start();
+
+      const child = loadTest([workload, "--subjects=10", "--", ...FEW_CALLS]);
+
+      expect(await resultsOf(child)).toMatchObject([{ workload, sent: 10, failed: 0 }]);
+      expect(child.stderr).toMatch(/^Creating sessions: 1 of \d+\n[^\r]*Cleaned up: revoked \d+/);
+      expect(await liveSubjects()).toEqual(["ada"]);
+      expect(secretFolders()).toEqual([]);
+    },
+  );
+
+  it("loads every address of a target, and adds up their counters", async () => {
+    const { authority, options, loadTest, liveSubjects } = await start();
+    const addresses = [authority.address, (await deployment.startAuthority(options)).address];
+    const flags = ["--duration=0s", "--total=4", "-c4", "--connections=1", "--timeout=5s"];
+
+    const child = loadTest([
+      "mixed",
+      `--target=ipv4:${addresses.join()}`,
+      "--subjects=8",
+      "--",
+      ...flags,
+    ]);
+
+    expect(await resultsOf(child)).toMatchObject(
+      ["validate-hot", "create", "rotate", "revoke", "watch"].flatMap((workload) =>
+        addresses.map((target) => ({ workload, target, sent: 4, failed: 0 })),
+      ),
+    );
+    expect(child.stderr).not.toContain("Warning");
+    expect(await liveSubjects()).toEqual(["ada"]);
+  });
+
+  it.each([
+    { workload: "rotate", limits: { changes_per_tenant_max: 4 }, failed: 6 },
+    { workload: "create", limits: { creates_per_subject_max: 3 }, failed: 10 },
+  ])("reports the goodput and refusals of $workload", async ({ workload, limits, failed }) => {
+    const { loadTest } = await start({ ...limits, rate_window: "1h" });
+
+    const [result] = await resultsOf(loadTest([workload, "--subjects=10", "--", ...FEW_CALLS]));
+
+    expect(result).toMatchObject({ sent: 10, failed, failures: [`ResourceExhausted ${failed}`] });
+    expect(result?.goodput_per_s === 0).toBe(failed === 10);
+  });
+
+  it("reports each second of stepped", async () => {
+    const { loadTest } = await start();
+    const steps = ["--load-start=5", "--load-step=5", "--duration=2s", "--timeout=20s"];
+
+    const [total, ...seconds] = await resultsOf(
+      loadTest(["stepped", "--subjects=2", "--", ...steps]),
+    );
+
+    expect(seconds[0]).toMatchObject({ second: 1 });
+    expect(seconds.reduce((sum, { sent }) => sum + sent, 0)).toBe(total?.sent);
+  });
+
+  it.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)(
+    "keeps its files private, and revokes the sessions that ghz created after %s",
+    async (signal) => {
+      const { api, loadTest, liveSubjects, secretFolders } = await start({
+        creates_per_subject_max: 0,
+      });
+      const child = loadTest(["create", "--subjects=2", "--", ...ENDLESS]);
+      await eventually(async () => (await api.stats()).sessionsCreated > 10n);
+      const [folder = ""] = secretFolders();
+      const paths = ["", ...readdirSync(folder, { recursive: true, encoding: "utf8" })];
+      expect(paths.map((path) => statSync(join(folder, path)).mode & 0o077)).toEqual([
+        0, 0, 0, 0, 0,
+      ]);
+
+      expect(await child.kill(signal)).toMatchObject({ code: 1 });
+
+      expect(child.stderr).toMatch(/revoked 6 test sessions\.\nInterrupted\.\n$/);
+      expect(await liveSubjects()).toEqual(["ada"]);
+      expect(secretFolders()).toEqual([]);
+    },
+  );
+
+  it("cleans up if it is interrupted while it creates sessions", async () => {
+    const { loadTest, liveSubjects } = await start();
+    const child = loadTest(["validate-uniform"]);
+    await eventually(() => child.stderr.includes("Creating sessions"));
+
+    expect(await child.kill("SIGINT")).toMatchObject({ code: 1 });
+
+    expect(child.stderr).toMatch(/revoked [1-9]\d* test sessions\.\nInterrupted\.\n$/);
+    expect(await liveSubjects()).toEqual(["ada"]);
+  });
+
+  it("names the sessions that it could not revoke", async () => {
+    const { authority, api, loadTest, secretFolders } = await start();
+    const proxy = await deployment.startProxy(authority);
+    const child = loadTest([
+      "validate-hot",
+      `--target=${proxy.address}`,
+      "--subjects=2",
+      "--",
+      ...ENDLESS,
+    ]);
+    await eventually(async () => (await api.validCount()) > 4);
+
+    await proxy.close();
+    await child.kill("SIGINT");
+
+    expect(child.stderr).toMatch(/subjects load-test-\w{8}-\* in the tenant bench remain/);
+    expect(secretFolders()).toEqual([]);
+  });
+
+  it("fails and cleans up if the counters do not match", async () => {
+    const { options, loadTest, liveSubjects } = await start();
+    const other = await deployment.startAuthority(options);
+
+    const child = loadTest([
+      "batch",
+      `--instance=${other.address}`,
+      "--subjects=2",
+      "--",
+      ...FEW_CALLS,
+    ]);
+
+    expect(await child.exited).toMatchObject({ code: 1 });
+    expect(child.stderr).toContain("VALID rose by 0 instead of 640");
+    expect(child.stdout).toBe("");
+    expect(await liveSubjects()).toEqual(["ada"]);
+  });
+
+  it("gives ghz the service key only in a file, and hides the secrets in its errors", async () => {
+    const { loadTest, liveSubjects } = await start();
+    const bin = deployment.folder();
+    const script = `#!/bin/sh
+      [ "$1" = --version ] && exit
+      { echo "$@"; env; } > "${bin}/received"
+      cat "\${2%json}data.json" "\${2%json}metadata.json" >&2
+      exit 1`;
+    writeFileSync(join(bin, "ghz"), script, { mode: 0o700 });
+
+    const child = loadTest(["validate-hot", "--subjects=1"], { PATH: `${bin}:${PATH}` });
+
+    expect(await child.exited).toMatchObject({ code: 1 });
+    expect(child.stderr).toMatch(/ghz failed: [^]*"token": "\[redacted\][^]*"authorization"/);
+    expect(child.stderr + readFileSync(join(bin, "received"), "utf8")).not.toContain(TESTER.key);
+    expect(await liveSubjects()).toEqual(["ada"]);
+  });
+
+  it.each([
+    { error: "go install github.com/bojand/ghz", code: 1, variables: { PATH: "/nonexistent" } },
+    { error: "PERMISSION_DENIED", code: 1, variables: { COATCHECK_SERVICE_KEY: ISSUER.key } },
+    { error: "Cannot pass --output to ghz", code: 2, args: ["--", "--output=report.json"] },
+    { error: "Cannot pass -D to ghz", code: 2, args: ["--", "-Dothers.json"] },
+    { error: "from 1 to 500000", code: 2, args: ["--subjects=0"] },
+  ])("creates nothing before the error $error", async ({ error, code, variables, args = [] }) => {
+    const { api, loadTest } = await start();
+
+    const child = loadTest(["revoke", ...args], variables);
+
+    expect(await child.exited).toMatchObject({ code });
+    expect(child.stderr).toContain(error);
+    expect((await api.stats()).sessionsCreated).toBe(1n);
+  });
+});
+
+describe("npm run bench:ghz", () => {
+  it("keeps its sessions and files, and reports refusals", async () => {
+    const { authority, env, liveSubjects } = await start({
+      changes_per_tenant_max: 4,
+      rate_window: "1h",
+    });
+    const data = deployment.folder();
+    async function kit(...args: string[]): Promise<string> {
+      const child = startChild("bench/ghz/main.ts", {
+        args: ["--target", authority.address, "--data", data, ...args],
+        env,
+        fromSource: true,
+      });
+      const { code } = await child.exited;
+      return `${String(code)} ${child.stdout}${child.stderr}`;
+    }
+
+    expect(await kit("run", "rotate")).toMatch(/^1 .*Run "seed"/);
+    expect(await kit("seed", "rotate", "--subjects", "10")).toContain(
+      `--config ${data}/rotate/rotate.json`,
+    );
+    expect(await kit("run", "rotate", "--replica", authority.address, "--", "-c", "4")).toMatch(
+      /^0 rotate: .*\n {2}goodput .*, 6 calls failed\nThe run is valid/,
+    );
+    expect(await liveSubjects()).toHaveLength(11);
+  });
+});
