@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 
-import Provider, { type ClientMetadata } from "oidc-provider";
+import Provider, { type ClientMetadata, type Configuration } from "oidc-provider";
 import * as openid from "openid-client";
 
 /** The client that every test provider knows. */
@@ -37,6 +37,8 @@ interface TestProvider {
   readonly config: openid.Configuration;
   /** The RS256 key that signs its tokens, with the key id `test`. */
   readonly signingKey: KeyObject;
+  /** The provider itself, for its events. */
+  readonly oidc: Provider;
   close(): Promise<void>;
 }
 
@@ -44,7 +46,10 @@ interface TestProvider {
  * Starts a provider. `client` needs `redirect_uris`. For logouts, add `backchannel_logout_uri`, and
  * `backchannel_logout_session_required` if tokens should have a `sid`.
  */
-export async function startProvider(client: Partial<ClientMetadata>): Promise<TestProvider> {
+export async function startProvider(
+  client: Partial<ClientMetadata>,
+  configuration: Configuration = {},
+): Promise<TestProvider> {
   const server = await listen();
   const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2_048 });
   const provider = new Provider(server.url, {
@@ -71,22 +76,23 @@ export async function startProvider(client: Partial<ClientMetadata>): Promise<Te
       RefreshToken: 600,
       Session: 600,
     },
+    ...configuration,
   });
   const handle = provider.callback();
   server.serve((request, response) => {
     handle(request, response).catch(() => response.destroy());
   });
-  const config = await openid.discovery(
-    new URL(server.url),
-    OIDC_CLIENT.id,
-    OIDC_CLIENT.secret,
-    undefined,
-    {
-      // eslint-disable-next-line @typescript-eslint/no-deprecated -- the provider is on loopback
-      execute: [openid.allowInsecureRequests],
-    },
-  );
-  return { issuer: server.url, config, signingKey: privateKey, close: () => server.close() };
+  const config = await discover(server.url);
+  const close = server.close.bind(server);
+  return { issuer: server.url, config, signingKey: privateKey, oidc: provider, close };
+}
+
+/** Returns the openid-client configuration for `OIDC_CLIENT` at a test provider. */
+export async function discover(issuer: string): Promise<openid.Configuration> {
+  return await openid.discovery(new URL(issuer), OIDC_CLIENT.id, OIDC_CLIENT.secret, undefined, {
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- the provider is on loopback
+    execute: [openid.allowInsecureRequests],
+  });
 }
 
 /** The page at the end of a chain of redirects. */

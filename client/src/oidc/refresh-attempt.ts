@@ -1,0 +1,213 @@
+import { type Clock, sleep } from "../base/clock.js";
+import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
+import { wrongValue } from "../base/invalid-argument.js";
+import { systemRandomness } from "../base/random.js";
+import type { Session } from "../base/session.js";
+import { isPlainObject, stringMap } from "../options/option-validators.js";
+import type { TenantSessions } from "../session-client.js";
+
+type Secrets = ReadonlyMap<string, string>;
+
+interface AttemptContext {
+  readonly sessions: Pick<TenantSessions, "get" | "getPrivate" | "update">;
+  readonly sessionId: string;
+  readonly refresh: (secrets: Secrets, session: Session) => Promise<unknown>;
+  readonly leaseMs: number;
+  readonly leaseKey: string;
+  readonly clock: Clock;
+}
+
+interface Snapshot {
+  readonly session: Session;
+  /** The private attributes without the lease and its heartbeat. */
+  readonly secrets: Secrets;
+  /** `held <attempt id> <leaseMs>`, `done <attempt id>`, `failed <attempt id>` or empty. */
+  readonly lease: string;
+  readonly heartbeat: string;
+}
+
+const POLL_MS = 100;
+/** The time limit of each phase: getting the lease, holding it, and storing the result. */
+const PHASE_MAX_MS = 60_000;
+/** The failed writes after which the holder stores its result without a version check. */
+const CHECKED_WRITES_MAX = 3;
+/** The failures that a retry cannot fix. */
+const FINAL: ReadonlySet<FailureReason> = new Set([
+  ...(["session-not-live", "session-not-found", "invalid-field", "closed"] as const),
+  ...(["caller-not-allowed", "caller-unknown", "not-implemented"] as const),
+]);
+
+/**
+ * One process's attempt to refresh a session, or to wait for the process that does.
+ *
+ * The lease is taken by compare-and-set. The heartbeat is a second attribute and needs no version
+ * check, so unrelated updates cannot starve it and a former holder cannot overwrite the lease.
+ * Neither holds a time: a waiter takes over once it has seen no heartbeat for the lease's duration.
+ */
+export class RefreshAttempt {
+  readonly #context: AttemptContext;
+  readonly #id = systemRandomness.requestId();
+  readonly #held: string;
+  readonly #heartbeatKey: string;
+
+  constructor(context: AttemptContext) {
+    this.#context = context;
+    this.#held = `held ${this.#id} ${context.leaseMs}`;
+    this.#heartbeatKey = `${context.leaseKey}/heartbeat`;
+  }
+
+  /** Reads the version first, so that a write with that version proves the secrets unchanged. */
+  async read(options: { readonly signal?: AbortSignal } = {}): Promise<Snapshot> {
+    const { sessions, sessionId, leaseKey } = this.#context;
+    const session = await sessions.get(sessionId, options);
+    if (session.state !== "active") throw failure("session-not-live", "the session has ended");
+    const all = await sessions.getPrivate(sessionId, options);
+    const [lease = "", heartbeat = ""] = [all.get(leaseKey), all.get(this.#heartbeatKey)];
+    const secrets = [...all].filter(([key]) => key !== leaseKey && key !== this.#heartbeatKey);
+    return { session, secrets: new Map(secrets), lease, heartbeat };
+  }
+
+  async run(first: Snapshot, isDue: (secrets: Secrets) => boolean): Promise<Secrets> {
+    const { sessions, sessionId, leaseKey, leaseMs, clock } = this.#context;
+    let last: Snapshot | undefined;
+    let silentMs = 0;
+    const outcome = await this.#poll(async () => {
+      const previous = last;
+      // A failed read restarts the count, because the holder cannot renew during an outage either.
+      last = undefined;
+      const now = (last = await this.read());
+      const [state, , holderMs] = now.lease.split(" ");
+      const ended = now.lease === first.lease ? undefined : state;
+      if (ended === "done" || !isDue(now.secrets)) return now.secrets;
+      if (ended === "failed") return failure("internal", "the refresh failed in another process");
+      const isSilent = now.lease === previous?.lease && now.heartbeat === previous.heartbeat;
+      silentMs = isSilent ? silentMs + POLL_MS : 0;
+      // This attempt finds its own lease if a response was lost, and then writes it again.
+      const isHeldByOther = state === "held" && now.lease !== this.#held;
+      if (isHeldByOther && silentMs < Number(holderMs)) return undefined;
+      const sentAtMs = clock.monotonicMs();
+      const setPrivate = { [leaseKey]: this.#held, ...this.#heartbeat() };
+      await sessions.update(sessionId, { setPrivate, expectedVersion: now.session.version });
+      // After a pause, another process may have taken over.
+      return clock.monotonicMs() - sentAtMs < leaseMs / 2 ? now : undefined;
+    });
+    if (outcome instanceof Error) throw outcome;
+    if (!("lease" in outcome)) return outcome;
+    const stop = this.#keepRenewing();
+    return await within(this.#redeem(outcome, stop), { clock, waitMs: PHASE_MAX_MS }).finally(stop);
+  }
+
+  async #redeem(base: Snapshot, stopRenewing: () => Promise<void>): Promise<Secrets> {
+    const { refresh } = this.#context;
+    try {
+      const result = await refresh(new Map(base.secrets), base.session);
+      if (!isPlainObject(result)) throw wrongValue("refresh", "to return a plain object", result);
+      const given = Object.entries(result).filter(([, value]) => value !== undefined);
+      const strings = given.filter((pair): pair is [string, string] => typeof pair[1] === "string");
+      await stopRenewing();
+      const stored = await this.#finish("done", base, new Map(strings));
+      // Checked last, so that one wrong value does not lose the new refresh token.
+      stringMap(new Map(given), "result of refresh");
+      return stored;
+    } catch (thrown) {
+      await stopRenewing();
+      // If the release fails too, the lease expires.
+      await Promise.allSettled([this.#finish("failed", base, new Map())]);
+      throw thrown;
+    }
+  }
+
+  /** Stores the changes and releases the lease in one write. Returns the resulting secrets. */
+  async #finish(state: "done" | "failed", base: Snapshot, changes: Secrets): Promise<Secrets> {
+    const { sessions, sessionId, leaseKey } = this.#context;
+    let writes = 0;
+    return await this.#poll(async () => {
+      const { session, secrets, lease } = await this.read();
+      const isHolder = lease === this.#held;
+      // A former holder may have the only usable token, but must not overwrite a newer one.
+      const isNewest = [...changes.keys()].every((k) => secrets.get(k) === base.secrets.get(k));
+      if (!isHolder && (changes.size === 0 || !isNewest)) return secrets;
+      writes += 1;
+      await sessions.update(sessionId, {
+        setPrivate: new Map([...changes, [leaseKey, `${state} ${this.#id}`]]),
+        removePrivate: [this.#heartbeatKey],
+        ...(!(isHolder && writes > CHECKED_WRITES_MAX) && { expectedVersion: session.version }),
+        // Otherwise other caches would keep a version that fails every compare-and-set.
+        invalidateCaches: true,
+      });
+      return new Map([...secrets, ...changes]);
+    });
+  }
+
+  /** Returns a function that stops the heartbeat and waits for its last write. */
+  #keepRenewing(): () => Promise<void> {
+    const { sessions, sessionId, leaseMs, clock } = this.#context;
+    let lastWrite: Promise<unknown> | undefined;
+    const renew = (): void => {
+      timer = clock.setTimer(leaseMs / 5, renew);
+      const write = sessions.update(sessionId, { setPrivate: this.#heartbeat() });
+      lastWrite = Promise.allSettled([lastWrite, write]);
+    };
+    let timer = clock.setTimer(leaseMs / 5, renew);
+    return async () => {
+      timer.cancel();
+      await lastWrite;
+    };
+  }
+
+  #heartbeat(): Record<string, string> {
+    return { [this.#heartbeatKey]: systemRandomness.requestId() };
+  }
+
+  /** Repeats `step` until it has a result, also after a version conflict or an outage. */
+  async #poll<Result>(step: () => Promise<Result | undefined>): Promise<Result> {
+    const { clock } = this.#context;
+    const endsAtMs = clock.monotonicMs() + PHASE_MAX_MS;
+    for (;;) {
+      let delayMs = POLL_MS;
+      try {
+        const result = await step();
+        if (result !== undefined) return result;
+      } catch (thrown) {
+        const isTransient = thrown instanceof SessionAuthorityError && !FINAL.has(thrown.reason);
+        if (!isTransient || clock.monotonicMs() >= endsAtMs) throw thrown;
+        delayMs += retryAfterMsOf(thrown);
+      }
+      if (clock.monotonicMs() >= endsAtMs) throw timeout(PHASE_MAX_MS);
+      await sleep(clock, delayMs, "keeps-alive");
+    }
+  }
+}
+
+/** Waits for `work` until `waitMs` passes or `signal` aborts. The work itself continues. */
+export async function within<Result>(
+  work: Promise<Result>,
+  { clock, waitMs, signal }: { clock: Clock; waitMs: number; signal?: AbortSignal },
+): Promise<Result> {
+  return await new Promise((resolve, reject) => {
+    function giveUp(error: Error): void {
+      cleanUp();
+      reject(error);
+    }
+    function onAbort(): void {
+      giveUp(failure("cancelled", "the wait was cancelled by its AbortSignal"));
+    }
+    function cleanUp(): void {
+      timer.cancel();
+      signal?.removeEventListener("abort", onAbort);
+    }
+    const timer = clock.setTimer(waitMs, giveUp.bind(undefined, timeout(waitMs)), "keeps-alive");
+    work.finally(cleanUp).then(resolve, reject);
+    if (signal?.aborted === true) onAbort();
+    else signal?.addEventListener("abort", onAbort);
+  });
+}
+
+function timeout(waitMs: number): SessionAuthorityError {
+  return failure("timeout", `the refresh did not finish within ${waitMs} ms`);
+}
+
+function failure(reason: FailureReason, cause: string): SessionAuthorityError {
+  const message = `Cannot get the session's upstream tokens: ${cause}`;
+  return new SessionAuthorityError({ reason, applied: "unknown", message });
+}
