@@ -70,8 +70,9 @@ const TABLE = {
       rpc/validation overload/shedding overload telemetry configuration
       configuration/environment rpc/pipeline rpc/common rpc/admin rpc/health rpc/session
       rpc/migration rpc/revocation audit`,
+    testing: "base store store/memory configuration authority",
     ".": `base store/redis/doctor store/redis transport telemetry configuration
-      configuration/environment authority`,
+      configuration/environment authority testing`,
     "cli/common": `base session session/codec store/redis/connection transport telemetry
       configuration configuration/environment`,
     "cli/import": "base session/codec store/redis/scripts store/redis/connection",
@@ -98,7 +99,8 @@ const TABLE = {
     mutations: "base transport cache options sync validation",
     telemetry: "base telemetry/tracing cache sync validation",
     watch: "base telemetry/tracing transport cache options sync",
-    ".": "base transport cache options sync validation follow mutations telemetry watch",
+    "test-time": "base telemetry/tracing transport options sync",
+    ".": "base transport cache options sync validation follow mutations telemetry watch test-time",
     web: "base options validation follow mutations .",
     "express-session": "base options . web",
     oidc: "base options .",

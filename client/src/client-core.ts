@@ -13,12 +13,13 @@ import {
   type ResolvedOptions,
   STALENESS_MIN_MS,
 } from "./options/client-options.js";
-import { CacheSynchronizer } from "./sync/cache-synchronizer.js";
+import type { CacheSynchronizer } from "./sync/cache-synchronizer.js";
 import { readStatus, type ClientStatus } from "./telemetry/client-status.js";
 import { Listeners } from "./telemetry/listeners.js";
 import { registerMetrics } from "./telemetry/register-metrics.js";
 import { RevocationListeners } from "./telemetry/revocation-listeners.js";
-import { createGrpcTransport } from "./transport/grpc-transport.js";
+import { GuardedSynchronizer } from "./test-time/fake-timers.js";
+import { openNetwork } from "./test-time/network.js";
 import type { Transport } from "./transport/transport.js";
 import { TenantRefusals } from "./validation/tenant-refusals.js";
 import { TouchReporter } from "./validation/touch-reporter.js";
@@ -56,12 +57,13 @@ export class ClientCore {
     this.#options = options;
     this.revocationListeners = new RevocationListeners(clock, logger);
     this.#endListeners = new Listeners("onEnded", logger);
-    this.#transport = options.transport ?? createGrpcTransport(options);
+    const { transport, clock: networkClock, syncClock } = openNetwork(options);
+    this.#transport = transport;
     this.#cache = new ValidationCache(options.cache);
-    this.synchronizer = new CacheSynchronizer({
+    this.synchronizer = new GuardedSynchronizer({
       transport: this.#transport,
       cache: this.#cache,
-      clock,
+      clock: syncClock,
       randomness,
       logger,
       identity: { ...options, sdkVersion: SDK_VERSION },
@@ -83,8 +85,10 @@ export class ClientCore {
     this.#refusals = new TenantRefusals(reporting);
     this.#expiryTracker = this.#createExpiryTracker();
     const identity = { clientName, instanceId, sdkVersion: SDK_VERSION };
-    const transport = this.#transport;
-    this.watchers = new Watchers({ transport, clock, randomness, identity }, this.#cache);
+    this.watchers = new Watchers(
+      { transport, clock: networkClock, randomness, identity },
+      this.#cache,
+    );
     this.validator = new Validator({
       ...context,
       options,

@@ -1,29 +1,60 @@
+import type { Added } from "@coatcheck/proto";
+
 import {
   type Authority,
   type AuthorityOptions,
   createAuthority,
 } from "./authority/create-authority.js";
+import { realMonotonicMs, setRealTimer } from "./base/clock.js";
+import { POLICY_DURATIONS, resolvePolicies } from "./configuration/policies.js";
+import { failIfFrozen } from "./testing/fake-timers.js";
+import { ManualClock } from "./testing/manual-clock.js";
+import { testStoreFactory } from "./testing/test-store.js";
 
 export type { Authority, AuthorityOptions } from "./authority/create-authority.js";
+export { ManualClock } from "./testing/manual-clock.js";
 
 /**
  * An in-process authority for your application's tests. It is the real server, listening on a free
  * loopback port and storing sessions in memory. Call `close()` when the test ends, or declare it
  * with `await using`.
  */
-export interface TestAuthority extends Authority, AsyncDisposable {}
+export interface TestAuthority
+  extends
+    Authority,
+    AsyncDisposable,
+    Added<{
+      /**
+       * Simulates the loss of the store: session calls fail with `store-unavailable`. A client
+       * serves its cached sessions until its cache lease expires, within the staleness bound.
+       */
+      readonly startOutage: () => void;
+      /** Ends the outage. The next call succeeds, and no session was lost. */
+      readonly endOutage: () => void;
+    }> {}
 
-/** Starts an in-process authority for tests. It accepts calls as soon as the promise resolves. */
+/**
+ * Starts an in-process authority for tests. It accepts calls as soon as the promise resolves.
+ * Rejects if fake timers have frozen `setImmediate` or `process.nextTick`.
+ */
 export async function startTestAuthority(
   options: Omit<AuthorityOptions, "createStore" | "dangerousPlaintext" | "listen"> = {},
 ): Promise<TestAuthority> {
-  const authority = await createAuthority({ drainReconnectMs: 100, ...options });
+  let isDown = false;
+  const authority = await failIfFrozen(
+    createAuthority({
+      drainReconnectMs: 100,
+      createStore: testStoreFactory(options, () => isDown),
+      ...options,
+      ...manualClockOptions(options),
+    }),
+  );
   return {
     address: authority.address,
     port: authority.port,
     metricsAddress: authority.metricsAddress,
     get isReady() {
-      return authority.isReady;
+      return authority.isReady && !isDown;
     },
     get hasCallers() {
       return authority.hasCallers;
@@ -31,10 +62,31 @@ export async function startTestAuthority(
     reload: () => {
       authority.reload();
     },
+    startOutage: () => {
+      isDown = true;
+    },
+    endOutage: () => {
+      isDown = false;
+    },
     deploymentId: () => authority.deploymentId(),
     stats: () => authority.stats(),
     drain: () => authority.drain(),
     close: () => authority.close(),
     [Symbol.asyncDispose]: () => authority.close(),
+  };
+}
+
+/** A `ManualClock` drives the store and the date. Streams and health checks stay in real time. */
+function manualClockOptions({ clock, watch, policies = {} }: AuthorityOptions): AuthorityOptions {
+  if (!(clock instanceof ManualClock)) return {};
+  // Otherwise an advance of hours would delete expired sessions, and they would be `not-found`.
+  const retaining = [...resolvePolicies(policies)].map(([name, policy]) => {
+    const retentionMs = policies[name]?.retentionMs ?? POLICY_DURATIONS.retentionMs.max;
+    return [name, { ...policy, retentionMs }] as const;
+  });
+  return {
+    clock: { monotonicMs: realMonotonicMs, wallMs: () => clock.wallMs(), setTimer: setRealTimer },
+    watch: { syncPullSpacingMs: 0, ...watch },
+    policies: Object.fromEntries(retaining),
   };
 }

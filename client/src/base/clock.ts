@@ -38,6 +38,27 @@ export const systemClock: Clock = {
   },
 };
 
+interface Originals {
+  readonly _setTimeout?: typeof setTimeout;
+  readonly _clearTimeout?: typeof clearTimeout;
+}
+
+/** Like {@link systemClock}, but its timers also fire while a test runner fakes `setTimeout`. */
+export const realClock: Clock = { ...systemClock, setTimer: setRealTimer };
+
+function setRealTimer(delayMs: number, run: () => void, keepsAlive?: "keeps-alive"): Timer {
+  // Jest and Vitest use @sinonjs/fake-timers, whose fakes lead to the functions that they replace.
+  const { clock } = setTimeout as { clock?: Originals };
+  const { _setTimeout: set = setTimeout, _clearTimeout: clear = clearTimeout } = clock ?? {};
+  const handle = set(run, delayMs);
+  if (keepsAlive === undefined) handle.unref();
+  return {
+    cancel: () => {
+      clear(handle);
+    },
+  };
+}
+
 export async function sleep(clock: Clock, ms: number, keepsAlive?: "keeps-alive"): Promise<void> {
   await new Promise<void>((resolve) => clock.setTimer(ms, resolve, keepsAlive));
 }

@@ -148,7 +148,7 @@ export interface SessionClientOptions {
    * spans and does not propagate the trace context.
    */
   readonly tracerProvider?: TracerProvider;
-  /** Replaces the system clock, for tests. */
+  /** Replaces the system clock, for tests. `@coatcheck/server/testing` exports a `ManualClock`. */
   readonly clock?: Clock;
   /** Replaces the source of randomness, for tests. */
   readonly randomness?: Randomness;
@@ -183,9 +183,14 @@ export interface ResolvedOptions {
   readonly meterProvider: MeterProvider | undefined;
   readonly tracer: Tracer | undefined;
   readonly clock: Clock;
+  /** Reports a call to a `ManualClock`, which waits for it. Undefined for any other clock. */
+  readonly onCall: ((call: Promise<unknown>) => void) | undefined;
   readonly randomness: Randomness;
   readonly transport: Transport | undefined;
 }
+
+/** The member that identifies the `ManualClock` of `@coatcheck/server/testing`. */
+const ON_CALL = Symbol.for("coatcheck.clock.onCall");
 
 /** The staleness bound L to assume until the authority reports its own, in ms. */
 export const INITIAL_STALENESS_MS = 3_000;
@@ -353,6 +358,8 @@ export function resolveOptions(input: SessionClientOptions): ResolvedOptions {
     meterProvider: options.meterProvider,
     tracer: options.tracerProvider?.getTracer("@coatcheck/client", SDK_VERSION),
     clock,
+    onCall: Object.getOwnPropertyDescriptor(options.clock ?? {}, ON_CALL)
+      ?.value as ResolvedOptions["onCall"],
     randomness,
     transport: options.transport && adaptTransport(options.transport, clock),
   };

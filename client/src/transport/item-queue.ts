@@ -66,7 +66,8 @@ export class ItemQueue {
   readonly #itemsByRetryTimer = new Map<Timer, readonly PendingItem[]>();
   #expiryTimer: Timer | undefined;
   #nextExpiryCheckAtMs = Infinity;
-  #isFlushScheduled = false;
+  /** The function that scheduled a flush. A fake one drops it when real timers are restored. */
+  #flushScheduledBy: typeof setImmediate | undefined;
   /** Unary calls are used until this time on the monotonic clock. */
   #unaryFallbackUntilMs = -Infinity;
   /** True if the last stream that ended reached a peer but got no response. */
@@ -114,13 +115,13 @@ export class ItemQueue {
 
   /** Sends the backlog at the end of this turn of the event loop. */
   #flushSoon(): void {
-    if (this.#isFlushScheduled || this.#backlog.size === 0) return;
-    this.#isFlushScheduled = true;
+    if (this.#flushScheduledBy === setImmediate || this.#backlog.size === 0) return;
+    this.#flushScheduledBy = setImmediate;
     inBackground(() => setImmediate(this.#flush));
   }
 
   readonly #flush = (): void => {
-    this.#isFlushScheduled = false;
+    this.#flushScheduledBy = undefined;
     if (this.#backlog.size === 0) return;
     try {
       if (this.#usableStream()?.write(this.#backlog) === true) this.#flushSoon();
@@ -180,6 +181,8 @@ export class ItemQueue {
     this.#nextExpiryCheckAtMs = atMs;
     // The stream's call keeps the process alive.
     this.#expiryTimer = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), () => {
+      // Later items must get a check of their own, in case fake timers drop this one.
+      this.#nextExpiryCheckAtMs = Infinity;
       // Timers run before I/O. In a busy process, the results may have arrived but still be unread.
       setImmediate(this.#expireOverdueItems);
     });

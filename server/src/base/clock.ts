@@ -1,3 +1,5 @@
+import { performance as realPerformance } from "node:perf_hooks";
+
 /** A pending timer. Cancelling it twice, or after it has fired, has no effect. */
 export interface Timer {
   cancel(): void;
@@ -33,21 +35,43 @@ export const systemClock: Clock = {
   },
 };
 
+interface Originals {
+  readonly _setTimeout?: typeof setTimeout;
+  readonly _clearTimeout?: typeof clearTimeout;
+}
+
+/** Like `systemClock.setTimer`, but it also fires while a test runner fakes `setTimeout`. */
+export function setRealTimer(delayMs: number, run: () => void, keepsAlive?: "keeps-alive"): Timer {
+  // Jest and Vitest use @sinonjs/fake-timers, whose fakes lead to the functions that they replace.
+  const { clock } = setTimeout as { clock?: Originals };
+  const { _setTimeout: set = setTimeout, _clearTimeout: clear = clearTimeout } = clock ?? {};
+  const handle = set(run, delayMs);
+  if (keepsAlive === undefined) handle.unref();
+  return {
+    cancel: () => {
+      clear(handle);
+    },
+  };
+}
+
+/** Like `systemClock.monotonicMs`, but it also advances while a test runner fakes `performance`. */
+export function realMonotonicMs(): number {
+  return realPerformance.now();
+}
+
 /**
  * Resolves after `delayMs`. Unlike the timers of a `Clock`, this keeps the process alive, which the
  * last steps of a shutdown need.
  */
 export async function sleep(delayMs: number): Promise<void> {
-  await new Promise<void>((resolve) => {
-    setTimeout(resolve, delayMs);
-  });
+  await new Promise<void>((resolve) => setRealTimer(delayMs, resolve, "keeps-alive"));
 }
 
 /** Waits for `work`, but no longer than until `deadlineMs` on the process's monotonic clock. */
 export async function waitWithDeadline(deadlineMs: number, work: Promise<void>): Promise<void> {
   const leftMs = Math.max(0, deadlineMs - systemClock.monotonicMs());
   await new Promise<void>((resolve, reject) => {
-    const timer = systemClock.setTimer(leftMs, resolve);
+    const timer = setRealTimer(leftMs, resolve);
     work
       .finally(() => {
         timer.cancel();

@@ -4,7 +4,12 @@ import { join } from "node:path";
 
 import { ROOT } from "../../kit/process/child.js";
 
-const PAGES = ["docs/install.md", "docs/quickstart.md", "examples/shop/README.md"];
+const PAGES = [
+  "docs/install.md",
+  "docs/quickstart.md",
+  "docs/sdk/testing.md",
+  "examples/shop/README.md",
+];
 
 /** The shell or JavaScript lines that a page has under the comment `<!-- test: name -->`. */
 export function documentedLines(name: string): string {

@@ -15,6 +15,7 @@ import { useLockedRegistry } from "./locked-registry.js";
 import { MANAGER_CELLS } from "./manager-cells.js";
 import { QUICKSTART_CELL } from "./quickstart-cell.js";
 import { README_CELLS } from "./readme-cells.js";
+import { RUNNER_CELLS } from "./runner-cells.js";
 import { RUNTIME_CELLS } from "./runtime-cells.js";
 import { Sandbox, shell } from "./sandbox.js";
 import { TYPESCRIPT_CELLS } from "./typescript-cells.js";
@@ -35,6 +36,7 @@ const cells = [
   ...INSTALL_CELLS,
   ...MANAGER_CELLS,
   ...RUNTIME_CELLS,
+  ...RUNNER_CELLS,
   ...TYPESCRIPT_CELLS,
 ]
   .filter(({ isCore }, index) => isCore === true || (!values.core && index % parts === part - 1))

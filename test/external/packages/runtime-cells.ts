@@ -7,7 +7,7 @@ import { type Sandbox, shell } from "./sandbox.js";
 
 const ESBUILD = "esbuild@0.28.2";
 const WEBPACK = "webpack@5.114.2 webpack-cli@6.0.1";
-const JEST = "jest@30.5.2 @babel/plugin-transform-modules-commonjs@7.27.1";
+export const JEST = "jest@30.5.2 @babel/plugin-transform-modules-commonjs@7.27.1";
 const TS_JEST = "ts-jest@29.4.15 typescript@5.9.3 @types/jest@30.0.0";
 const TS_JEST_OPTIONS = { target: "es2022", module: "commonjs", strict: true, skipLibCheck: true };
 

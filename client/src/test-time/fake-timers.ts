@@ -1,0 +1,59 @@
+/*
+ * Turns a hang under a test runner's fake timers into an error with the remedy. grpc-js needs the
+ * global `setImmediate` and `process.nextTick`, so the SDK cannot work while they are frozen. Fake
+ * timers that advance, by themselves or through the test, do work and are left alone.
+ */
+import { type Clock, realClock } from "../base/clock.js";
+import { SessionAuthorityError } from "../base/errors.js";
+import { CacheSynchronizer } from "../sync/cache-synchronizer.js";
+
+/** Fake timers that advance automatically do so every 20 ms by default. */
+const FROZEN_AFTER_MS = 500;
+
+const MESSAGE =
+  "Coatcheck cannot reach the authority, because fake timers have stopped the client. Use " +
+  'jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate"] }) or ' +
+  'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] }), and pass a ManualClock ' +
+  "from @coatcheck/server/testing as the client's clock";
+
+let hasWarned = false;
+
+/** Settles like `work`, or rejects if the event loop or the timers of `clock` are frozen. */
+export function failIfFrozen<Result>(work: Promise<Result>, clock?: Clock): Promise<Result> {
+  const isFaked =
+    "clock" in setImmediate ||
+    // eslint-disable-next-line @typescript-eslint/unbound-method -- it is not called
+    "clock" in process.nextTick ||
+    // eslint-disable-next-line no-restricted-globals -- it is not called
+    (clock !== undefined && "clock" in setTimeout);
+  if (!isFaked) return work;
+  return new Promise((resolve, reject) => {
+    const watchdog = realClock.setTimer(FROZEN_AFTER_MS, onFrozen, "keeps-alive");
+    const stopWatching = watchdog.cancel.bind(watchdog);
+    const afterTurn = clock === undefined ? stopWatching : () => clock.setTimer(0, stopWatching);
+    process.nextTick(() => setImmediate(afterTurn));
+    work.finally(stopWatching).then(resolve, reject);
+    function onFrozen(): void {
+      // `validate` never rejects, and its result has no message.
+      if (!hasWarned) process.emitWarning(MESSAGE);
+      hasWarned = true;
+      reject(
+        new SessionAuthorityError({ reason: "internal", applied: "unknown", message: MESSAGE }),
+      );
+    }
+  });
+}
+
+/** `ready` needs a check of its own, because it waits for a timer before any call is made. */
+export class GuardedSynchronizer extends CacheSynchronizer {
+  readonly #clock: Clock;
+
+  constructor(options: ConstructorParameters<typeof CacheSynchronizer>[0]) {
+    super(options);
+    this.#clock = options.clock;
+  }
+
+  override async ready(signal: AbortSignal | undefined): Promise<void> {
+    await failIfFrozen(super.ready(signal), this.#clock);
+  }
+}
