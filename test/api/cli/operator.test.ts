@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import type { Store } from "#server/store/store.js";
+import { ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
@@ -204,6 +205,64 @@ describe("coatcheck sessions find, revoke-listed and revoke-tenant", () => {
     });
     expect(await json(...command, "--yes")).toMatchObject({ revoked_estimate: 1 });
     expect(await json("sessions", "list", tenantId, "bob")).toHaveLength(1);
+  });
+});
+
+describe("a revocation that matches nothing", () => {
+  it.each([
+    ["subject", "revoke-subject TENANT Alice", 'matched tenant "TENANT", subject "Alice".'],
+    ["tenant", "revoke-subject acne alice", 'matched tenant "acne", subject "alice".'],
+    ["device", "revoke-subject TENANT alice --device tv", 'subject "alice", device "tv".'],
+    ["--except", "revoke-subject TENANT alice --except ID", "no active session besides"],
+    ["whole tenant", "revoke-tenant acne --yes", 'No active session matched tenant "acne".'],
+    ["client", "revoke-tenant TENANT --client tv --yes", 'tenant "TENANT", client "tv".'],
+    ["age", "revoke-tenant TENANT --created-before 2h --yes", '"TENANT", created before "20'],
+    [
+      "list",
+      "revoke-listed - --tenant acne --yes",
+      '1 of 1 session ids matched no session in tenant "acne".',
+    ],
+  ])("warns on standard error and succeeds: %s", async (_name, command, warning) => {
+    const sessionId = await create();
+    function fill(text: string): string {
+      return text.replace("TENANT", tenantId).replace("ID", sessionId);
+    }
+    const args = ["--json", "sessions", ...fill(command).split(" ")];
+
+    const run = await runCli(args, { COATCHECK_TARGET: authority.address }, sessionId);
+
+    expect(run.code).toBe(0);
+    expect(run.stderr).toContain(fill(warning));
+    expect(JSON.parse(run.stdout)).toMatchObject({ reached: "committed" });
+    expect(await json("sessions", "get", sessionId)).toMatchObject({ state: "active" });
+  });
+
+  it("warns of an empty list", async () => {
+    const args = ["sessions", "revoke-listed", "-", "--yes"];
+
+    const run = await runCli(args, { COATCHECK_TARGET: authority.address }, "\n");
+
+    expect([run.code, run.stderr]).toEqual([0, expect.stringContaining("has no session ids")]);
+  });
+
+  it("cannot tell if the count comes from a sample, and still revokes", async () => {
+    const large = await deployment.startAuthority({
+      policies: { default: { maxSessionsPerSubject: 0 } },
+    });
+    const alice = { tenantId, subject: "alice" };
+    for (let batch = 0; batch < 6; batch += 1) {
+      await Promise.all(Array.from({ length: 100 }, () => large.api.create(alice)));
+    }
+    const { token } = await large.api.create({ ...alice, clientId: "tv" });
+
+    const run = await runCli(
+      ["--json", "sessions", "revoke-tenant", tenantId, "--client", "tv", "--yes"],
+      { COATCHECK_TARGET: large.address },
+    );
+
+    expect(JSON.parse(run.stdout)).toMatchObject({ revoked_estimate: 0 });
+    expect(run.stderr).toMatch(/^Warning: Cannot tell whether any session matched[^\n]*\n$/);
+    expect((await large.api.validate(token, { tenantId })).outcome).toBe(ValidationOutcome.REVOKED);
   });
 });
 

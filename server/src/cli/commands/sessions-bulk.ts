@@ -2,6 +2,7 @@ import {
   BatchRevokeSessionsRequest,
   FindSessionsRequest,
   RevokeTenantSessionsRequest,
+  type RevokeTenantSessionsResponse,
   type Session,
   SessionState,
   type Timestamp,
@@ -16,6 +17,7 @@ import { runBulk, showProgress } from "../common/bulk.js";
 import { call, type CommandContext, type Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { confirmCount } from "../common/input.js";
+import { instantText, warn, warnNoMatch } from "../common/print.js";
 import { readSessionIds } from "../common/session-list.js";
 import { parseCount } from "./audit.js";
 import {
@@ -306,11 +308,13 @@ async function revokeTenant(
     createdBefore: options.createdBefore,
     ...causeFields(options),
   });
+  const dryRun = { ...request, dryRun: true };
+  // A filtered count can come from a sample, and only a dry run reports whether it does.
+  const isFiltered = options.client !== "" || options.createdBefore !== undefined;
+  let counted: RevokeTenantSessionsResponse | undefined;
   if (options.dryRun === true || options.yes !== true) {
-    const { matchedEstimate, sampled } = await call(connection, revoke, {
-      ...request,
-      dryRun: true,
-    });
+    counted = await call(connection, revoke, dryRun);
+    const { matchedEstimate, sampled } = counted;
     if (options.dryRun === true) {
       print.one({ tenant_id: tenantId, matched: Number(matchedEstimate), is_estimate: sampled });
       return;
@@ -319,6 +323,9 @@ async function revokeTenant(
       prefix: sampled ? "about " : "",
       suffix: ` of tenant ${tenantId}`,
     });
+  } else if (isFiltered) {
+    // A failed count must not prevent the revocation.
+    counted = await call(connection, revoke, dryRun).catch(() => undefined);
   }
   const reply = await call(connection, revoke, request);
   print.one({
@@ -326,6 +333,19 @@ async function revokeTenant(
     revoked_estimate: Number(reply.matchedEstimate),
     partitions: reply.revisions.length,
     ...viewPropagation(reply),
+  });
+  if (reply.matchedEstimate > 0n) return;
+  if (isFiltered && (counted?.sampled !== false || counted.matchedEstimate > 0n)) {
+    warn(
+      "Cannot tell whether any session matched, because the count of 0 may come from a sample. The revocation applies to every match. Check the filters.",
+    );
+    return;
+  }
+  const before = instantText(options.createdBefore);
+  warnNoMatch("active session", {
+    tenant: tenantId,
+    client: options.client,
+    "created before": before,
   });
 }
 
@@ -372,6 +392,11 @@ async function revokeListed(
     howToFinish: () =>
       `${processedCount} of ${sessionIds.length} session ids were processed. It is safe to run the command again.`,
   });
+  if (sessionIds.length === 0) warn("The list has no session ids, so no session was revoked.");
+  if (total.not_found > 0) {
+    const inTenant = options.tenant === "" ? "" : ` in tenant ${JSON.stringify(options.tenant)}`;
+    warn(`${total.not_found} of ${sessionIds.length} session ids matched no session${inTenant}.`);
+  }
 }
 
 /**

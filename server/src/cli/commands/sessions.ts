@@ -16,7 +16,15 @@ import { randomBase62 } from "../../base/random.js";
 import { describeUserAgent } from "../../base/user-agent.js";
 import { call, type Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
-import { durationMs, enumName, instantText, revisionText, type Row } from "../common/print.js";
+import {
+  durationMs,
+  enumName,
+  instantText,
+  revisionText,
+  type Row,
+  warn,
+  warnNoMatch,
+} from "../common/print.js";
 
 /** The options of every command that revokes sessions. */
 export interface CauseOptions {
@@ -170,6 +178,12 @@ function addRevokeSubject(sessions: Command, run: Runner): void {
         revision: revisionText(reply.revision),
         ...viewPropagation(reply),
       });
+      if (reply.revokedCountEstimate > 0n) return;
+      const { except, device } = options;
+      // The authority has checked that an exempt session belongs to this subject.
+      if (except !== undefined)
+        warn("The subject had no active session besides the one in --except.");
+      else warnNoMatch("active session", { tenant: tenantId, subject, device });
     });
   });
 }

@@ -47,6 +47,24 @@ export function createPrinter(isJson: boolean): Printer {
   return isJson ? jsonPrinter : tablePrinter;
 }
 
+/** Prints a warning on standard error, also with `--json`. It does not change the exit code. */
+export function warn(sentence: string): void {
+  process.stderr.write(`Warning: ${printable(sentence)}\n`);
+}
+
+/** Warns that a revocation matched nothing, and quotes the values that may be mistyped. */
+export function warnNoMatch(
+  sessions: string,
+  filters: Readonly<Record<string, string | undefined>>,
+): void {
+  const given = Object.entries(filters).flatMap(([name, value = ""]) =>
+    value === "" ? [] : [`${name} ${JSON.stringify(value)}`],
+  );
+  warn(
+    `No ${sessions} matched ${given.join(", ")}. Check each value, including its case and spaces.`,
+  );
+}
+
 /** Adapts a printer to a command that serves requests, which a slow reader must not stop. */
 export function nonBlockingPrinter(printer: Printer): Printer {
   stdout.onDropped = (lines) => {
