@@ -4,8 +4,8 @@
 --
 -- KEYS[1]  head
 -- ARGV[1…2]  as lib/log.lua says
--- ARGV[3]  JSON: partition; after (the place to go on from; absent: the beginning); tenant (a
---          digest), state (its number in a record), before (an instant), each absent for any;
+-- ARGV[3]  JSON: partition; after (the place to go on from; absent: the beginning); tenant, subject
+--          (digests), state (its number in a record), before (an instant), each absent for any;
 --          most (sessions to return, about; absent: none, they are only counted)
 -- ARGV[4…]  bytes that the facts have to contain
 --
@@ -40,7 +40,10 @@ local PASSED_MAX = 500
 -- The id of a member that may match; nil where its name tells that it does not. A session that
 -- ended names no tenant.
 local function candidate(member)
-  local id, tenant = string.match(member, '^([^:]+):[^:]*:?(.*)$')
+  local id, subject, tenant = string.match(member, '^([^:]+):([^:]*):?(.*)$')
+  if command.subject and command.subject ~= subject then
+    return nil
+  end
   if tenant == '' then
     return command.state ~= 0 and id or nil
   end

@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 
+import { subjectPartition } from "#server/session/partition.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
   type CreateSessionRequest,
@@ -67,6 +68,34 @@ describe("FindSessions", () => {
     expect(await find({ subject, pageSize: 1 })).toHaveLength(2);
     expect((await api.find({ tenantId, subject, pageSize: 1 })).partitionsLeft).toBeLessThan(2);
     expect((await failure(api.find({ subject: "x".repeat(5000) }))).code).toBe("INVALID_ARGUMENT");
+  });
+
+  it("finds a subject in one page among more sessions than a page can read", async () => {
+    const names = Array.from({ length: 1000 }, (_, index) => `user-${index}`);
+    const [subject = "", neighbour = ""] = names.filter(
+      (name) => subjectPartition(tenantId, name) === subjectPartition(tenantId, "user-0"),
+    );
+    for (let batch = 0; batch < 11; batch += 1) {
+      await Promise.all(Array.from({ length: 100 }, () => create({ subject: neighbour })));
+    }
+    const { sessionId } = await create({ subject });
+
+    expect(await api.find({ tenantId, subject })).toMatchObject({
+      sessions: [{ sessionId }],
+      nextPageToken: "",
+    });
+  });
+
+  it("matches the IPv4-mapped form of an address only on request", async () => {
+    const plain = await create({ device });
+    const mapped = await create({ device: { ...device, ipAddress: "::ffff:192.0.2.9" } });
+    await create({ device: { ...device, name: "192.0.2.9", ipAddress: "192.0.2.99" } });
+    const both = [plain.sessionId, mapped.sessionId].sort();
+
+    expect(await find({ ipAddress: "192.0.2.9" })).toEqual([plain.sessionId]);
+    expect(await find({ ipAddress: "192.0.2.9", matchMappedIpv4: true })).toEqual(both);
+    expect(await find({ ipAddress: "::FFFF:192.0.2.9", matchMappedIpv4: true })).toEqual(both);
+    expect(await find({ matchMappedIpv4: true })).toHaveLength(3);
   });
 
   it("finds sessions by each searchable field", async () => {

@@ -75,7 +75,7 @@ export function createAdminService(
     getStats: unary(calls, async (request, call) => {
       enforceRules(GET_STATS_RULES, request);
       return {
-        ...GetStatsResponse.create(),
+        ...GetStatsResponse.create({ caller: call.caller.name }),
         ...(request.tenantId === "" && toWireStats(await context.stats())),
         ...(request.days > 0 && (await readPeriod(store, request, call))),
       };
@@ -116,7 +116,7 @@ function resolveMaxAge(store: Store, request: ListAuditEventsRequest): ListAudit
 
 function toWireStats(
   stats: AuthorityStats,
-): Omit<GetStatsResponse, "activeSessions" | "period" | "days"> {
+): Omit<GetStatsResponse, "activeSessions" | "period" | "days" | "caller"> {
   return {
     serverVersion: stats.serverVersion,
     store: stats.store,

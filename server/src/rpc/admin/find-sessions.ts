@@ -20,7 +20,8 @@ import { enforceRules, invalidField } from "../validation/field-rules.js";
 /*
  * FindSessions scans all sessions, one partition at a time. An index would slow every login for a
  * request that is made a few times a year. A search for one subject of one tenant scans only that
- * subject's partition. It does not use the subject's index, which lacks ended sessions.
+ * subject's partition, and reads only that subject's records. It does not use the subject's index,
+ * which lacks ended sessions.
  *
  * Each step scans a few sessions and takes under a millisecond in Redis. Steps run sequentially, so
  * other calls are served in between. A page ends after a bounded number of steps, and its token
@@ -55,9 +56,10 @@ export async function findSessions(
   call: Pick<AdmittedCall, "check">,
 ): Promise<FindSessionsResponse> {
   enforceRules(FIND_RULES, request);
-  const { tenantId, createdBefore } = request;
+  const { tenantId, subject, createdBefore } = request;
   const filter = {
     tenantId: tenantId === "" ? undefined : tenantId,
+    subject: subject === "" ? undefined : subject,
     state: STATES[request.state],
     createdBeforeMs: createdBefore && ceilMillis(createdBefore),
     dataContains: encodeFilter(request),

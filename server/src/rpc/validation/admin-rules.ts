@@ -88,6 +88,8 @@ export const FIND_RULES = rulesOf<FindSessionsRequest>({
   clientId: [identifier("client_id", (m) => m.clientId, NAME_BOUNDS)],
   deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BOUNDS)],
   ipAddress: [freeText("ip_address", (m) => m.ipAddress, IP_ADDRESS_BOUNDS)],
+  // Both true and false are valid.
+  matchMappedIpv4: [],
   origin: [identifier("origin", (m) => m.origin, NAME_BOUNDS)],
   state: [knownEnum("state", (m) => m.state, SessionState)],
   createdBefore: [instant("created_before", (m) => m.createdBefore)],

@@ -15,22 +15,27 @@ interface SearchFilter {
   readonly clientId: string;
   readonly deviceId: string;
   readonly ipAddress: string;
+  readonly matchMappedIpv4?: boolean;
   readonly origin: string;
 }
+
+/** The prefix that a dual-stack socket puts before the address of an IPv4 peer. */
+const MAPPED_PREFIX = /^::ffff:(?=\d+\.)/i;
 
 /** Returns the byte sequences that the stored data of every matching session contains. */
 export function encodeFilter(filter: SearchFilter): Buffer[] {
   const { subject = "", clientId, deviceId, ipAddress, origin } = filter;
-  return [
+  const isMapped = filter.matchMappedIpv4 === true;
+  const fields = [
     Session.encode(Session.create({ subject })),
     Session.encode(Session.create({ clientId })),
     Session.encode(Session.create({ origin })),
     Device.encode(Device.create({ id: deviceId })),
-    Device.encode(Device.create({ ipAddress })),
-  ].flatMap((encoded) => {
-    const bytes = Buffer.from(encoded.finish());
-    return bytes.length === 0 ? [] : [bytes];
-  });
+    Device.encode(Device.create({ ipAddress: isMapped ? "" : ipAddress })),
+  ].map((encoded) => Buffer.from(encoded.finish()));
+  // The two forms differ in length, so they share only the text of the address.
+  if (isMapped) fields.push(Buffer.from(addressOf(filter, ipAddress)));
+  return fields.filter((bytes) => bytes.length > 0);
 }
 
 /** True if the session matches every non-empty field of the filter. */
@@ -40,7 +45,11 @@ export function matchesFilter(session: Session, filter: SearchFilter): boolean {
     [filter.subject ?? "", subject],
     [filter.clientId, clientId],
     [filter.deviceId, device?.id],
-    [filter.ipAddress, device?.ipAddress],
+    [addressOf(filter, filter.ipAddress), addressOf(filter, device?.ipAddress)],
     [filter.origin, origin],
   ].every(([wanted, has]) => wanted === "" || wanted === has);
+}
+
+function addressOf({ matchMappedIpv4 }: SearchFilter, address = ""): string {
+  return matchMappedIpv4 === true ? address.replace(MAPPED_PREFIX, "") : address;
 }

@@ -31,6 +31,8 @@ export interface ListPage {
 /** The criteria of a session search. A session must match all that are set. */
 export interface SessionFilter {
   readonly tenantId: string | undefined;
+  /** Applies only with `tenantId`. A step skips other subjects' sessions without reading them. */
+  readonly subject?: string | undefined;
   readonly state: SessionRecord["state"] | undefined;
   readonly createdBeforeMs: number | undefined;
   /** Byte sequences that the stored session data must contain; see `session/codec/search-filter.ts`. */

@@ -58,7 +58,8 @@ export function findSessions(
   return { records, read, matched, tenantSessions, next };
 }
 
-function isCandidate(record: MemoryRecord, { tenantId, state }: SessionFilter): boolean {
+function isCandidate(record: MemoryRecord, { tenantId, subject, state }: SessionFilter): boolean {
+  if (tenantId !== undefined && subject !== undefined && subject !== record.subject) return false;
   const matchesTenant = tenantId === undefined || tenantId === record.tenantId;
   return matchesTenant && (state !== "active" || record.ended === undefined);
 }

@@ -131,10 +131,12 @@ async function listStep(runner: ScriptRunner, query: IndexQuery): Promise<ListPa
 /** Runs one step of a search for matching sessions in a partition. */
 export async function findSessions(runner: ScriptRunner, query: FindQuery): Promise<FindStep> {
   const { partition, filter, after, limit } = query;
-  const { tenantId, state, createdBeforeMs, dataContains } = filter;
+  const { tenantId, subject, state, createdBeforeMs, dataContains } = filter;
   const command = {
     ...{ partition, after, most: limit, before: createdBeforeMs },
     tenant: tenantId === undefined ? undefined : keyDigest(tenantId),
+    subject:
+      tenantId === undefined || subject === undefined ? undefined : keyDigest(tenantId, subject),
     state: state === undefined ? undefined : encodeState(state),
   };
   const reply = await runner.run("find_sessions", {
