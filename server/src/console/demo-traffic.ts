@@ -24,6 +24,9 @@ const DEVICES = [
   ["Android phone", `(Linux; Android 15; Pixel 9) ${CHROME} Mobile Safari/537.36`],
 ] as const;
 
+/** Why each sample user's earlier sessions ended. The first one is older than the retention. */
+const END_REASONS = ["user-logout", "security-policy"] as const;
+
 /** The address ranges that RFC 5737 and RFC 3849 reserve for documentation. */
 const NETWORKS = ["192.0.2.", "198.51.100.", "203.0.113.", "2001:db8::"];
 
@@ -58,6 +61,11 @@ export class SampleTraffic {
         const created = await this.#logIn(user, device + index);
         if (device === 1) this.#phones.push(created);
       }
+      const reason = END_REASONS[device];
+      if (reason === undefined) continue;
+      const ending = await Promise.all(SAMPLE_USERS.map((user) => this.#logIn(user, device + 3)));
+      setClockBack((minutes - 45) * MINUTE_MS);
+      for (const { token } of ending) await this.#login.revoke({ token }, { reason });
     }
     setClockBack(0);
     await Promise.all(Array.from({ length: TARGET_SESSIONS }, () => this.#logInCustomer()));

@@ -79,6 +79,11 @@ function configuration(secret: string): string {
     const hash = createHash("sha256").update(`${secret}${name}`).digest("hex");
     return { name, roles, tenants: "*", service_key_hashes: [`sha256:${hash}`] };
   });
-  const policy = { idle_timeout: "2d", absolute_timeout: "7d", max_sessions_per_subject: 10 };
+  const policy = {
+    idle_timeout: "2d",
+    absolute_timeout: "7d",
+    retention: "12h",
+    max_sessions_per_subject: 10,
+  };
   return JSON.stringify({ callers, policies: { default: policy } });
 }

@@ -36,6 +36,9 @@ const UNCERTAIN_REASONS = new Set([
   "INTERNAL",
 ]);
 
+/** A caller that may not call GetStats can learn its name only from the denial. */
+const DENIED_CALLER = /which the caller (.+) lacks;/;
+
 /** Classifies a failed call to the authority instance at `target`. */
 export function toConsoleError(error: ServiceError, target: string): ConsoleError {
   const connectionFailure = connectionFailureOf(error.details);
@@ -45,10 +48,20 @@ export function toConsoleError(error: ServiceError, target: string): ConsoleErro
   }
   const kind = KINDS[error.code] ?? "failed";
   const reason = reasonOf(error);
-  if (reason === "CALLER_NOT_ALLOWED") return new ConsoleError("denied", "");
+  if (reason === "CALLER_NOT_ALLOWED") {
+    const denial = new ConsoleError("denied", "");
+    denial.failure.caller = DENIED_CALLER.exec(error.details)?.[1];
+    return denial;
+  }
   if (reason !== undefined) {
     const reportedKind = kind === "disconnected" ? "unavailable" : kind;
     return new ConsoleError(reportedKind, error.details, UNCERTAIN_REASONS.has(reason));
+  }
+  if (error.code === status.UNIMPLEMENTED) {
+    return new ConsoleError(
+      kind,
+      `${target} does not support this request, and may need an upgrade`,
+    );
   }
   const problem = kind === "disconnected" ? "did not respond" : `failed with ${status[error.code]}`;
   return new ConsoleError(kind, `${target} ${problem}`, kind !== "denied");

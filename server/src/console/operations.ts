@@ -1,11 +1,7 @@
 import {
-  GetSessionRequest,
-  type GetSessionResponse,
   GetStatsRequest,
   type GetStatsResponse,
   InitiatingEntity,
-  ListAuditEventsRequest,
-  type ListAuditEventsResponse,
   ListSessionsRequest,
   type ListSessionsResponse,
   ListWatchersRequest,
@@ -25,8 +21,10 @@ import type { SessionCounts } from "./counts.js";
 import { ConsoleError } from "./failure.js";
 import type { RevocationFeed } from "./feed.js";
 import type { Instances } from "./instances.js";
-import type { Api, AuditRow, Info } from "./page/api.js";
-import { auditRow, millis, sessionRow, watcherRow } from "./rows.js";
+import type { Api, Info } from "./page/api.js";
+import { readAudit, readSession } from "./reads.js";
+import { millis, sessionRow, watcherRow } from "./rows.js";
+import { findByAddress, findEnded, findRecent } from "./searches.js";
 
 /* The operations of the page. The authority validates the values and authorizes every call. */
 
@@ -59,8 +57,24 @@ const OPERATIONS: {
   info: [z.object({}), ({ info }) => info],
   health: [z.object({}), ({ instances }) => instances.findReady()],
   status: [z.object({}), readStatus],
+  caller: [z.object({ tenant: text }), readCaller],
+  recent: [
+    z.object({ tenant: text }),
+    ({ instances }, { tenant }) => findRecent(instances, tenant),
+  ],
+  address: [
+    z.object({ tenant: text, address: text.min(1), cursor: text }),
+    ({ instances }, request) => findByAddress(instances, request),
+  ],
+  ended: [
+    z.object({ tenant: text.min(1), subject: text.min(1) }),
+    ({ instances }, request) => findEnded(instances, request),
+  ],
   sessions: [z.object({ ...user, cursor: text }), listSessions],
-  session: [z.object({ sessionId: text }), getSession],
+  session: [
+    z.object({ sessionId: text }),
+    ({ instances }, { sessionId }) => readSession(instances, sessionId),
+  ],
   revoke: [
     // Strict, because a misspelt `sessionId` would otherwise revoke all sessions of the user.
     z.strictObject({
@@ -123,6 +137,7 @@ async function readStatus({ instances }: OperationContext): Promise<Response<"st
     admin.getStats(GetStatsRequest.create(), ...rest),
   );
   return {
+    caller: stats.caller ?? "",
     version: stats.serverVersion,
     store: stats.store,
     maxStalenessMs: millis(stats.maxStaleness) ?? 0,
@@ -135,6 +150,17 @@ async function readStatus({ instances }: OperationContext): Promise<Response<"st
   };
 }
 
+/** A caller that is limited to some tenants may read only the statistics of one of them. */
+async function readCaller(
+  { instances }: OperationContext,
+  { tenant: tenantId }: Request<"caller">,
+): Promise<Response<"caller">> {
+  const stats = await instances.call<GetStatsResponse>(({ admin }, ...rest) =>
+    admin.getStats({ tenantId, days: 1 }, ...rest),
+  );
+  return { caller: stats.caller ?? "" };
+}
+
 async function listSessions(
   { instances }: OperationContext,
   { tenant: tenantId, subject, cursor: pageToken }: Request<"sessions">,
@@ -145,17 +171,6 @@ async function listSessions(
     sessions.listSessions(request, ...rest),
   );
   return { rows: reply.sessions.map(sessionRow), next: reply.nextPageToken };
-}
-
-async function getSession(
-  { instances }: OperationContext,
-  { sessionId }: Request<"session">,
-): Promise<Response<"session">> {
-  const { session } = await instances.call<GetSessionResponse>(({ sessions }, ...rest) =>
-    sessions.getSession(GetSessionRequest.create({ sessionId }), ...rest),
-  );
-  if (session === undefined) throw new ConsoleError("not-found", "No session has this id");
-  return sessionRow(session);
 }
 
 async function revoke(
@@ -208,22 +223,12 @@ async function listAudit(
   { tenant: tenantId, subject, sessionId, maxAgeMs, cursor }: Request<"audit">,
 ): Promise<Response<"audit">> {
   const maxAge = maxAgeMs === 0 ? undefined : millisToDuration(maxAgeMs);
-  const rows: AuditRow[] = [];
-  let next = cursor;
-  for (let calls = 0; calls < AUDIT_CALLS_MAX && rows.length < AUDIT_PER_PAGE; calls += 1) {
-    const request = ListAuditEventsRequest.create({
-      ...{ tenantId, subject, sessionId, maxAge },
-      pageToken: next,
-      pageSize: AUDIT_PER_PAGE - rows.length,
-    });
-    const reply = await instances.call<ListAuditEventsResponse>(({ admin }, ...rest) =>
-      admin.listAuditEvents(request, ...rest),
-    );
-    rows.push(...reply.events.map(auditRow));
-    next = reply.nextPageToken;
-    if (next === "") break;
-  }
-  return { rows, next };
+  const filter = { tenantId, subject, sessionId, maxAge };
+  return await readAudit(instances, filter, {
+    cursor,
+    rows: AUDIT_PER_PAGE,
+    calls: AUDIT_CALLS_MAX,
+  });
 }
 
 async function setIncident(

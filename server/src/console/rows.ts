@@ -27,7 +27,7 @@ export function sessionRow(session: Session): SessionRow {
     tenant: session.tenantId,
     subject: session.subject,
     state: enumName(SessionState, session.state),
-    endReason: enumName(RevocationReason, session.ended?.reason ?? 0),
+    endReason: endReasonOf(session),
     browser: describeUserAgent(userAgent),
     userAgent,
     deviceName: name,
@@ -46,6 +46,21 @@ export function sessionRow(session: Session): SessionRow {
     expiresAtMs: millis(session.absoluteExpiresAt),
     endedAtMs: millis(session.ended?.at),
   };
+}
+
+function endReasonOf({ state, ended, absoluteExpiresAt }: Session): string {
+  if (state !== SessionState.EXPIRED)
+    return reasonText(ended?.reason ?? RevocationReason.UNSPECIFIED);
+  const isAbsolute = (millis(ended?.at) ?? 0) >= (millis(absoluteExpiresAt) ?? Infinity);
+  return expiryText(isAbsolute);
+}
+
+export function expiryText(isAbsolute: boolean): string {
+  return isAbsolute ? "reached its maximum lifetime" : "idle for too long";
+}
+
+function reasonText(reason: RevocationReason): string {
+  return REASONS.get(reason) ?? enumName(RevocationReason, reason);
 }
 
 export function watcherRow(watcher: Watcher): WatcherRow {
@@ -84,7 +99,7 @@ export function auditRow(event: AuditEvent): AuditRow {
     tenant: event.tenantId,
     subject: event.subject,
     sessionId: event.sessionId,
-    reason: REASONS.get(event.reason) ?? enumName(RevocationReason, event.reason),
+    reason: reasonText(event.reason),
     note: event.reasonAdmin,
     status: status[event.statusCode] ?? String(event.statusCode),
   };

@@ -127,6 +127,10 @@ export const STYLE = css`
     font-size: 1.1rem;
     font-weight: 700;
   }
+  .caller {
+    margin: 0;
+    font-size: 0.9rem;
+  }
   .brand img {
     width: 1.75rem;
   }
@@ -316,6 +320,9 @@ export const STYLE = css`
     padding: 2.5rem 1.5rem;
     text-align: center;
   }
+  .empty + small {
+    margin-top: 1rem;
+  }
   .empty p {
     margin: 0.25rem 0 0;
     color: var(--pico-muted-color);
@@ -323,9 +330,7 @@ export const STYLE = css`
   .samples {
     display: flex;
     flex-wrap: wrap;
-    justify-content: center;
     gap: 0.25rem 0.9rem;
-    margin-top: 1rem;
   }
 
   /* Devices */

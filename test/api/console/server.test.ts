@@ -1,5 +1,3 @@
-import { once } from "node:events";
-import { type IncomingMessage, type OutgoingHttpHeaders, request } from "node:http";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 
@@ -12,38 +10,8 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { KEYS, type RunningConsole, startConsole, startConsoleAuthority } from "./deployment.js";
-
-interface SendOptions {
-  readonly method?: string;
-  readonly headers?: OutgoingHttpHeaders;
-  readonly body?: string;
-}
-
-async function send(port: number, path: string, { body, ...sent }: SendOptions = {}) {
-  const outgoing = request({
-    host: "127.0.0.1",
-    port,
-    path,
-    method: "POST",
-    agent: false,
-    ...sent,
-  });
-  const [response] = (await once(outgoing.end(body), "response")) as [IncomingMessage];
-  return { status: response.statusCode, headers: response.headers, body: await text(response) };
-}
-
-/** Redeems the launch secret, as the page does. */
-async function open({ port, secret }: Pick<RunningConsole, "port" | "secret">) {
-  const opened = await send(port, "/api/open", { headers: { authorization: `Bearer ${secret}` } });
-  const { key } = JSON.parse(opened.body) as { key: string };
-  const headers = { authorization: `Bearer ${key}` };
-  async function call(name: string, body: object = {}): Promise<Record<string, unknown>> {
-    const response = await send(port, `/api/${name}`, { headers, body: JSON.stringify(body) });
-    return JSON.parse(response.body) as Record<string, unknown>;
-  }
-  return { key, headers, call };
-}
+import { KEYS, startConsole, startConsoleAuthority } from "./deployment.js";
+import { open, send, type SendOptions } from "./http.js";
 
 async function start() {
   const backend = await startConsoleAuthority();

@@ -47,9 +47,9 @@ export class ConsoleTab {
     await this.page.getByRole("heading", { name: view, level: 1 }).waitFor();
   }
 
-  async search(subject: string, tenant = "acme"): Promise<void> {
+  async search(text: string, tenant = "acme"): Promise<void> {
     await this.page.getByLabel("Tenant").fill(tenant);
-    await this.page.getByLabel("User", { exact: true }).fill(subject);
+    await this.page.getByLabel("User, session id or IP address").fill(text);
     await this.click("Search");
   }
 
@@ -60,6 +60,18 @@ export class ConsoleTab {
   /** Waits until the view shows a text. */
   async sees(text: string | RegExp): Promise<void> {
     await this.page.getByRole("main").getByText(text).first().waitFor();
+  }
+
+  /** Waits for a table, and returns the text of each row. */
+  async rows(table: string): Promise<string[]> {
+    const rows = this.page.getByRole("table", { name: table }).locator("tbody tr");
+    await rows.first().waitFor();
+    return (await rows.allInnerTexts()).map((row) => row.replace(/\s+/g, " "));
+  }
+
+  /** Waits until the header names the console's caller. */
+  async actsAs(caller: string): Promise<void> {
+    await this.page.getByRole("banner").getByText(`Acting as ${caller}`).waitFor();
   }
 
   /** Returns the text of the focused element. */

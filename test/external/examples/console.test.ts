@@ -1,3 +1,7 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { systemClock } from "#server/base/clock.js";
+import { RevocationReason } from "@coatcheck/proto";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -166,7 +170,7 @@ describe("the console", () => {
     const tab = await openConsole(backend.authority);
     const { session } = await shop.create({ subject: "ada", device: PHONE });
     const { keyboard } = tab.page;
-    await tab.sees("Search for a user");
+    await tab.sees("Recent sessions");
 
     await tab.tabAndEnter("Skip to content");
     for (const value of ["acme", "ada"]) {
@@ -344,7 +348,7 @@ describe("the console", () => {
 
     const second = await tab.page.context().newPage();
     await second.goto(origin);
-    await second.getByText("Search for a user").waitFor();
+    await second.getByText("Recent sessions").waitFor();
     expect(await running.child.kill("SIGTERM")).toEqual({ code: 0, signal: null });
     await tab.page.getByRole("banner").getByText("Disconnected").waitFor();
     const { secret } = await startConsole([...args, "--port", String(running.port)]);
@@ -353,8 +357,8 @@ describe("the console", () => {
     // With its timers stopped, the second tab cannot find the new key by polling.
     await second.evaluate("for (let id = setTimeout(() => {}); id > 0; id -= 1) clearTimeout(id)");
     await tab.page.goto(`${origin}/#secret=${secret}`);
-    await tab.sees("Search for a user");
-    await second.getByText("Search for a user").waitFor();
+    await tab.sees("Recent sessions");
+    await second.getByText("Recent sessions").waitFor();
   });
 });
 
@@ -490,5 +494,204 @@ describe("what the console reports", () => {
 
     await tab.sees("No recent revocations");
     expect(await tab.page.content()).not.toContain(session.sessionId);
+  });
+});
+
+describe.each([
+  ["memory", startConsoleAuthority],
+  ["Redis", startOnRedis],
+])("a support case on the %s store", (_store, start) => {
+  it("starts with the newest logins, without visitors, updates or rotations", async () => {
+    const backend = await start();
+    const shop = backend.service("shop");
+    const old = await shop.create({ subject: "old" });
+    for (let index = 0; index < 22; index += 1) {
+      await shop.create({ subject: `user-${index}` });
+      await sleep(2);
+    }
+    const visitor = await shop.create({ device: PHONE });
+    await shop.rotate(visitor.token, { trigger: "login", bindSubject: "<b>ada</b>" });
+    await shop.create({});
+    await shop.update(old.session.sessionId, { set: { a: "attribute-value" } });
+    await shop.rotate(old.token, { trigger: "periodic" });
+
+    const tab = await openConsole(backend.authority);
+
+    const rows = await tab.rows("Recent sessions");
+    expect(rows[0]).toMatch(/<b>ada<\/b> acme Firefox 140.* 203\.0\.113\.7 \w{24} active/);
+    expect(rows.slice(1).map((row) => /user-\d+/.exec(row)?.[0])).toEqual(
+      Array.from({ length: 19 }, (_, index) => `user-${21 - index}`),
+    );
+    await tab.actsAs("support");
+    expect(await tab.defects()).toEqual([]);
+  });
+
+  it("finds an address in either form, a session id, and a user whose id looks like one", async () => {
+    const backend = await start();
+    const shop = backend.service("shop");
+    const { session } = await shop.create({ subject: "ada", device: PHONE });
+    for (const [subject, ipAddress] of [
+      ["bob", "::ffff:203.0.113.7"],
+      ["eve", "203.0.113.77"],
+      ["0a1b2c3d4e5f60718293a4b5", "2001:db8::7"],
+    ] as const) {
+      await shop.create({ subject, device: { ipAddress } });
+    }
+    const tab = await openConsole(backend.authority);
+
+    await tab.search(" 203.0.113.7", "");
+    const found = await tab.rows("Sessions from this address");
+    expect(found.map((row) => /(\w+) acme/.exec(row)?.[1]).sort()).toEqual(["ada", "bob"]);
+    expect(await tab.defects()).toEqual([]);
+    await tab.search("203.0.113.7", "globex");
+    await tab.sees("No session has this address");
+    await tab.search("2001:db8::7");
+    await tab.sees("0a1b2c3d4e5f60718293a4b5");
+    await tab.search(session.sessionId, "");
+    await tab.sees("Session of ada");
+    await tab.search("0a1b2c3d4e5f60718293a4b5");
+    await tab.sees("No such session");
+    await tab.page.getByRole("link", { name: "Search for a user with this id" }).click();
+    await tab.sees("1 active session");
+    await tab.search("ada", "");
+    await tab.sees("Enter the user's tenant");
+  });
+
+  it("shows each ended session once, with its device, reason and caller", async () => {
+    const backend = await start();
+    const shop = backend.service("shop");
+    const secrets = {
+      attributes: { a: "attribute-value" },
+      privateAttributes: { b: "private-value" },
+    };
+    await shop.create({ subject: "ada", device: PHONE, policy: "single" });
+    await shop.create({ subject: "ada", device: { name: "<b>Laptop</b>" }, policy: "single" });
+    await sleep(2);
+    await shop.revokeSubject("ada", { reason: "credential-change" });
+    await shop.create({ subject: "ada", device: { name: "Tablet" }, ...secrets });
+    const tab = await openConsole(backend.authority);
+
+    await tab.search("ada");
+    expect(await tab.rows("Ended sessions")).toEqual([
+      expect.stringMatching(/credential change by the caller shop Unknown browser <b>Laptop<\/b>/),
+      expect.stringMatching(
+        /evicted by the session limit by the caller shop Firefox 140.* 203\.0\.113\.7/,
+      ),
+    ]);
+    expect(await tab.defects()).toEqual([]);
+    await tab.click("Revoke");
+    await tab.page.getByLabel("Note").fill("Ticket 7");
+    await tab.click("Revoke session");
+
+    await tab.sees("Ticket 7");
+    expect((await tab.rows("Ended sessions"))[0]).toMatch(
+      /admin by the caller support Ticket 7 .*Tablet/,
+    );
+    expect(await tab.received()).not.toMatch(/cc1_\w|attribute-value|private-value/);
+  });
+});
+
+describe("a support case", () => {
+  it("warns that Revoke all matched nothing for a mistyped user or tenant", async () => {
+    const backend = await startConsoleAuthority();
+    const shop = backend.service("shop");
+    const { session } = await shop.create({ subject: "ada" });
+    const tab = await openConsole(backend.authority);
+
+    for (const [subject, tenant] of [
+      ["Ada", "acme"],
+      ["ada", "acne"],
+    ] as const) {
+      await tab.search(subject, tenant);
+      await tab.page.getByRole("heading", { name: subject, exact: true }).waitFor();
+      await tab.click("Revoke all");
+      await tab.click("Revoke all sessions");
+      await tab.page.locator(".notice.warn").getByText("No session matched").waitFor();
+      expect(await tab.page.getByText("All sessions revoked").count()).toBe(0);
+    }
+
+    expect(await tab.defects()).toEqual([]);
+    expect((await shop.get(session.sessionId)).state).toBe("active");
+  });
+
+  it("explains logouts from the audit trail after their records are deleted", async () => {
+    let aheadMs = 0;
+    const clock = { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs };
+    const backend = await startConsoleAuthority({ clock });
+    const shop = deployment.api(backend.authority, { serviceKey: KEYS.shop });
+    const support = deployment.api(backend.authority, { serviceKey: KEYS.support });
+    const ada = { tenantId: "acme", subject: "ada" };
+    await shop.create(ada);
+    await shop.revokeSubject({ ...ada, reason: RevocationReason.CREDENTIAL_CHANGE });
+    aheadMs += 1000;
+    await shop.create({ ...ada, clientId: "tv" });
+    await support.revokeTenant({ tenantId: "acme", clientId: "tv" });
+    await shop.create(ada);
+    const tab = await openConsole(backend.authority);
+    await tab.search("ada");
+    await tab.sees("1 active session");
+    aheadMs += 31 * 60_000;
+    await tab.sees("idle for too long");
+    expect((await tab.rows("Ended sessions"))[0]).toMatch(/idle for too long Unknown browser/);
+    aheadMs += 10 * 60_000;
+
+    await eventually(async () => (await support.find(ada)).sessions.length === 0);
+    await tab.click("Search");
+    await tab.sees("not recorded for this user");
+    await tab.page.getByText("Unknown browser").waitFor({ state: "detached" });
+
+    expect(await tab.rows("Ended sessions")).toEqual([
+      expect.stringMatching(/idle for too long Unknown, no record/),
+      expect.stringMatching(/^after .* not recorded for this user Unknown, no record/),
+      expect.stringMatching(/credential change by the caller shop All devices/),
+    ]);
+    await tab.sees("Older sessions may be missing");
+  });
+
+  it("says so if a search stops at its limit", async () => {
+    const backend = await startConsoleAuthority({ limits: { createsPerSubjectMax: 1000 } });
+    const shop = backend.service("shop");
+    await Promise.all(
+      Array.from({ length: 300 }, () => shop.create({ subject: "ada", device: PHONE })),
+    );
+    await shop.revokeSubject("ada");
+    for (let batch = 0; batch < 10; batch += 1) {
+      await Promise.all(Array.from({ length: 210 }, () => shop.create({})));
+    }
+    const tab = await openConsole(backend.authority);
+
+    await tab.sees("Only its newest entries were searched");
+    await tab.search(PHONE.ipAddress);
+    await tab.sees("The search is not finished");
+    await tab.search("ada");
+    await tab.sees("This history is incomplete");
+    expect(await tab.rows("Ended sessions")).toHaveLength(10);
+    await tab.click("Show all 256");
+    await tab.sees("Show fewer");
+    expect(await tab.rows("Ended sessions")).toHaveLength(256);
+  });
+
+  it("works for a caller with few roles or tenants, and keeps the links of earlier releases", async () => {
+    const backend = await startConsoleAuthority();
+    backend.grant({ roles: ["revoker"], tenants: ["acme"] });
+    const { session } = await backend.service("shop").create({ subject: "ada" });
+    const tab = await openConsole(backend.authority);
+    const { origin } = new URL(tab.page.url());
+
+    await tab.actsAs("support");
+    await tab.sees("This list needs the role auditor or admin, with access to all tenants");
+    await tab.page.goto(`${origin}/#/users?tenant=acme&subject=ada`);
+    await tab.sees("1 active session");
+    await tab.sees("This list needs the role auditor or admin, with access to this tenant");
+    expect(await tab.page.getByRole("alert").count()).toBe(0);
+    await tab.page.goto(`${origin}/#/users?tenant=acme&session=${session.sessionId}`);
+    await tab.sees("Session of ada");
+
+    backend.grant({ roles: ["auditor"], tenants: ["acme"] });
+    await tab.page.goto(origin);
+    await tab.actsAs("unknown until you search a tenant");
+    await tab.search("");
+    await tab.actsAs("support");
+    expect(await tab.rows("Recent sessions")).toHaveLength(1);
   });
 });

@@ -8,6 +8,10 @@ export interface Api {
   info: Operation<object, Info>;
   health: Operation<object, { target: string }>;
   status: Operation<object, Status>;
+  caller: Operation<{ tenant: string }, { caller: string }>;
+  recent: Operation<{ tenant: string }, Excerpt<ListedRow>>;
+  address: Operation<{ tenant: string; address: string } & Paged, Page<ListedRow>>;
+  ended: Operation<User, Excerpt<EndRow>>;
   sessions: Operation<User & Paged, Page<SessionRow>>;
   session: Operation<{ sessionId: string }, SessionRow>;
   revoke: Operation<RevokeRequest, Revoked>;
@@ -34,6 +38,8 @@ export interface Failure {
   message: string;
   /** True if the request may have taken effect. */
   uncertain: boolean;
+  /** The console's caller, if a denial names it. */
+  caller?: string | undefined;
 }
 
 /** A subject of a tenant. */
@@ -47,9 +53,16 @@ interface Paged {
 }
 
 /** Part of a list. `next` is the next page's cursor, and is empty on the last page. */
-interface Page<Row> {
+export interface Page<Row> {
   rows: Row[];
   next: string;
+}
+
+/** The newest rows of a search with a bounded cost. */
+export interface Excerpt<Row> {
+  rows: Row[];
+  /** True if the search stopped at its limit, so that rows may be missing. */
+  isPartial: boolean;
 }
 
 /** How the console was started. */
@@ -63,6 +76,8 @@ export interface Info {
 
 /** The state of one authority instance. */
 export interface Status {
+  /** Empty if the authority is too old to report it. */
+  caller: string;
   version: string;
   store: string;
   maxStalenessMs: number;
@@ -99,6 +114,27 @@ export interface SessionRow extends User {
   idleExpiresAtMs: number | undefined;
   expiresAtMs: number | undefined;
   endedAtMs: number | undefined;
+}
+
+/** A session in a list of several users. */
+export interface ListedRow extends User {
+  sessionId: string;
+  atMs: number;
+  /** The session's record, or why it is missing. */
+  record: SessionRow | "deleted" | "unreadable";
+}
+
+/** The end of one session or, with an empty `sessionId`, a revocation of all of a user's sessions. */
+export interface EndRow {
+  sessionId: string;
+  atMs: number;
+  /** Undefined if the end is not recorded. `atMs` is then the session's last audit entry. */
+  reason: string | undefined;
+  /** The caller that revoked the session and its note, if the audit trail has them. */
+  caller: string;
+  note: string;
+  /** Undefined after the policy's `retention`. */
+  record: SessionRow | undefined;
 }
 
 /** Revokes one session or, without `sessionId`, all sessions of the user. */

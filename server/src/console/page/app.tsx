@@ -3,6 +3,7 @@ import { useEffect, useRef } from "preact/hooks";
 
 import type { Failure, Info, Status } from "./api.js";
 import { Audit } from "./audit.js";
+import { Caller } from "./caller.js";
 import { SessionCounts } from "./counts.js";
 import { durationText } from "./format.js";
 import { IncidentMode, restrictionsText } from "./incident.js";
@@ -16,7 +17,12 @@ import { Users } from "./users.js";
 type View = readonly [id: string, title: string, lead: string, body: (props: ViewProps) => VNode];
 
 const VIEWS = [
-  ["users", "Users", "See where a user is logged in, and log them out.", Users],
+  [
+    "users",
+    "Users",
+    "See where a user is logged in and why they were logged out, or log them out.",
+    Users,
+  ],
   [
     "revocations",
     "Revocations",
@@ -92,6 +98,7 @@ function Shell({ route, info }: { route: Route; info: Info }): VNode {
           <img src="/icon.svg" alt="" /> Coatcheck
           {info.sampleUsers.length > 0 && <Badge tone="warn">Demo</Badge>}
         </div>
+        <Caller status={status} tenant={tenant} />
         <nav aria-label="Views">
           {VIEWS.map(([name, text]) => (
             <a href={linkTo(name, { tenant })} aria-current={name === id ? "page" : undefined}>

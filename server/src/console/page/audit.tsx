@@ -2,7 +2,6 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 
 import type { Api, AuditRow } from "./api.js";
-import { clockText, dateText } from "./format.js";
 import { Choice, Field, Filters } from "./forms.js";
 import {
   Badge,
@@ -12,6 +11,7 @@ import {
   SessionLink,
   Table,
   Text,
+  Time,
   usePages,
   UserLink,
   type ViewProps,
@@ -71,11 +71,7 @@ function Entries(filter: Omit<Api["audit"]["request"], "cursor">): VNode {
 }
 
 const COLUMNS: Readonly<Record<string, (row: AuditRow) => VNode>> = {
-  "Time (UTC)": ({ atMs = 0 }) => (
-    <time>
-      {clockText(atMs)} <small>{dateText(atMs)}</small>
-    </time>
-  ),
+  "Time (UTC)": ({ atMs }) => <Time atMs={atMs} />,
   Action: ({ action, result, status }) => (
     <>
       {result === "" ? action : result} {status !== "OK" && <Badge tone="bad">{status}</Badge>}

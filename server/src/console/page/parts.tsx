@@ -2,6 +2,7 @@ import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useContext, useState } from "preact/hooks";
 
 import type { Failure, Info, Status, User } from "./api.js";
+import { clockText, dateText } from "./format.js";
 import { isOutage, type Query } from "./query.js";
 import { linkTo, type Route } from "./route.js";
 
@@ -61,6 +62,14 @@ export function SessionLink({ tenant, sessionId }: { tenant: string; sessionId: 
     <a class="id" href={linkTo("users", { tenant, session: sessionId })}>
       <Text of={sessionId} />
     </a>
+  );
+}
+
+export function Time({ atMs = 0 }: { atMs: number | undefined }): VNode {
+  return (
+    <time>
+      {clockText(atMs)} <small>{dateText(atMs)}</small>
+    </time>
   );
 }
 

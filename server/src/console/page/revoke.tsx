@@ -63,6 +63,11 @@ function describe({ outcome, count, effectiveWithinMs }: Revoked): Outcome {
     const text = "The authority has no such session. It may have ended earlier.";
     return { tone: "warn", title: "Nothing was revoked", text };
   }
+  if (count === 0) {
+    const text =
+      "The revocation was stored, but this user had no active session, so no device was logged out. Check the tenant and the user, including their case and spaces.";
+    return { tone: "warn", title: "No session matched", text };
+  }
   const singleTitle = outcome === "revoked" ? "Session revoked" : "The session was already revoked";
   const title = count === undefined ? singleTitle : "All sessions revoked";
   const estimate =

@@ -10,41 +10,63 @@ import { Empty, Loaded, Pager, Text, usePages, UserLink, type ViewProps } from "
 import { useQuery } from "./query.js";
 import { RevokeDialog } from "./revoke.js";
 import { linkTo } from "./route.js";
+import { AddressSessions, EndedSessions, RecentSessions } from "./session-lists.js";
 
 const REFRESH_MS = 5000;
 const REQUIRED_ROLES = "auditor, revoker, issuer or admin, with access to this tenant";
 
-/** Finds a user's devices, or shows the session that a link names. */
+const SESSION_ID = /^0[0-9a-f][0-9A-Za-z]{22}$/;
+const IP_ADDRESS = /^(?:(?:::ffff:)?\d{1,3}(?:\.\d{1,3}){3}|(?:[\da-f]{0,4}:){2,7}[\da-f]{0,4})$/i;
+
+/** Lists recent sessions, or shows the user, session or address that a search or a link names. */
 export function Users({ info, params, tenant }: ViewProps): VNode {
-  const { subject = "", session = "" } = params;
+  const { q = "" } = params;
+  const { subject = "", session = "", address = "" } = q === "" ? params : classify(q);
   const [searches, setSearches] = useState(0);
-  const key = JSON.stringify([tenant, subject, session, searches]);
+  const key = JSON.stringify([tenant, subject, session, address, searches]);
   function repeat(): void {
     setSearches(searches + 1);
   }
+  function results(): VNode {
+    if (session !== "") return <OneSession key={key} tenant={tenant} sessionId={session} />;
+    if (address !== "") return <AddressSessions key={key} tenant={tenant} address={address} />;
+    if (subject === "") return <RecentSessions key={key} tenant={tenant} />;
+    if (tenant === "")
+      return (
+        <Empty title="Enter the user's tenant">A user id is unique only within a tenant.</Empty>
+      );
+    return <Devices key={key} tenant={tenant} subject={subject} />;
+  }
+  const text = [q, session, address, subject].find((value) => value !== "") ?? "";
   return (
     <>
-      <Filters view="users" values={{ tenant, subject }} action="Search" onRepeat={repeat}>
-        <Field label="Tenant" name="tenant" required />
-        <Field label="User" name="subject" required placeholder="Exact user id" />
+      <Filters view="users" values={{ tenant, q: text }} action="Search" onRepeat={repeat}>
+        <Field label="Tenant" name="tenant" placeholder="All tenants" />
+        <Field label="User, session id or IP address" name="q" placeholder="Exact value" />
       </Filters>
-      {session !== "" && <OneSession key={key} sessionId={session} />}
-      {session === "" && subject !== "" && <Devices key={key} tenant={tenant} subject={subject} />}
-      {session === "" && subject === "" && (
-        <Empty title="Search for a user">
-          Enter the id under which your login service creates the user's sessions.
-          {info.sampleUsers.length > 0 && (
-            <span class="samples">
-              Sample users:
-              {info.sampleUsers.map((name) => (
-                <UserLink tenant={info.tenant} subject={name} />
-              ))}
-            </span>
-          )}
-        </Empty>
+      {text === "" && info.sampleUsers.length > 0 && (
+        <p class="samples">
+          Sample users:
+          {info.sampleUsers.map((name) => (
+            <UserLink tenant={info.tenant} subject={name} />
+          ))}
+        </p>
+      )}
+      {results()}
+      {q !== "" && subject === "" && (
+        <a href={linkTo("users", { tenant, subject: q.trim() })}>
+          Search for a user with this id instead
+        </a>
       )}
     </>
   );
+}
+
+/** Guesses what the search box holds. A user id can have any form, and keeps its spaces. */
+function classify(text: string): ViewProps["params"] {
+  const trimmed = text.trim();
+  if (SESSION_ID.test(trimmed)) return { session: trimmed };
+  return IP_ADDRESS.test(trimmed) ? { address: trimmed } : { subject: text };
 }
 
 function Devices(user: User): VNode {
@@ -54,48 +76,53 @@ function Devices(user: User): VNode {
   const isOnlyPage = pages.cursor === "" && query.data?.next === "";
   const wasFound = useRef(false);
   if (query.data?.rows[0]) wasFound.current = true;
+  // The history is read again when the active sessions change.
+  const active = query.data?.rows.map(({ sessionId }) => sessionId).join();
   return (
-    <section>
-      <header class="bar">
-        <h2>
-          <Text of={user.subject} short />
-        </h2>
-        <a href={linkTo("audit", { ...user })}>Audit trail of this user</a>
-        {query.data && (
-          <button class="quiet red" onClick={revoke.bind(undefined, user)}>
-            Revoke all
-          </button>
-        )}
-      </header>
-      {dialog}
-      <Loaded query={query} needs={REQUIRED_ROLES}>
-        {({ rows }) =>
-          rows.length === 0 ? (
-            <Empty title={isOnlyPage ? "No active sessions" : "No sessions on this page"}>
-              {isOnlyPage &&
-                (wasFound.current ? "All sessions of this user have ended." : hintFor(user))}
-            </Empty>
-          ) : (
-            <>
-              <p class="muted" role="status">
-                {countText(rows.length, "active session")}
-                {isOnlyPage ? "" : " on this page"}, oldest first
-              </p>
-              <ul class="devices">
-                {rows.map((row) => (
-                  <Device
-                    key={row.sessionId}
-                    session={row}
-                    onRevoke={revoke.bind(undefined, row)}
-                  />
-                ))}
-              </ul>
-            </>
-          )
-        }
-      </Loaded>
-      <Pager pages={pages} next={query.data?.next} />
-    </section>
+    <>
+      <section>
+        <header class="bar">
+          <h2>
+            <Text of={user.subject} short />
+          </h2>
+          <a href={linkTo("audit", { ...user })}>Audit trail of this user</a>
+          {query.data && (
+            <button class="quiet red" onClick={revoke.bind(undefined, user)}>
+              Revoke all
+            </button>
+          )}
+        </header>
+        {dialog}
+        <Loaded query={query} needs={REQUIRED_ROLES}>
+          {({ rows }) =>
+            rows.length === 0 ? (
+              <Empty title={isOnlyPage ? "No active sessions" : "No sessions on this page"}>
+                {isOnlyPage &&
+                  (wasFound.current ? "All sessions of this user have ended." : hintFor(user))}
+              </Empty>
+            ) : (
+              <>
+                <p class="muted" role="status">
+                  {countText(rows.length, "active session")}
+                  {isOnlyPage ? "" : " on this page"}, oldest first
+                </p>
+                <ul class="devices">
+                  {rows.map((row) => (
+                    <Device
+                      key={row.sessionId}
+                      session={row}
+                      onRevoke={revoke.bind(undefined, row)}
+                    />
+                  ))}
+                </ul>
+              </>
+            )
+          }
+        </Loaded>
+        <Pager pages={pages} next={query.data?.next} />
+      </section>
+      {active !== undefined && <EndedSessions key={active} {...user} />}
+    </>
   );
 }
 
@@ -105,7 +132,7 @@ function hintFor({ subject }: User): string {
     : "The user that you entered begins or ends with a space, and must match exactly.";
 }
 
-function OneSession({ sessionId }: { sessionId: string }): VNode {
+function OneSession({ tenant, sessionId }: { tenant: string; sessionId: string }): VNode {
   const query = useQuery("session", { sessionId }, REFRESH_MS);
   const [dialog, revoke] = useRevocation(query.refresh);
   const { data, failure } = query;
@@ -120,7 +147,9 @@ function OneSession({ sessionId }: { sessionId: string }): VNode {
       {failure?.kind === "not-found" ? (
         <Empty title="No such session">
           Its record was deleted after it ended, or it belongs to a tenant that the caller cannot
-          access.
+          access. The{" "}
+          <a href={linkTo("audit", { tenant, session: sessionId })}>audit trail of this session</a>{" "}
+          may still have its user and its end.
         </Empty>
       ) : (
         <Loaded query={query} needs={REQUIRED_ROLES}>

@@ -1,0 +1,56 @@
+import { RevocationReason } from "@coatcheck/proto";
+import { expect, it } from "vitest";
+
+import { startConsole } from "../api/console/deployment.js";
+import { open } from "../api/console/http.js";
+import { deployment } from "../kit/deployment/vitest.js";
+import { runCli } from "../kit/process/run-cli.js";
+import { Build } from "./support/build.js";
+import { RELEASES } from "./support/releases.js";
+
+it.each(RELEASES.map(({ name }) => name))(
+  "searches and revokes on an authority of release %s",
+  async (release) => {
+    const { api, address } = await new Build(release).serve(deployment);
+    const device = { id: "", name: "Phone", ipAddress: "203.0.113.7", userAgent: "" };
+    const { token } = await api.create({ tenantId: "acme", subject: "ada", device });
+    await api.revoke({
+      target: { $case: "token", value: token },
+      reason: RevocationReason.USER_LOGOUT,
+    });
+    await api.create({ tenantId: "acme", subject: "bob", clientId: "tv" });
+    const { call } = await open(await startConsole(["--target", address], {}));
+    const canFind = release !== "12c9e9ef";
+    const row = { subject: "ada", record: { deviceName: "Phone" } };
+
+    expect(await call("status")).toMatchObject({ caller: "" });
+    expect((await call("recent", { tenant: "acme" }))["rows"]).toContainEqual(
+      expect.objectContaining({ subject: "bob" }),
+    );
+    expect(await call("ended", { tenant: "acme", subject: "ada" })).toMatchObject({
+      rows: [{ reason: "user logout", ...(canFind && { record: row.record }) }],
+      isPartial: !canFind,
+    });
+    expect(
+      await call("address", { tenant: "acme", address: device.ipAddress, cursor: "" }),
+    ).toMatchObject(
+      canFind
+        ? { rows: [row] }
+        : { message: `${address} does not support this request, and may need an upgrade` },
+    );
+
+    const env = { COATCHECK_TARGET: address };
+    const mistyped = await runCli(["sessions", "revoke-subject", "acme", "Bob"], env);
+    expect([mistyped.code, mistyped.stderr]).toEqual([
+      0,
+      expect.stringContaining("No active session matched"),
+    ]);
+    // The first release does not implement RevokeTenantSessions.
+    if (!canFind) return;
+    const matched = await runCli(
+      ["sessions", "revoke-tenant", "acme", "--client", "tv", "--yes"],
+      env,
+    );
+    expect([matched.code, matched.stderr]).toEqual([0, ""]);
+  },
+);
