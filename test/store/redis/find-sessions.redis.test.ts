@@ -3,7 +3,7 @@
 import { beforeEach, expect, it } from "vitest";
 
 import type { RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, type World } from "../contract/world.js";
+import { PARTITION, SUBJECT, TENANT, type World } from "../contract/world.js";
 import { openWorld } from "./fixtures.js";
 
 let harness: RedisHarness;
@@ -45,4 +45,17 @@ it("reads only a few sessions in one step, even if none matches", async () => {
   });
 
   expect(step.read).toBeLessThan(100);
+});
+
+it("reads only the records of the subject that it searches for", async () => {
+  for (let index = 0; index < 100; index += 1) await world.create({ subject: "" });
+  const { sessionId } = await world.create();
+  const filter = { state: undefined, createdBeforeMs: undefined, dataContains: [] };
+
+  const step = await world.store.sessions.find({
+    ...{ partition: PARTITION, limit: 50, after: undefined },
+    filter: { ...filter, tenantId: TENANT, subject: SUBJECT },
+  });
+
+  expect(step).toMatchObject({ records: [{ sessionId }], read: 1, next: undefined });
 });
