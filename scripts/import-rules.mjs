@@ -61,7 +61,7 @@ const TABLE = {
       overload/shedding rpc/pipeline rpc/common rpc/provider`,
     "rpc/migration": `session store session/codec rpc/wire rpc/validation rpc/pipeline
       rpc/provider rpc/session`,
-    "rpc/revocation": `base session session/codec revocations/log revocations/stream
+    "rpc/revocation": `base session store session/codec revocations/log revocations/stream
       revocations/sync configuration/callers rpc/wire overload/limits rpc/auth rpc/validation
       rpc/pipeline`,
     audit: "base session store/commands store session/codec",

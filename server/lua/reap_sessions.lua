@@ -123,6 +123,7 @@ for position, s in ipairs(load_sessions(ids)) do
     if tenants[position] then
       tally(tenants[position], { ['ended:unknown'] = 1 }, -1)
       archive(nil)
+      add_to_head('vanished', 1)
     end
   end
 end

@@ -16,6 +16,8 @@
 local PLACES_PER_MS = 1024
 -- An entry is its chain, see lib/audit.lua, and its fields as JSON.
 local CHAIN_LENGTH = 40
+-- The size of `a:expired:e`, which scores owners by the offset of their latest evicted expiry.
+local EVICTED_OWNERS_MAX = 1000
 
 local function trail_key(trail)
   return prefix .. 'a:' .. trail
@@ -53,6 +55,14 @@ local function drop_oldest(trail, exported, by, owner, next_by, next_owner)
     redis.call('ZREMRANGEBYSCORE', key, place, place)
     if exported and tonumber(place) > tonumber(exported) then
       redis.call('HINCRBY', head_key, 'missed:' .. trail, 1)
+    end
+    -- Note the owner, so that only watchers of its tenant get a gap (read_expiries.lua).
+    if trail == 'expired' then
+      local evicted = key .. ':e'
+      add_to_head('traced', 1)
+      if redis.call('ZADD', evicted, place, owner) == 1 and redis.call('ZCARD', evicted) > EVICTED_OWNERS_MAX then
+        redis.call('ZREM', evicted, redis.call('ZRANGE', evicted, 0, 0)[1])
+      end
     end
   end
 end

@@ -49,7 +49,7 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
 /** Registers SessionService, RevocationService and AdminService. */
 function addServices(server: Server, context: AuthorityContext, options: AuthorityOptions): void {
   const { pipeline, store, counters, propagation } = context;
-  const revocations = revocationContext(context);
+  const revocations = revocationContext(context, options);
   const sessions = sessionContext(context);
   const streams = {
     pipeline,
@@ -124,7 +124,10 @@ export function sessionContext(context: AuthorityContext): SessionContext {
   };
 }
 
-function revocationContext(context: AuthorityContext): RevocationContext {
+function revocationContext(
+  context: AuthorityContext,
+  options: AuthorityOptions,
+): RevocationContext {
   return {
     hub: context.hub,
     watchers: context.watchers,
@@ -133,6 +136,7 @@ function revocationContext(context: AuthorityContext): RevocationContext {
     incidents: context.incidents,
     syncClients: context.syncClients,
     streams: context.overloadControl.streams,
+    expiryTrail: options.noAudit === true ? undefined : context.store.audit,
     deploymentId: () => context.deployment.read(),
     counters: context.revocationCounters,
   };

@@ -19,6 +19,9 @@ export const AUDIT_READ_MAX = 1_000;
 /** The maximum number of entries that one read scans, which takes Redis about a millisecond. */
 export const AUDIT_SCAN_MAX = 500;
 
+/** The number of tenants per partition whose latest evicted expiry is remembered. */
+export const EVICTED_OWNERS_MAX = 1_000;
+
 /**
  * One of a partition's audit streams. They are separate so that denied calls and expiries cannot
  * evict the entries for changes.
@@ -112,6 +115,40 @@ export interface AuditPage {
   readonly scanned: number;
 }
 
+/** A request for the entries of the `expired` stream after an offset. */
+export interface ExpiryQuery {
+  readonly partition: number;
+  /** An encoded offset. If it is undefined or beyond the newest entry, that entry's is used. */
+  readonly after: number | undefined;
+  /** The maximum number of entries to return, at least 1. */
+  readonly limit: number;
+}
+
+/**
+ * Entries of the `expired` stream, with counts from the same atomic step. The counts reveal the
+ * expiries that the stream lacks, whichever release evicted them or did not write them.
+ */
+export interface ExpiryRead {
+  /** The generation of the partition's log. Offsets and counts are comparable only within one. */
+  readonly generation: number;
+  /** The encoded offset after which the entries were read. */
+  readonly after: number;
+  /** Oldest first. */
+  readonly entries: readonly AuditEntry[];
+  /**
+   * The number of all expiries so far, less the stream's entries after `after`. For a given offset,
+   * it changes only if a later expiry is evicted or gets no entry.
+   */
+  readonly passed: number;
+  /**
+   * The owners (see `ownerOf`) that have lost an entry after `after`. If there are
+   * `EVICTED_OWNERS_MAX` of them, there may be more.
+   */
+  readonly evictedOwners: readonly string[];
+  /** The number of all expiries that the stream lacks, and whose owner was not noted. */
+  readonly untraced: number;
+}
+
 /** One step of an export, which confirms the previous batch and requests the next. */
 export interface ExportStep {
   readonly partition: number;
@@ -159,6 +196,8 @@ export interface AuditTrail {
   appendDenied(partition: number, calls: readonly DeniedCall[]): Promise<void>;
   /** Reads at most `limit` entries that match, newest first. */
   read(query: AuditQuery): Promise<AuditPage>;
+  /** Reads the expiries of all tenants after an offset, oldest first. */
+  readExpiries(query: ExpiryQuery): Promise<ExpiryRead>;
   /**
    * Returns the oldest entries that have not been exported. Each is returned until an exporter
    * confirms it, which gives at-least-once delivery. Returns undefined if there are none, or if

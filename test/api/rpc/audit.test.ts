@@ -115,6 +115,7 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   watchRevocations: "reads",
   syncRevocations: "reads",
   streamSyncs: "reads",
+  listExpiries: "reads",
   getStats: "reads",
   // Instances also do this in the background, and expiries have their own entries.
   reapSessions: "reads",

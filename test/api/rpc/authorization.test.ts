@@ -267,9 +267,10 @@ describe("a call", () => {
     const requests = {
       watchRevocations: WatchRevocationsRequest.create({ tenantIds }),
       syncRevocations: SyncRevocationsRequest.create({ tenantIds }),
+      listExpiries: { tenantIds, cursors: [] },
     };
 
-    for (const method of ["watchRevocations", "syncRevocations"] as const) {
+    for (const method of ["watchRevocations", "syncRevocations", "listExpiries"] as const) {
       const result = await call(method, requests[method], keys.get("validator-of-acme"));
       expect(result).toMatchObject(NOT_ALLOWED);
     }
@@ -446,6 +447,7 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
     case "revokeTenantSessions":
     case "watchRevocations":
     case "syncRevocations":
+    case "listExpiries":
     case "getStats":
     case "reapSessions":
     case "listAuditEvents":
@@ -530,6 +532,7 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     streamSyncs: StreamSyncsRequest.create({
       items: [{ id: 1, request: { $case: "sync", value: { tenantIds: [tenant] } } }],
     }),
+    listExpiries: { tenantIds: [tenant], cursors: [] },
     getStats: GetStatsRequest.create({ tenantId: tenant, days: 1 }),
     reapSessions: {},
     listAuditEvents: ListAuditEventsRequest.create({ tenantId: tenant }),

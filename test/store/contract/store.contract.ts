@@ -10,6 +10,7 @@ import { describeClock } from "./cases/clock.js";
 import { describeCreate } from "./cases/create-session.js";
 import { describeDeviceLimit } from "./cases/device-limit.js";
 import { describeErasure } from "./cases/erase-session.js";
+import { describeExpiryFeed } from "./cases/expiry-feed.js";
 import { describeArchive } from "./cases/export-archive.js";
 import { describeFind } from "./cases/find-sessions.js";
 import { describeFollow } from "./cases/follow-session.js";
@@ -86,6 +87,7 @@ export function describeSessionStore(
     describeAudit(test);
     describeAuditShares(test);
     describeAuditExport(test);
+    describeExpiryFeed(test);
     describeIncident(test);
     describeTenants(test);
     describeMeasure(test);

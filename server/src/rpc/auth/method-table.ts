@@ -176,6 +176,8 @@ export const RPC_METHODS: MethodTable = {
   watchRevocations: { roles: ["validator", "admin"], tenants: "filter" },
   syncRevocations: { roles: ["validator"], tenants: "filter", shed: "sync", weight: 1 },
   streamSyncs: { roles: ["validator"], tenants: "items" },
+  // One script in each of 16 partitions.
+  listExpiries: { roles: ["validator", "admin"], tenants: "filter", shed: "list", weight: 16 },
   // The statistics of each day are read from 16 partitions in sequence.
   getStats: {
     roles: OBSERVERS,

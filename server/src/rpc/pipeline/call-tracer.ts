@@ -79,6 +79,7 @@ export class CallTracer {
   startSpan(path: string, traceparent: unknown): CallSpan | undefined {
     // Every SDK sends a Sync each second in the background, which would crowd out all other traces.
     if (path === RevocationServiceService.syncRevocations.path) return undefined;
+    if (path === RevocationServiceService.listExpiries.path) return undefined;
     if (!this.#hasCapacity()) return undefined;
     const { tracer } = this.#options;
     const method = path.slice(1);

@@ -4,6 +4,7 @@ import type { IncidentTracker } from "../../revocations/log/incident-tracker.js"
 import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
 import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
 import type { SyncClientRegistry } from "../../revocations/sync/sync-client-registry.js";
+import type { AuditTrail } from "../../store/audit-trail.js";
 
 export interface RevocationCounters {
   syncs: number;
@@ -24,6 +25,8 @@ export interface RevocationContext {
   readonly syncClients: SyncClientRegistry;
   /** Counts the streams of each caller. */
   readonly streams: PeerStreamLimit;
+  /** The source of expiries, or undefined if the audit trail is switched off. */
+  readonly expiryTrail: Pick<AuditTrail, "readExpiries"> | undefined;
   readonly deploymentId: () => Promise<string>;
   readonly counters: RevocationCounters;
 }

@@ -1,4 +1,6 @@
 import {
+  type ListExpiriesRequest,
+  type ListExpiriesResponse,
   RevocationServiceService,
   SyncRevocationsResponse,
   type SyncRevocationsRequest,
@@ -15,6 +17,7 @@ import type {
 import { stream } from "../pipeline/server-stream.js";
 import { type StreamContext, streamItems, withoutCodec } from "../pipeline/stream-items.js";
 import { unary } from "../pipeline/unary.js";
+import { listExpiries } from "./list-expiries.js";
 import { RefusalLog } from "./refusal-log.js";
 import type { RevocationContext } from "./revocation-context.js";
 import { SyncStreamItems } from "./stream-syncs.js";
@@ -33,6 +36,7 @@ interface RevocationHandlers {
     SyncRevocationsResponse | Buffer
   >;
   readonly streamSyncs: handleBidiStreamingCall<Buffer, Buffer>;
+  readonly listExpiries: handleUnaryCall<ListExpiriesRequest, ListExpiriesResponse>;
 }
 
 /**
@@ -55,6 +59,7 @@ export const revocationServiceDefinition = {
         : Buffer.from(SyncRevocationsResponse.encode(message).finish()),
   },
   streamSyncs: withoutCodec(RevocationServiceService.streamSyncs),
+  listExpiries: RevocationServiceService.listExpiries,
 };
 
 /** Creates the handlers of RevocationService; register them with `revocationServiceDefinition`. */
@@ -82,5 +87,8 @@ export function createRevocationService(
       methods: () => new SyncStreamItems(context).methods(),
       queueCost: "priority",
     }),
+    listExpiries: unary(calls, (request: ListExpiriesRequest, call) =>
+      listExpiries(context, request, call),
+    ),
   };
 }

@@ -1,8 +1,13 @@
-import type { SyncRevocationsRequest, WatchRevocationsRequest } from "@coatcheck/proto";
+import type {
+  ListExpiriesRequest,
+  SyncRevocationsRequest,
+  WatchRevocationsRequest,
+} from "@coatcheck/proto";
 
 import { PARTITION_COUNT } from "../../session/partition.js";
 import {
   entryDetail,
+  type FieldRule,
   identifier,
   itemCount,
   mustBe,
@@ -20,6 +25,18 @@ export const TENANTS_MAX = 64;
 
 // No client can serve this many validations in the second or so between two Syncs.
 const STALE_ACCEPTS_END = 2n ** 32n;
+
+const EXPIRY_CURSOR = /^(?:[\da-f]{8}-[\da-f]{8}(?:-[\da-z]{1,11}){3})?$/;
+
+const TENANT_RULES: readonly FieldRule<Pick<PositionedRequest, "tenantIds">>[] = [
+  itemCount("tenant_ids", (m) => m.tenantIds, TENANTS_MAX),
+  withDetail(
+    mustBe("tenant_ids", "a list of tenant ids of 1 to 128 bytes each", (m) =>
+      m.tenantIds.every((id) => id !== "" && utf8Bytes(id) <= 128),
+    ),
+    (m) => entryDetail(m.tenantIds, 128),
+  ),
+];
 
 /** The shared rules of watch and Sync requests that do not depend on server state. */
 export const SUBSCRIPTION_RULES = rulesOf<PositionedRequest>({
@@ -40,15 +57,7 @@ export const SUBSCRIPTION_RULES = rulesOf<PositionedRequest>({
       m.position.every(({ sequence }) => sequence < SAFE_INTEGERS),
     ),
   ],
-  tenantIds: [
-    itemCount("tenant_ids", (m) => m.tenantIds, TENANTS_MAX),
-    withDetail(
-      mustBe("tenant_ids", "a list of tenant ids of 1 to 128 bytes each", (m) =>
-        m.tenantIds.every((id) => id !== "" && utf8Bytes(id) <= 128),
-      ),
-      (m) => entryDetail(m.tenantIds, 128),
-    ),
-  ],
+  tenantIds: TENANT_RULES,
   deploymentId: [identifier("deployment_id", (m) => m.deploymentId, { bytesMax: 128 })],
   clientName: [identifier("client_name", (m) => m.clientName, { bytesMax: 128 })],
   instanceId: [identifier("instance_id", (m) => m.instanceId, { bytesMax: 128 })],
@@ -64,4 +73,14 @@ export const SYNC_RULES = rulesOf<Omit<SyncRevocationsRequest, keyof PositionedR
   staleAccepts: [
     mustBe("stale_accepts", "below 2^32", ({ staleAccepts }) => staleAccepts < STALE_ACCEPTS_END),
   ],
+});
+
+export const EXPIRY_RULES = rulesOf<ListExpiriesRequest>({
+  cursors: [
+    itemCount("cursors", (m) => m.cursors, PARTITION_COUNT),
+    mustBe("cursors", "a list of cursors from earlier responses", (m) =>
+      m.cursors.every((cursor) => EXPIRY_CURSOR.test(cursor)),
+    ),
+  ],
+  tenantIds: TENANT_RULES,
 });

@@ -310,6 +310,11 @@ class InProcessStore implements MemoryStore {
           appendDenied(this.#byIndex(partition), calls);
         }),
       read: (query) => this.#respond(() => readAudit(this.#byIndex(query.partition), query)),
+      readExpiries: (query) =>
+        this.#respond(() => {
+          const { audit, log } = this.#byIndex(query.partition);
+          return audit.readExpiries(query, log.head.generation);
+        }),
       export: (step) => this.#respond(() => exportAudit(this.#byIndex(step.partition), step)),
     };
   }

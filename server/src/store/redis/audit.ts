@@ -6,10 +6,13 @@ import {
   type AuditOffset,
   type AuditPage,
   type AuditQuery,
+  type AuditTrail,
   decodeOffset,
   DENIED_BATCH_MAX,
   type DeniedCall,
   encodeOffset,
+  type ExpiryQuery,
+  type ExpiryRead,
   type ExportBatch,
   type ExportStep,
   ORDERS_PER_MS,
@@ -23,8 +26,18 @@ const FIRST_OFFSET = { atMs: 0, order: 0 };
 /** The length of the chain hash that precedes an entry's fields. */
 const CHAIN_LENGTH = 40;
 
+/** Returns the audit trail whose scripts run on one connection. */
+export function createAuditTrail(runner: ScriptRunner): AuditTrail {
+  return {
+    appendDenied: (partition, calls) => appendDenied(runner, partition, calls),
+    read: (query) => readAudit(runner, query),
+    readExpiries: (query) => readExpiries(runner, query),
+    export: (step) => exportAudit(runner, step),
+  };
+}
+
 /** Reads entries of the audit trail, newest first. */
-export async function readAudit(runner: ScriptRunner, query: AuditQuery): Promise<AuditPage> {
+async function readAudit(runner: ScriptRunner, query: AuditQuery): Promise<AuditPage> {
   const {
     partition,
     stream,
@@ -62,8 +75,31 @@ export async function readAudit(runner: ScriptRunner, query: AuditQuery): Promis
   };
 }
 
+/** Reads the expiries after an offset, oldest first. */
+async function readExpiries(
+  runner: ScriptRunner,
+  { partition, after, limit }: ExpiryQuery,
+): Promise<ExpiryRead> {
+  const reply = await runner.run("read_expiries", {
+    partition,
+    attempt: "read the expiries",
+    keys: [runner.keys.head(partition)],
+    args: [JSON.stringify({ after, limit })],
+  });
+  const list = new ReplyList(reply);
+  const [numbers, owners] = [list.list(0), list.list(1)];
+  return {
+    generation: numbers.number(0),
+    after: numbers.number(1),
+    passed: numbers.number(2),
+    untraced: numbers.number(3),
+    evictedOwners: Array.from({ length: owners.length }, (_, index) => owners.text(index)),
+    entries: decodeEntries(partition, list),
+  };
+}
+
 /** Returns the oldest audit entries that have not been exported yet. */
-export async function exportAudit(
+async function exportAudit(
   runner: ScriptRunner,
   { partition, stream, exporter, claimMs, limit, written }: ExportStep,
 ): Promise<ExportBatch | undefined> {
@@ -142,7 +178,7 @@ function decodeEntry(partition: number, offset: AuditOffset, entry: string): Aud
 }
 
 /** Writes denied calls to the audit trail. */
-export async function appendDenied(
+async function appendDenied(
   runner: ScriptRunner,
   partition: number,
   calls: readonly DeniedCall[],

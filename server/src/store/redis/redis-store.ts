@@ -15,7 +15,7 @@ import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
 import type { PartitionSize, StoreHealth } from "../store-metrics.js";
 import type { Replication, Store, StoreOptions } from "../store.js";
 import { measurePartitions, readStatistics, setIncident } from "./admin.js";
-import { appendDenied, exportArchive, exportAudit, readAudit } from "./audit.js";
+import { createAuditTrail, exportArchive } from "./audit.js";
 import {
   catchUpOnAudit,
   eraseSession,
@@ -183,11 +183,7 @@ class RedisStore implements Store {
     const user = target.username;
     this.#permissions = new PermissionMonitor({ client, keys, user, noAudit, clock, log });
     this.#preflight = new Preflight({ client, target, declaration, skippedChecks, clock, log });
-    this.audit = {
-      appendDenied: (partition, calls) => appendDenied(this.#connections.calls, partition, calls),
-      read: (query) => readAudit(this.#connections.calls, query),
-      export: (step) => exportAudit(this.#connections.calls, step),
-    };
+    this.audit = createAuditTrail(this.#connections.calls);
     this.#log = new RedisLog({
       connections: this.#connections,
       leaseMaxMs: options.maxStalenessMs,

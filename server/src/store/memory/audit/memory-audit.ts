@@ -10,6 +10,9 @@ import {
   type AuditStream,
   decodeOffset,
   encodeOffset,
+  EVICTED_OWNERS_MAX,
+  type ExpiryQuery,
+  type ExpiryRead,
   type ExportBatch,
   type ExportStep,
   ownerOf,
@@ -41,6 +44,10 @@ export class MemoryAudit {
   readonly #exports = forEachStream(() => new AuditExport());
   readonly #evicted = forEachStream(() => 0);
   readonly #limits: AuditLimits;
+  /** The number of all expiries, the number of their removed entries, and the newest offset. */
+  readonly #expiries = { total: 0, traced: 0, newest: 0 };
+  /** The offset of each owner's latest removed expiry. */
+  readonly #evictedOwners = new Map<string, number>();
 
   constructor(limits: AuditLimits) {
     this.#limits = limits;
@@ -51,6 +58,7 @@ export class MemoryAudit {
    * first evicts the oldest entry of the owner that `AuditShares` selects.
    */
   append(stream: AuditStream, entry: NewAuditEntry, nowMs: number): void {
+    if (stream === "expired") this.#expiries.total += 1;
     if (this.#limits.length === 0) return;
     const entries = this.#streams[stream];
     const newest = entries.at(-1)?.entry.offset;
@@ -67,6 +75,7 @@ export class MemoryAudit {
     const added = { ...EMPTY, ...entry, offset: decodeOffset(offset) };
     entries.push({ owner: ownerOf(added), entry: added });
     this.#shares[stream].count(added, 1);
+    if (stream === "expired") this.#expiries.newest = offset;
   }
 
   /** Reads entries that match, newest first. */
@@ -89,6 +98,22 @@ export class MemoryAudit {
           scanned: scanned.length,
         }
       : { entries: found, through: last.offset, scanned: scanned.indexOf(last) + 1 };
+  }
+
+  /** Reads the expiries after an offset, oldest first. */
+  readExpiries(query: ExpiryQuery, generation: number): ExpiryRead {
+    const entries = this.#streams.expired;
+    const { total, traced, newest } = this.#expiries;
+    const after = Math.min(query.after ?? newest, newest);
+    const first = countBefore(entries, decodeOffset(after + 1));
+    return {
+      generation,
+      after,
+      entries: entries.slice(first, first + query.limit).map(({ entry }) => entry),
+      passed: total - (entries.length - first),
+      evictedOwners: [...this.#evictedOwners].flatMap(([owner, at]) => (at > after ? [owner] : [])),
+      untraced: total - entries.length - traced,
+    };
   }
 
   /** Returns the entries that have not been exported yet, oldest first. */
@@ -128,10 +153,19 @@ export class MemoryAudit {
   }
 
   #remove(stream: AuditStream, position: number, count: number): void {
-    for (const { entry } of this.#streams[stream].splice(position, count)) {
+    for (const { owner, entry } of this.#streams[stream].splice(position, count)) {
       this.#shares[stream].count(entry, -1);
       this.#exports[stream].recordDrop(entry);
+      if (stream === "expired") this.#traceEviction(owner, encodeOffset(entry.offset));
     }
+  }
+
+  #traceEviction(owner: string, offset: number): void {
+    const owners = this.#evictedOwners.set(owner, offset);
+    this.#expiries.traced += 1;
+    if (owners.size <= EVICTED_OWNERS_MAX) return;
+    const [oldest] = [...owners].reduce((one, other) => (other[1] < one[1] ? other : one));
+    owners.delete(oldest);
   }
 }
 

@@ -38,6 +38,7 @@ export const SCRIPT_NAMES = [
   "measure_partition",
   "pull_revocations",
   "read_audit",
+  "read_expiries",
   "read_session",
   "read_statistics",
   "reap_sessions",
