@@ -84,12 +84,13 @@ export {
 export type {
   Checkpointed,
   DisconnectedEvent,
+  ExpiredEvent,
   GapEvent,
   LogEvent,
   ProgressEvent,
   WatchEvent,
 } from "./watch/watch-event.js";
-export type { OnRevokedOptions, WatchOptions } from "./watch/watchers.js";
+export type { OnRevokedOptions, WatchExpiriesOptions, WatchOptions } from "./watch/watchers.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";

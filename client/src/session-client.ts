@@ -57,8 +57,13 @@ import type { ValidateOptions } from "./validation/validate-options.js";
 import { COUNT_WITHHELD } from "./validation/validation-counters.js";
 import type { TenantScope } from "./validation/validation-input.js";
 import type { CompleteValidation, Validation } from "./validation/validation.js";
-import type { WatchEvent } from "./watch/watch-event.js";
-import { ON_REVOKED, type OnRevokedOptions, type WatchOptions } from "./watch/watchers.js";
+import type { ExpiredEvent, WatchEvent } from "./watch/watch-event.js";
+import {
+  ON_REVOKED,
+  type OnRevokedOptions,
+  type WatchExpiriesOptions,
+  type WatchOptions,
+} from "./watch/watchers.js";
 
 /**
  * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and
@@ -259,6 +264,12 @@ export interface SessionClient extends AsyncDisposable {
    * For any other failure it keeps waiting.
    */
   ready(options?: ReadyOptions): Promise<void>;
+  /**
+   * Like `watch` without `expiries`, but also delivers an `expired` event for each session that
+   * times out, or a `gap`. The iteration throws `not-implemented` if the authority is too old or
+   * its audit trail is switched off.
+   */
+  watch(options: WatchExpiriesOptions): AsyncIterableIterator<WatchEvent | ExpiredEvent>;
   /**
    * Iterates over the revocation log, from `checkpoint` or from now. Each event is delivered at
    * least once, or a `gap` event reports that some may have been missed. The watch starts with the
@@ -473,7 +484,9 @@ class AuthorityClient implements SessionClient {
     });
   }
 
-  watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
+  watch(options: WatchExpiriesOptions): AsyncIterableIterator<WatchEvent | ExpiredEvent>;
+  watch(options?: WatchOptions): AsyncIterableIterator<WatchEvent>;
+  watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent | ExpiredEvent> {
     return this.#core.watchers.watch(this.#scope.tenantIds, options);
   }
 

@@ -19,6 +19,7 @@ import {
   sessionNotFound,
 } from "./owned-session.js";
 import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
+import { fromExpiriesResponse } from "./revocation-messages.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
   fromImportResponse,
@@ -89,6 +90,15 @@ export function createGrpcTransport(
       const { cancel } = openWatch({ client: watch.client(), ejector, streams }, call, listener);
       return { cancel, redial: watch.redial };
     },
+    listExpiries: async ({ cursors, tenantIds }, callOptions) =>
+      await callOnce(watch, callOptions, {
+        method: "ListExpiries",
+        send: (_client, ...rest) =>
+          watch
+            .client()
+            .listExpiries({ cursors: [...cursors], tenantIds: [...tenantIds] }, ...rest),
+        read: fromExpiriesResponse,
+      }),
     connect: () => {
       calls.channel.connect();
     },

@@ -3,6 +3,7 @@ import * as proto from "@coatcheck/proto";
 
 import type {
   EventTarget,
+  GapReason,
   Reset,
   ResetReason,
   RevocationEvent,
@@ -10,7 +11,7 @@ import type {
   Tenants,
   WatchMessage,
 } from "../base/event.js";
-import type { SyncCall, WatchCall } from "./transport.js";
+import type { ExpiryPage, SyncCall, WatchCall } from "./transport.js";
 import { fromEntity, fromReason, fromTrigger } from "./wire-enums.js";
 import {
   fromDuration,
@@ -88,6 +89,32 @@ export function fromWatchResponse(
       return { kind: "goaway", reconnectWithinMs: fromDuration(body.value.reconnectWithin, 0) };
     case undefined:
       return undefined;
+  }
+}
+
+export function fromExpiriesResponse({ pages }: wire.ListExpiriesResponse): readonly ExpiryPage[] {
+  return pages.map((page) => ({
+    ...page,
+    gap: fromExpiryGap(page.gap),
+    expiries: page.expiries.map(({ recordedAt, ...expiry }) => ({
+      ...expiry,
+      recordedAtMs: fromTimestamp(recordedAt),
+    })),
+  }));
+}
+
+function fromExpiryGap(gap: wire.ExpiryGap): GapReason | undefined {
+  switch (gap) {
+    case proto.ExpiryGap.UNSPECIFIED:
+      return undefined;
+    case proto.ExpiryGap.MISSING:
+      return "too-old";
+    case proto.ExpiryGap.NEW_GENERATION:
+      return "new-generation";
+    case proto.ExpiryGap.TENANTS_CHANGED:
+      return "tenants-changed";
+    default:
+      return "unspecified";
   }
 }
 

@@ -48,7 +48,7 @@ export interface Routes {
   readonly calls: CallContext<SessionServiceClient>;
   readonly revocations: CallContext<SessionServiceClient>;
   readonly syncs: CallContext<RevocationServiceClient>;
-  readonly watch: Pick<CallContext<SessionServiceClient>, "retries"> & {
+  readonly watch: CallContext<SessionServiceClient> & {
     readonly client: () => RevocationServiceClient;
     /** Replaces the connection, and moves its streams. */
     readonly redial: () => void;
@@ -122,7 +122,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
     revocations: { ...revocations, tracer, logger },
     syncs: { ...syncs, logger },
     watch: {
-      retries: watch.retries,
+      ...watch,
       redial: redialWatch,
       client: () => {
         const borrowed = { channelOverride: watch.channel.client.getChannel() };

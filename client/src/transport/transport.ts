@@ -1,7 +1,7 @@
 import type { Span } from "@opentelemetry/api";
 
 import type { SessionAuthorityError } from "../base/errors.js";
-import type { SyncReply, WatchMessage } from "../base/event.js";
+import type { GapReason, SyncReply, WatchMessage } from "../base/event.js";
 import type { Revision } from "../base/revision.js";
 import type {
   AttributeVersion,
@@ -374,6 +374,29 @@ export interface SyncCall extends WatchCall {
   readonly mayWait?: boolean;
 }
 
+/** A request for the expiries after the cursors. */
+export interface ExpiriesCall {
+  /** The last cursor of each partition. With an empty one, a partition starts from now. */
+  readonly cursors: readonly string[];
+  readonly tenantIds: readonly string[];
+}
+
+/** The next expiries of one partition, as in the gRPC message of the same name. */
+export interface ExpiryPage {
+  readonly partition: number;
+  readonly gap: GapReason | undefined;
+  readonly startCursor: string;
+  readonly expiries: readonly {
+    readonly sessionId: string;
+    readonly tenantId: string;
+    readonly idle: boolean;
+    readonly recordedAtMs: number | undefined;
+    readonly cursor: string;
+  }[];
+  readonly endCursor: string;
+  readonly more: boolean;
+}
+
 /** The callbacks of a watch stream. None is called after `onEnd`. */
 export interface WatchListener {
   onMessage(message: WatchMessage): void;
@@ -462,6 +485,8 @@ export interface Transport {
   sync(call: SyncCall, options: CallOptions): Promise<SyncReply>;
   /** Opens the watch stream, and passes its messages and its end to `listener`. */
   watch(call: WatchCall, listener: WatchListener): WatchStream;
+  /** Reads the next expiries of each readable partition, without retries. */
+  listExpiries?(call: ExpiriesCall, options: CallOptions): Promise<readonly ExpiryPage[]>;
   /** Starts connecting in the background, so that the first call does not wait for a handshake. */
   connect?(): void;
   /** Closes the transport. Calls that are in flight reject. */

@@ -12,6 +12,7 @@ import { readArgument } from "../options/read-options.js";
  *     ccw1.<deployment id, base64url>.<tenants>.<16 revisions, joined by "_">.<checksum>
  *
  * A revision is "<generation>-<sequence>" in base 36, or empty if the partition has no position.
+ * A watch with expiries adds one part before the checksum: 16 cursors, joined by "_".
  */
 
 export interface Checkpoint {
@@ -21,29 +22,38 @@ export interface Checkpoint {
   readonly tenants: string;
   /** The last revision that was delivered, indexed by partition. */
   readonly position: readonly (Revision | undefined)[];
+  /** The authority's cursor in each partition's expiries; undefined if they are not watched. */
+  readonly expiries: readonly string[] | undefined;
 }
 
-const LENGTH_MAX = 1_024;
-const SHAPE = /^ccw1\.([\w-]*)\.([\da-f]*)\.([\w-]+)\.[\da-f]+$/;
+const LENGTH_MAX = 2_048;
+const SHAPE = /^ccw1\.([\w-]*)\.([\da-f]*)\.([\w-]+)(?:\.([\w-]+))?\.[\da-f]+$/;
 
-export function formatCheckpoint({ deploymentId, tenants, position }: Checkpoint): string {
+export function formatCheckpoint({
+  deploymentId,
+  tenants,
+  position,
+  expiries,
+}: Checkpoint): string {
   const revisions = position.map((revision) =>
     revision ? `${revision.generation.toString(36)}-${revision.sequence.toString(36)}` : "",
   );
   const deployment = Buffer.from(deploymentId).toString("base64url");
-  const body = `ccw1.${deployment}.${tenants}.${revisions.join("_")}`;
+  const cursors = expiries === undefined ? "" : `.${expiries.join("_")}`;
+  const body = `ccw1.${deployment}.${tenants}.${revisions.join("_")}${cursors}`;
   return `${body}.${shortDigest(body)}`;
 }
 
 /** Decodes a checkpoint, ignoring white space around it. Throws `InvalidArgumentError`. */
 export function parseCheckpoint(input: string): Checkpoint {
   const trimmed = input.length > LENGTH_MAX ? "" : input.trim();
-  const [, deployment = "", tenants = "", revisions = ""] = SHAPE.exec(trimmed) ?? [];
+  const [, deployment = "", tenants = "", revisions = "", cursors] = SHAPE.exec(trimmed) ?? [];
   const parts = revisions.split("_");
   const checkpoint = {
     deploymentId: Buffer.from(deployment, "base64url").toString(),
     tenants,
     position: Array.from({ length: PARTITION_COUNT }, (_, at) => parseRevision(at, parts[at])),
+    expiries: cursors?.split("_"),
   };
   // This comparison verifies the checksum too. A damaged position would skip events unnoticed.
   if (formatCheckpoint(checkpoint) === trimmed) return checkpoint;

@@ -6,14 +6,14 @@ import {
   type Revision,
   type RevisionRange,
 } from "../base/revision.js";
-import type { WatchCall } from "../transport/transport.js";
+import type { ExpiriesCall, ExpiryPage, WatchCall } from "../transport/transport.js";
 import { type Checkpoint, formatCheckpoint, shortDigest } from "./checkpoint.js";
-import type { GapEvent, LogEvent } from "./watch-event.js";
+import type { ExpiredEvent, GapEvent, LogEvent, ProgressEvent } from "./watch-event.js";
 
 type CursorEvent = LogEvent | GapEvent;
 
 /**
- * Tracks one watcher's position in the log, and turns stream messages into events.
+ * Tracks one watcher's position in the log and the expiries, and turns messages into events.
  *
  * Every checkpoint is a promise: a watch that resumes from it delivers each later event, or a gap.
  * So the position never passes an event or a gap before that has been returned.
@@ -23,17 +23,22 @@ export class LogCursor {
   #deploymentId: string;
   #tenants: string;
   #position: (Revision | undefined)[];
+  /** The cursor of each partition's expiries; undefined if they are not watched. */
+  readonly #expiries: string[] | undefined;
   /** True once the consumer may have a checkpoint. A partition that starts later has a gap. */
   #hasIssuedCheckpoint: boolean;
   /** True if the authority refused the position. It stays in checkpoints until a stream opens. */
   #isRefused = false;
 
   /** An empty `tenantIds` means all of the caller's tenants. */
-  constructor(tenantIds: readonly string[], from: Checkpoint | undefined) {
+  constructor(tenantIds: readonly string[], from: Checkpoint | undefined, hasExpiries: boolean) {
     this.#tenantIds = tenantIds;
     this.#deploymentId = from?.deploymentId ?? "";
     this.#tenants = from?.tenants ?? "";
     this.#position = from === undefined ? noPosition() : [...from.position];
+    this.#expiries = hasExpiries
+      ? Array.from({ length: PARTITION_COUNT }, (_, at) => from?.expiries?.[at] ?? "")
+      : undefined;
     this.#hasIssuedCheckpoint = from !== undefined;
   }
 
@@ -49,6 +54,7 @@ export class LogCursor {
       deploymentId: this.#deploymentId,
       tenants: this.#tenants,
       position,
+      expiries: this.#expiries,
     });
   }
 
@@ -78,6 +84,50 @@ export class LogCursor {
       case "goaway":
         return [];
     }
+  }
+
+  expiriesRequest(): ExpiriesCall {
+    return { cursors: [...(this.#expiries ?? [])], tenantIds: this.#tenantIds };
+  }
+
+  /** Advances past pages of expiries, and returns their gaps and then their events (P-130). */
+  applyExpiries(
+    pages: readonly ExpiryPage[],
+  ): readonly (ExpiredEvent | GapEvent | ProgressEvent)[] {
+    const cursors = this.#expiries ?? [];
+    const hasMoved = pages.some(({ partition, endCursor }) => cursors[partition] !== endCursor);
+    const events: (ExpiredEvent | GapEvent)[] = this.#expiryGaps(pages, cursors);
+    for (const { partition, expiries, endCursor } of pages) {
+      for (const { sessionId, tenantId, idle, recordedAtMs, cursor } of expiries) {
+        cursors[partition] = cursor;
+        const target = { kind: "session", sessionId } as const;
+        const reason = idle ? "expired-idle" : "expired-absolute";
+        const checkpoint = this.checkpoint();
+        events.push({ kind: "expired", target, tenantId, reason, recordedAtMs, checkpoint });
+      }
+      cursors[partition] = endCursor;
+    }
+    if (!hasMoved || !this.#hasIssuedCheckpoint) return events;
+    const checkpoint = this.checkpoint();
+    const isReported = events.at(-1)?.checkpoint === checkpoint;
+    return isReported ? events : [...events, { kind: "progress", checkpoint }];
+  }
+
+  /** Returns one gap per reason, so that one incident makes the consumer validate only once. */
+  #expiryGaps(pages: readonly ExpiryPage[], cursors: string[]): GapEvent[] {
+    const reasons = pages.map(({ partition, gap }) =>
+      cursors[partition] === "" && this.#hasIssuedCheckpoint ? "late-start" : gap,
+    );
+    return [...new Set(reasons)].flatMap((reason) => {
+      if (reason === undefined) return [];
+      const affected = pages.filter((_, index) => reasons[index] === reason);
+      for (const { partition, startCursor } of affected) cursors[partition] = startCursor;
+      // An expiry has no revision, and a validation at any revision reflects it.
+      const revisions = affected.map(
+        ({ partition }) => this.#position[partition] ?? { partition, generation: 0, sequence: 0 },
+      );
+      return [{ kind: "gap", feed: "expiries", reason, revisions, checkpoint: this.checkpoint() }];
+    });
   }
 
   #open(opened: Extract<WatchMessage, { kind: "opened" }>): readonly CursorEvent[] {

@@ -12,14 +12,14 @@ import type { WatchEvent } from "./watch-event.js";
 
 /** The dependencies that all watchers of a client share. */
 export interface ReaderContext {
-  readonly transport: Pick<Transport, "watch">;
+  readonly transport: Pick<Transport, "watch" | "listExpiries">;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly identity: Pick<WatchCall, "clientName" | "instanceId" | "sdkVersion">;
 }
 
-interface ReaderSink {
-  deliver(events: readonly WatchEvent[]): void;
+export interface ReaderSink<Event = WatchEvent> {
+  deliver(events: readonly Event[]): void;
   /** Called for a failure that retrying does not fix. The reader has stopped. */
   fail(error: SessionAuthorityError): void;
 }

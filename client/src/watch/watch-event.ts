@@ -5,7 +5,8 @@ import type { RevocationEvent, RevocationGap } from "../base/event.js";
 export interface Checkpointed {
   /**
    * The position just after this event. Save it once you have handled the event, and pass it to
-   * `watch` to resume. It is an opaque ASCII string of at most 1,024 characters, and no secret.
+   * `watch` to resume. It is an opaque ASCII string of at most 1,024 characters (2,048 with
+   * `expiries`), and no secret.
    */
   readonly checkpoint: string;
 }
@@ -25,6 +26,20 @@ export interface LogEvent extends Omit<RevocationEvent, "kind">, Checkpointed {
 export interface GapEvent extends RevocationGap, Checkpointed {
   /** Validate the sessions that you rely on again. */
   readonly kind: "gap";
+  /** Set if the gap is in the expiries, and not in the revocation log. */
+  readonly feed?: "expiries";
+}
+
+/** Reports that a session has timed out and cannot be recovered. It needs the option `expiries`. */
+export interface ExpiredEvent extends Checkpointed {
+  readonly kind: "expired";
+  /** The session that has expired. */
+  readonly target: { readonly kind: "session"; readonly sessionId: string };
+  readonly tenantId: string;
+  /** Which timeout ended the session. */
+  readonly reason: "expired-idle" | "expired-absolute";
+  /** When the authority recorded the expiry, which is later than the session's deadline. */
+  readonly recordedAtMs: number | undefined;
 }
 
 /** A {@link WatchEvent} that affects no session. */
@@ -38,7 +53,7 @@ export interface ProgressEvent extends Checkpointed {
 
 /** A {@link WatchEvent} that reports an outage, once. The watch keeps reconnecting. */
 export interface DisconnectedEvent extends Checkpointed {
-  /** No events arrive until the next `connected`. */
+  /** No events arrive until the next `connected`, unless only the expiries cannot be read. */
   readonly kind: "disconnected";
   /** The first failure of this outage. */
   readonly error: SessionAuthorityError;

@@ -1,12 +1,19 @@
 import type { SessionAuthorityError } from "../base/errors.js";
-import type { LogCursor } from "./log-cursor.js";
-import { LogReader, type ReaderContext } from "./log-reader.js";
-import type { WatchEvent } from "./watch-event.js";
+import type { ReaderSink } from "./log-reader.js";
+import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
 
-/** The stream is closed once this many events await the consumer. One message can add 256 more. */
+/** The stream is closed once this many events await the consumer. One message can add 800 more. */
 const BUFFERED_MAX = 1_024;
 
-type Step = IteratorResult<WatchEvent, undefined>;
+type AnyEvent = WatchEvent | ExpiredEvent;
+type Step = IteratorResult<AnyEvent, undefined>;
+
+interface Reader {
+  start(): void;
+  stop(): void;
+  /** Ends any work that outlasts `stop`. */
+  close?(): void;
+}
 
 /**
  * The iterator that `watch` returns. It is not a generator, because a generator's `return` would
@@ -16,19 +23,22 @@ type Step = IteratorResult<WatchEvent, undefined>;
  * it is reopened once the buffer is empty. Pausing the stream instead would make the authority drop
  * it, and could fill the flow-control window of the connection that the cache's stream shares.
  */
-export class Watcher implements AsyncIterableIterator<WatchEvent> {
-  readonly #reader: LogReader;
+export class Watcher implements AsyncIterableIterator<AnyEvent> {
+  readonly #reader: Reader;
   readonly #signals: readonly AbortSignal[];
-  #buffer: WatchEvent[] = [];
+  #buffer: AnyEvent[] = [];
   /** The calls of `next` that wait for an event. */
   #waiters: (() => void)[] = [];
   #failure: SessionAuthorityError | undefined;
   #isDone = false;
 
   /** Each of the `signals` ends the iteration. Nothing happens before the first `next`. */
-  constructor(context: ReaderContext, cursor: LogCursor, signals: readonly AbortSignal[]) {
+  constructor(
+    createReader: (sink: ReaderSink<AnyEvent>) => Reader,
+    signals: readonly AbortSignal[],
+  ) {
     this.#signals = signals;
-    this.#reader = new LogReader(context, cursor, {
+    this.#reader = createReader({
       deliver: (events) => {
         this.#add(events);
       },
@@ -67,7 +77,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  #add(events: readonly WatchEvent[]): void {
+  #add(events: readonly AnyEvent[]): void {
     for (const event of events) {
       // Any later event has a newer checkpoint.
       if (this.#buffer.at(-1)?.kind === "progress") this.#buffer.pop();
@@ -87,6 +97,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     this.#isDone = true;
     this.#buffer = [];
     this.#reader.stop();
+    this.#reader.close?.();
     for (const signal of this.#signals) signal.removeEventListener("abort", this.#end);
     this.#wake();
   };

@@ -3,13 +3,14 @@ import { setMaxListeners } from "node:events";
 import type { RevocationGap } from "../base/event.js";
 import type { ValidationReply } from "../base/session.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { callback, signal, text } from "../options/option-validators.js";
+import { callback, flag, signal, text } from "../options/option-validators.js";
 import { readOptions, type Schema } from "../options/read-options.js";
 import { parseCheckpoint } from "./checkpoint.js";
+import { ExpiryReader } from "./expiry-reader.js";
 import { LogCursor } from "./log-cursor.js";
-import type { ReaderContext } from "./log-reader.js";
+import { LogReader, type ReaderContext } from "./log-reader.js";
 import { recordValid } from "./session-effect.js";
-import type { WatchEvent } from "./watch-event.js";
+import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
 import { Watcher } from "./watcher.js";
 
 /** The options of {@link SessionClient.watch}. */
@@ -23,7 +24,17 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export const WATCH: Schema<WatchOptions> = { checkpoint: text, signal };
+/** The options of a {@link SessionClient.watch} that can also deliver expiries. */
+export interface WatchExpiriesOptions extends WatchOptions {
+  /** If true, the watch also delivers an {@link ExpiredEvent} for each session that times out. */
+  readonly expiries: boolean | undefined;
+}
+
+export const WATCH: Schema<Partial<WatchExpiriesOptions>> = {
+  checkpoint: text,
+  signal,
+  expiries: flag,
+};
 
 /** The options of {@link SessionClient.onRevoked}. */
 export interface OnRevokedOptions {
@@ -50,8 +61,11 @@ export class Watchers {
   }
 
   /** Creates an iterator. An empty `tenantIds` means all of the caller's tenants. */
-  watch(tenantIds: readonly string[], options: WatchOptions): AsyncIterableIterator<WatchEvent> {
-    const { checkpoint, signal } = readOptions(options, WATCH);
+  watch(
+    tenantIds: readonly string[],
+    options: Partial<WatchExpiriesOptions>,
+  ): AsyncIterableIterator<WatchEvent | ExpiredEvent> {
+    const { checkpoint, signal, expiries = false } = readOptions(options, WATCH);
     const from = checkpoint === undefined ? undefined : parseCheckpoint(checkpoint);
     if (!this.#isUsed) {
       for (const { snapshot } of this.#cache.entries())
@@ -59,7 +73,9 @@ export class Watchers {
       this.#isUsed = true;
     }
     const signals = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
-    return new Watcher(this.#context, new LogCursor(tenantIds, from), signals);
+    const cursor = new LogCursor(tenantIds, from, expiries);
+    const Reader = expiries ? ExpiryReader : LogReader;
+    return new Watcher((sink) => new Reader(this.#context, cursor, sink), signals);
   }
 
   /** Records a validation for `effectOnSession`. A client that never watches is spared the cost. */

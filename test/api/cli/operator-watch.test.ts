@@ -67,6 +67,14 @@ describe("coatcheck watch", () => {
     expect(run.stderr).toMatch(/^UNAUTHENTICATED CALLER_UNKNOWN: /);
   });
 
+  it("exits with 1 for --expiries if the audit trail is switched off", async () => {
+    const { address } = await deployment.startAuthority({ noAudit: true });
+    const run = await runCli(["--target", address, "watch", "--expiries"]);
+
+    expect(run).toMatchObject({ code: 1, stdout: "" });
+    expect(run.stderr).toMatch(/^UNIMPLEMENTED NOT_IMPLEMENTED: .*COATCHECK_NO_AUDIT/);
+  });
+
   it("works with a placeholder key if the authority lists no callers", async () => {
     const watching = deployment.startCli(["--target", authority.address, "watch"], {
       COATCHECK_SERVICE_KEY: "placeholder",
@@ -120,6 +128,41 @@ describe("coatcheck watch --checkpoint", () => {
       },
       { target: `session ${sessionId}`, target_kind: "session", session_id: sessionId },
     ]);
+  });
+
+  it("prints the expiries that it missed while it was down, with --expiries", async () => {
+    const path = join(folder, "checkpoint");
+    const args = ["watch", "--expiries", "--tenant", tenantId, "--checkpoint", path];
+    const killed = start(...args);
+    await eventually(() => existsSync(path));
+    await killed.kill();
+    const client = deployment.sdk(authority, { tenantIds: [tenantId], deadlineMs: 60_000 });
+    const idle = await client.create({ subject: "alice", idleTimeoutMs: 1_000 });
+    const absolute = await client.create({ subject: "alice", absoluteTimeoutMs: 1_500 });
+
+    const env = { COATCHECK_TARGET: authority.address };
+    const json = await runCli(["--json", ...args, "--limit", "1"], env);
+    const text = await runCli([...args, "--limit", "1"], env);
+
+    expect(JSON.parse(json.stdout)).toMatchObject({
+      ...{ kind: "expired", tenant_id: tenantId, reason: "expired_idle" },
+      ...{ target_kind: "session", session_id: idle.session.sessionId },
+    });
+    expect(text.stdout).toContain(
+      `Z  expired  ${tenantId}  session ${absolute.session.sessionId}  expired_absolute\n`,
+    );
+  });
+
+  it("prints a reset if --expiries is added to a saved position", async () => {
+    const path = join(folder, "checkpoint");
+    const killed = start("watch", "--checkpoint", path);
+    await eventually(() => existsSync(path));
+    await killed.kill();
+
+    const watching = start("watch", "--expiries", "--checkpoint", path);
+    await watching.waitForLine(/^reset/);
+
+    expect(watching.stdout).toContain("does not include expiries; expiries may have been missed");
   });
 
   it.each([

@@ -4,14 +4,21 @@ import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } f
 
 import { createTestClient } from "../../kit/clients/sdk.js";
 
-const [target = "", folder = ""] = process.argv.slice(2);
+const [target = "", folder = "", flag] = process.argv.slice(2);
 const saved = `${folder}/checkpoint`;
 const checkpoint = existsSync(saved) ? readFileSync(saved, "utf8") : undefined;
 
-for await (const event of createTestClient(target).watch({ checkpoint })) {
-  const isSession = event.kind === "revoked" && event.target.kind === "session";
+const expiries = flag === "--expiries";
+
+for await (const event of createTestClient(target).watch({ checkpoint, expiries })) {
+  const isEnd = event.kind === "revoked" || event.kind === "expired";
+  const isSession = isEnd && event.target.kind === "session";
   if (isSession) appendFileSync(`${folder}/events`, `${event.target.sessionId}\n`);
-  if (event.kind === "gap") appendFileSync(`${folder}/events`, `gap ${event.reason}\n`);
+  if (event.kind === "gap")
+    appendFileSync(
+      `${folder}/events`,
+      `gap ${event.reason}${event.feed === undefined ? "" : ` in ${event.feed}`}\n`,
+    );
   writeFileSync(`${saved}.new`, event.checkpoint);
   renameSync(`${saved}.new`, saved);
   process.stdout.write(`${event.kind}\n`);

@@ -14,10 +14,11 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const KILLS = 50;
 const REVOCATIONS = 10_000;
+const EXPIRIES = 10_000;
 
 interface Setup {
   readonly issuer: SessionClient;
-  readonly startWatcher: () => Child;
+  readonly startWatcher: (...flags: string[]) => Child;
   /** The lines that the watchers have recorded: session ids and gaps. */
   readonly recorded: () => string[];
 }
@@ -48,7 +49,8 @@ async function startSetup(limits: object = {}, redisUrl = inject("redisUrl")): P
   await issuer.ready();
   return {
     issuer,
-    startWatcher: () => deployment.adopt(startProcess(process.execPath, [bundle, address, folder])),
+    startWatcher: (...flags) =>
+      deployment.adopt(startProcess(process.execPath, [bundle, address, folder, ...flags])),
     recorded: () => readFileSync(join(folder, "events"), "utf8").split("\n").slice(0, -1),
   };
 }
@@ -125,3 +127,66 @@ it("a watcher sees a gap after Redis has restarted", async () => {
 
   expect(new Set(recorded())).toEqual(new Set(["gap new-generation"]));
 });
+
+async function createBrief(issuer: SessionClient, count: number): Promise<string[]> {
+  const created = await repeat(count, () => issuer.create({ absoluteTimeoutMs: 1_000 }));
+  return created.map(({ session }) => session.sessionId);
+}
+
+function hasAll(lines: readonly string[], sessionIds: readonly string[]): boolean {
+  const seen = new Set(lines);
+  return sessionIds.every((sessionId) => seen.has(sessionId));
+}
+
+it("a watcher that is killed 10 times during 10,000 expiries sees every one, and no gap", async () => {
+  const { issuer, startWatcher, recorded } = await startSetup();
+  const expired: string[] = [];
+  let watcher = startWatcher("--expiries");
+  await watcher.waitForLine(/connected/);
+
+  for (let kill = 0; kill < 10; kill += 1) {
+    expired.push(...(await createBrief(issuer, EXPIRIES / 10)));
+    await watcher.waitForLine(/expired/);
+    await watcher.kill("SIGKILL");
+    watcher = startWatcher("--expiries");
+  }
+  await eventually(() => hasAll(recorded(), expired), { intervalMs: 200 });
+
+  expect(new Set(expired).size).toBe(EXPIRIES);
+  expect([...new Set(recorded())].sort()).toEqual(expired.sort());
+  expect(recorded().length).toBeLessThanOrEqual(EXPIRIES + 10);
+}, 600_000);
+
+it("a watcher sees each of 10,000 expiries or a gap, across its restart and a failover", async () => {
+  const redis = await deployment.startRedis({ topology: "replicated" });
+  const { issuer, startWatcher, recorded } = await startSetup({}, redis.url);
+  const killed = startWatcher("--expiries");
+  await killed.waitForLine(/connected/);
+  const replicated = await createBrief(issuer, 4_500);
+  await killed.waitForLine(/expired/);
+  await killed.kill("SIGKILL");
+  await redis.admin.set("replicated", 1);
+  expect(await redis.admin.wait(2, 60_000)).toBe(2);
+  let lost: string[] = [];
+  await redis.failOverLosingWrites(async () => {
+    lost = await createBrief(issuer, 1_000);
+    // These sessions expire on the old primary, while no watcher runs.
+    const last = lost.at(-1) ?? "";
+    await eventually(async () => (await issuer.get(last)).state === "expired");
+  });
+  redis.redirectEndpoint();
+  const beforeRestart = recorded();
+  await eventually(() => repeat(50, () => issuer.create()));
+
+  startWatcher("--expiries");
+  const later = await createBrief(issuer, 4_500);
+  await eventually(() => hasAll(recorded(), [...replicated, ...later]), { intervalMs: 200 });
+
+  expect(new Set([...replicated, ...lost, ...later]).size).toBe(EXPIRIES);
+  expect(beforeRestart.filter((line) => line.startsWith("gap"))).toEqual([]);
+  const seen = new Set(recorded());
+  expect(lost.filter((sessionId) => seen.has(sessionId))).toEqual([]);
+  expect(recorded().filter((line) => line.endsWith(" in expiries"))).toEqual([
+    "gap new-generation in expiries",
+  ]);
+}, 600_000);

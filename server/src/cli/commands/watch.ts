@@ -9,6 +9,7 @@ interface WatchFlags {
   readonly tenant: readonly string[];
   readonly limit?: string;
   readonly checkpoint?: string;
+  readonly expiries?: true;
 }
 
 export function addWatchCommand(
@@ -20,6 +21,7 @@ export function addWatchCommand(
     .command("watch")
     .description("print revocations and session changes as they happen, until interrupted")
     .option("--tenant <tenant>", "print only events for this tenant; repeatable", collect, [])
+    .option("--expiries", "also print the sessions that time out")
     .option("--limit <count>", "exit after this many events")
     .option(
       "--checkpoint <file>",
@@ -37,7 +39,12 @@ export function addWatchCommand(
           tenantIds: flags.tenant.length === 0 ? "*" : flags.tenant,
           clientName: "coatcheck-cli",
         },
-        { print: printer(), limit, checkpointPath: flags.checkpoint },
+        {
+          print: printer(),
+          limit,
+          checkpointPath: flags.checkpoint,
+          expiries: flags.expiries === true,
+        },
       );
     });
 }

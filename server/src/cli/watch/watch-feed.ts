@@ -1,5 +1,6 @@
 import {
   createSessionClient,
+  type ExpiredEvent,
   type FailureReason,
   InvalidArgumentError,
   SessionAuthorityError,
@@ -14,13 +15,14 @@ import { failureToCommandError } from "../common/call-error.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import type { Printer } from "../common/print.js";
 import { CheckpointFile } from "./watch-checkpoint.js";
-import { printGap, printLogEvent } from "./watch-lines.js";
+import { printExpiry, printGap, printLogEvent } from "./watch-lines.js";
 
 interface FeedOptions {
   readonly print: Printer;
-  /** The number of log events after which the command ends. */
+  /** The number of log events and expiries after which the command ends. */
   readonly limit: number;
   readonly checkpointPath: string | undefined;
+  readonly expiries: boolean;
 }
 
 const RECONNECT_MS = 500;
@@ -82,13 +84,15 @@ class Feed {
   readonly #authority: Authority;
   readonly #print: Printer;
   readonly #file: CheckpointFile | undefined;
+  readonly #expiries: boolean;
   #checkpoint: string | undefined;
   #state: "new" | "open" | "lost" = "new";
   #remainingEvents: number;
 
-  constructor(authority: Authority, { print, limit, checkpointPath }: FeedOptions) {
+  constructor(authority: Authority, { print, limit, checkpointPath, expiries }: FeedOptions) {
     this.#authority = authority;
     this.#print = print;
+    this.#expiries = expiries;
     this.#remainingEvents = limit;
     this.#file = checkpointPath === undefined ? undefined : new CheckpointFile(checkpointPath);
     this.#checkpoint = this.#file?.read();
@@ -113,7 +117,8 @@ class Feed {
 
   async #read(sessions: SessionClient): Promise<void> {
     const signal = this.#file?.failed;
-    for await (const event of sessions.watch({ checkpoint: this.#checkpoint, signal })) {
+    const options = { checkpoint: this.#checkpoint, signal, expiries: this.#expiries };
+    for await (const event of sessions.watch(options)) {
       this.#handleEvent(event);
       this.#checkpoint = event.checkpoint;
       if (this.#file !== undefined && (await isOutputWritten())) this.#file.save(event.checkpoint);
@@ -121,7 +126,7 @@ class Feed {
     }
   }
 
-  #handleEvent(event: WatchEvent): void {
+  #handleEvent(event: WatchEvent | ExpiredEvent): void {
     switch (event.kind) {
       case "connected":
         if (this.#state === "new") this.#print.note("watching for events; press Ctrl-C to stop");
@@ -139,6 +144,10 @@ class Feed {
       case "changed":
         this.#remainingEvents -= 1;
         printLogEvent(this.#print, event);
+        break;
+      case "expired":
+        this.#remainingEvents -= 1;
+        printExpiry(this.#print, event);
         break;
       case "progress":
     }
@@ -176,7 +185,7 @@ function sdkErrorToCommandError(
       code: retryable ? status.UNAVAILABLE : (STATUSES[reason] ?? status.INTERNAL),
       reason: reason.toUpperCase().replaceAll("-", "_"),
       failure: connectionFailure,
-      details: message.replace(/^WatchRevocations \w+: /, ""),
+      details: message.replace(/^(?:WatchRevocations|ListExpiries) \w+: /, ""),
     },
     target,
     credentials === "plaintext",

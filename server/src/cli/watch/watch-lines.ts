@@ -1,4 +1,11 @@
-import type { EventTarget, GapEvent, GapReason, LogEvent, Revision } from "@coatcheck/client";
+import type {
+  EventTarget,
+  ExpiredEvent,
+  GapEvent,
+  GapReason,
+  LogEvent,
+  Revision,
+} from "@coatcheck/client";
 
 import type { Printer, Row } from "../common/print.js";
 
@@ -17,13 +24,34 @@ const GAP_TEXTS: Readonly<Record<GapReason, string>> = {
   "late-start": "a partition of the log could not be read when the watch began",
 };
 
+const EXPIRY_GAP_TEXTS: Readonly<Partial<Record<GapReason, string>>> = {
+  "too-old": "the audit trail lacks entries after the last position",
+  "late-start": "the last position does not include expiries",
+};
+
 /** Prints the `reset` line of a gap. */
-export function printGap(print: Printer, { reason, revisions, checkpoint }: GapEvent): void {
+export function printGap(print: Printer, { reason, revisions, feed, checkpoint }: GapEvent): void {
   const partitions = revisions.map(({ partition }) => partition);
+  const text = (feed === "expiries" ? EXPIRY_GAP_TEXTS[reason] : undefined) ?? GAP_TEXTS[reason];
   print.line(
-    { kind: "reset", reason: snakeCase(reason), partitions, checkpoint },
-    `reset: ${GAP_TEXTS[reason]}; events may have been missed`,
+    { kind: "reset", reason: snakeCase(reason), partitions, feed, checkpoint },
+    `reset: ${text}; ${feed ?? "events"} may have been missed`,
   );
+}
+
+/** Prints an expiry, with the same names and columns as a revocation of one session. */
+export function printExpiry(print: Printer, event: ExpiredEvent): void {
+  const row = {
+    at: timeText(event.recordedAtMs) ?? "",
+    kind: event.kind,
+    target: targetText(event.target),
+    tenant_id: event.tenantId,
+    reason: snakeCase(event.reason),
+    target_kind: event.target.kind,
+    ...targetFields(event.target),
+    checkpoint: event.checkpoint,
+  };
+  print.line(row, [row.at, row.kind, row.tenant_id, row.target, row.reason].join("  "));
 }
 
 /** Prints an event of the log. A rotation has the kind `changed`, as in the gRPC API. */
