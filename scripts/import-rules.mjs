@@ -77,6 +77,7 @@ const TABLE = {
       configuration configuration/environment`,
     "cli/import": "base session/codec store/redis/scripts store/redis/connection",
     "cli/init": "base",
+    "cli/load": "base session cli/common",
     "cli/probe": "base session telemetry configuration",
     "cli/watch": "base cli/common",
     "console/page": "",
@@ -84,7 +85,7 @@ const TABLE = {
     edge: "base transport telemetry configuration",
     "cli/commands": `base session store session/codec store/redis/connection store/redis/doctor
       store/redis transport telemetry configuration configuration/environment audit . cli/common
-      cli/import cli/init cli/probe cli/watch console edge`,
+      cli/import cli/init cli/load cli/probe cli/watch console edge`,
     cli: "base transport telemetry configuration/environment cli/common cli/commands",
   },
   client: {

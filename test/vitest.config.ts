@@ -19,7 +19,7 @@ const SLOW = [
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
   ...within("api/rpc/", "otlp-start changed-grpc"),
   ...["api/cli/", "api/console/", "api/sdk/commonjs", "adapters/web/tabs", "guarantee/fault/"],
-  "repo/readme",
+  ...["adapters/oidc/refresh-processes", "repo/readme"],
 ];
 
 /** Tests that wait for Redis failovers and frozen processes, which is too slow for CI. */

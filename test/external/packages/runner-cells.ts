@@ -54,7 +54,8 @@ function inRunner(runner: Runner): Cell {
 async function install(sandbox: Sandbox, runner: Runner): Promise<string> {
   const { devDependencies: versions = {} } = readManifest(ROOT);
   const supertest = `supertest@${versions["supertest"]}`;
-  if (runner === "Jest") return await sandbox.tool(`${JEST} ${supertest}`);
+  // Jest is not in the lock file, so a date fixes the versions of its dependencies.
+  if (runner === "Jest") return await sandbox.tool(`--before 2026-12-28 ${JEST} ${supertest}`);
   const project = await sandbox.project(
     `npm install --prefix . vitest@${versions["vitest"]} ${supertest}`,
   );
