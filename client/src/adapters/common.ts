@@ -1,4 +1,5 @@
 // The names that every adapter exports.
+export { followStream } from "../web/follow-stream.js";
 export type { CsrfOptions, GateOptions, RotationOptions, Rule } from "../web/gate-options.js";
 export { expressSessionCookie, type ImportedCookie } from "../web/imported-cookie.js";
 export { type RefusalCode, SessionRefusal } from "../web/refusal.js";

@@ -8,12 +8,14 @@ import {
 } from "@grpc/grpc-js";
 
 import { errorClassOf } from "../base/errors.js";
-import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
+import { argumentError } from "../base/invalid-argument.js";
 import type { SessionClient } from "../session-client.js";
+import { onAbort } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
-import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
+import type { GateOptions, Rule } from "../web/gate-options.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
+import { readMethodRules, refusalMetadata } from "../web/rpc-calls.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
@@ -42,14 +44,30 @@ const CODES = {
   503: status.UNAVAILABLE,
 };
 
-const admitted = new WeakMap<Metadata, RequestSession>();
+/**
+ * nice-grpc copies a call's metadata into an object of its own, but keeps the values. An empty
+ * buffer under this key therefore identifies the call, and no caller can forge its identity.
+ */
+const MARKER = "coatcheck-call-bin";
+
+/** The sessions of admitted calls, by their metadata and by their marker. */
+const admitted = new WeakMap<object, RequestSession>();
+
+function attach(metadata: Metadata, caller: RequestSession): void {
+  const marker = Buffer.alloc(0);
+  metadata.set(MARKER, marker);
+  admitted.set(metadata, caller).set(marker, caller);
+}
 
 /**
- * Returns the session of the call that a handler is serving. Throws an `InvalidArgumentError` if
- * the interceptor did not admit the call, or if a later interceptor replaced its metadata.
+ * Returns the session of the call that a handler is serving. `call` is a grpc-js call or a nice-grpc
+ * context. Throws an `InvalidArgumentError` if the interceptor did not admit the call, or if a later
+ * interceptor replaced its metadata.
  */
-export function coatcheckOf(call: { readonly metadata: Metadata }): RequestSession {
-  const found = admitted.get(call.metadata);
+export function coatcheckOf(call: {
+  readonly metadata: { get(key: string): unknown };
+}): RequestSession {
+  const found = admitted.get(call.metadata) ?? admitted.get(call.metadata.get(MARKER) as object);
   if (found === undefined)
     throw argumentError(
       "call",
@@ -67,10 +85,7 @@ export function coatcheckOf(call: { readonly metadata: Metadata }): RequestSessi
 export function toStatus(error: unknown): StatusObject {
   const metadata = new Metadata();
   if (!(error instanceof SessionRefusal)) return { code: status.INTERNAL, details: "", metadata };
-  metadata.set("coatcheck-refusal", error.code);
-  const seconds = error.headers["retry-after"];
-  if (seconds !== undefined)
-    metadata.set("grpc-retry-pushback-ms", String(Number(seconds) * 1_000));
+  for (const [name, value] of Object.entries(refusalMetadata(error))) metadata.set(name, value);
   return { code: CODES[error.status], details: error.message, metadata };
 }
 
@@ -83,10 +98,10 @@ export function coatcheck(
   { rules = {}, ...options }: GrpcOptions = {},
 ): ServerInterceptor {
   const gate = new SessionGate(sessions, options);
-  const ruleOf = readRules(rules);
+  const ruleOf = readMethodRules(rules);
 
   return ({ path, requestStream }, call) => {
-    const rule = ruleOf.has(path) ? ruleOf.get(path) : {};
+    const rule = ruleOf(path);
     const ended = new AbortController();
     let unavailableVisit: Visit | undefined;
     let caller: RequestSession | undefined;
@@ -110,7 +125,7 @@ export function coatcheck(
       if (refusal !== undefined) fail(refusal);
       else if (!ended.signal.aborted) {
         caller = visit.coatcheck;
-        admitted.set(metadata, caller);
+        attach(metadata, caller);
         next(metadata);
       }
     }
@@ -158,20 +173,6 @@ export function coatcheck(
   };
 }
 
-function readRules(rules: Required<GrpcOptions>["rules"]): Map<string, Rule | undefined> {
-  const ruleOf = new Map<string, Rule | undefined>();
-  for (const [path, rule] of Object.entries(rules)) {
-    // Reject a malformed path, because its rule would match no method and protect nothing.
-    if (!/^\/[\w.]+\/\w+$/.test(path))
-      throw new InvalidArgumentError(
-        "rules",
-        "every key to be a full method path, such as /shop.v1.Orders/List",
-      );
-    ruleOf.set(path, rule === "optional" ? undefined : readRule(rule));
-  }
-  return ruleOf;
-}
-
 function describeCall(
   native: IncomingCall,
   call: ServerInterceptingCallInterface,
@@ -184,8 +185,7 @@ function describeCall(
     ipAddress: peer.includes(":") ? peer.slice(0, peer.lastIndexOf(":")) : undefined,
     header: (name) => (name === "host" ? call.getHost() : native.metadata.get(name)[0]?.toString()),
     onEnd: (listener) => {
-      if (ended.aborted) listener();
-      else ended.addEventListener("abort", listener);
+      onAbort(ended, listener);
     },
   };
 }

@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 
 import { errorClassOf } from "../base/errors.js";
 import type { SessionClient } from "../session-client.js";
+import type { GateRequest } from "../web/gate-context.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
   describeRequest,
@@ -43,6 +44,19 @@ export interface HttpSessions {
   ): Promise<RequestSession | undefined>;
 }
 
+/** The adapter for `node:http`, with a method for frameworks that send their own errors. */
+export interface NodeSessions extends HttpSessions {
+  /**
+   * Like `open`, but rejects with the `SessionRefusal` instead of sending it. To check an operation
+   * on an open WebSocket, pass the handshake's request and `request.socket`.
+   */
+  check(
+    request: IncomingMessage,
+    response: ServerResponse | Duplex,
+    rule?: Rule,
+  ): Promise<RequestSession>;
+}
+
 /**
  * Creates the adapter for `node:http`. Throws an `InvalidArgumentError` for an unknown or invalid
  * option.
@@ -50,9 +64,20 @@ export interface HttpSessions {
 export function coatcheck(
   sessions: SessionClient,
   options?: GateOptions<IncomingMessage>,
-): HttpSessions {
+): NodeSessions {
   const gate = new SessionGate(sessions, options);
+  // Describing a handshake adds a listener to its socket, so its operations share one description.
+  const described = new WeakMap<IncomingMessage, GateRequest<IncomingMessage>>();
   return {
+    async check(request, response, rule) {
+      const description = described.get(request) ?? describeRequest(request, response);
+      described.set(request, description);
+      const visit = await gate.open(description);
+      writeHeadersInTime(visit, response as ServerResponse);
+      const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
+      if (refusal !== undefined) throw refusal;
+      return visit.coatcheck;
+    },
     async open(request, response, rule) {
       const visit = await gate.open(describeRequest(request, response));
       writeHeadersInTime(visit, response);

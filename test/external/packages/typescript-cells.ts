@@ -66,6 +66,8 @@ function compiled(
         "package.json": JSON.stringify({ type }),
         "tsconfig.json": JSON.stringify({ compilerOptions }),
         "app.ts": program({ entries: ALL_ENTRIES }) + TYPE_CHECKS,
+        // Connect's declarations need this name from the DOM library.
+        "names.d.ts": "type HeadersInit = NonNullable<ConstructorParameters<typeof Headers>[0]>;",
         // Compiled only: the adapter has to add its types to those of Express.
         "web.ts": documentedProgram("express", "unused", "docs/sdk/web.md"),
       };

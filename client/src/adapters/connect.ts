@@ -1,0 +1,171 @@
+import {
+  Code,
+  ConnectError,
+  createContextKey,
+  type HandlerContext,
+  type Interceptor,
+  type StreamRequest,
+  type UnaryRequest,
+} from "@connectrpc/connect";
+
+import { errorClassOf } from "../base/errors.js";
+import { argumentError } from "../base/invalid-argument.js";
+import type { SessionClient } from "../session-client.js";
+import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-stream.js";
+import type { GateRequest } from "../web/gate-context.js";
+import type { GateOptions, Rule } from "../web/gate-options.js";
+import { SessionRefusal } from "../web/refusal.js";
+import type { RequestSession } from "../web/request-session.js";
+import { readMethodRules, refusalMetadata } from "../web/rpc-calls.js";
+import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+
+export * from "./common.js";
+
+/**
+ * The options of the Connect interceptor. Connect gives an interceptor no IP address, so supply it
+ * through `binding`.
+ */
+export interface ConnectOptions extends GateOptions<UnaryRequest | StreamRequest> {
+  /**
+   * The rule for each method, keyed by its full path, such as `/shop.v1.Orders/List`. `"optional"`
+   * admits callers without a session. A method that is not listed requires a logged-in user.
+   */
+  readonly rules?: Readonly<Record<string, Rule | "optional">>;
+}
+
+const CODES = { 401: Code.Unauthenticated, 403: Code.PermissionDenied, 503: Code.Unavailable };
+
+interface Call {
+  readonly visit: Visit;
+  /** The response's headers. Connect does not give them to an interceptor if the call fails. */
+  header?: Headers;
+  hasResponded?: true;
+}
+
+const CALL = createContextKey<Call | undefined>(undefined);
+
+/**
+ * Returns the session of the call that a handler is serving. Throws an `InvalidArgumentError` if
+ * the interceptor did not admit the call.
+ */
+export function coatcheckOf(
+  context: Pick<HandlerContext, "values"> & Partial<HandlerContext>,
+): RequestSession {
+  const call = context.values.get(CALL);
+  if (call === undefined)
+    throw argumentError(
+      "context",
+      "This Connect call has no Coatcheck session. Add coatcheck() to the server's interceptors",
+    );
+  if (context.responseHeader !== undefined) call.header = context.responseHeader;
+  return call.visit.coatcheck;
+}
+
+/**
+ * Creates the Connect server interceptor. It converts a `SessionRefusal` to a `ConnectError`, and
+ * ends a streaming call when its session ends. Throws an `InvalidArgumentError` for an unknown or
+ * invalid option.
+ */
+export function coatcheck(
+  sessions: SessionClient,
+  { rules = {}, ...options }: ConnectOptions = {},
+): Interceptor {
+  const gate = new SessionGate(sessions, options);
+  const ruleOf = readMethodRules(rules);
+
+  return (next) => async (request) => {
+    const rule = ruleOf(`/${request.service.typeName}/${request.method.name}`);
+    const visit = await gate.open(describeCall(request)).catch((error: unknown) => {
+      options.logger?.warn("the session check of a Connect call threw an error", {
+        error: errorClassOf(error),
+      });
+      throw error;
+    });
+    const call: Call = { visit };
+    try {
+      const refusal = await refusalOf(visit, rule);
+      if (refusal !== undefined) throw refusal;
+      request.contextValues.set(CALL, call);
+      const isFollowed = request.stream && visit.coatcheck.session !== undefined;
+      const followed = isFollowed ? follow(request, visit.coatcheck, rule) : undefined;
+      const response = await (followed === undefined
+        ? next(request)
+        : unlessAborted(followed.signal, () => next(followed)));
+      if (!response.stream) {
+        writeHeaders(call, response.header);
+        return response;
+      }
+      call.header ??= response.header;
+      const messages = followed ? abortable(response.message, followed.signal) : response.message;
+      return { ...response, message: respond(call, messages) };
+    } catch (error) {
+      throw failure(call, error);
+    }
+  };
+}
+
+/** Connect aborts a call's signal whenever the call ends, not only on cancellation. */
+function describeCall(native: UnaryRequest | StreamRequest): GateRequest<typeof native> {
+  const { requestMethod, url, header, signal } = native;
+  return {
+    native,
+    method: requestMethod,
+    ipAddress: undefined,
+    isEncrypted: url.startsWith("https:"),
+    header: (name) => header.get(name) ?? (name === "host" ? new URL(url).host : undefined),
+    onEnd: (listener) => void onAbort(signal, listener),
+  };
+}
+
+/** Returns a request whose signal and messages also end with the session. */
+function follow(request: StreamRequest, caller: RequestSession, rule?: Rule): StreamRequest {
+  const { signal } = followRequest(caller, request.signal);
+  async function* messages(): StreamRequest["message"] {
+    yield* abortable(request.message, signal);
+    // The handler starts only now, and a caller can delay that past a revocation.
+    if (request.method.methodKind === "server_streaming")
+      await caller.require(rule ?? { allowAnonymous: true });
+  }
+  return { ...request, signal, message: messages() };
+}
+
+/** Connect sends the headers with the first message, so a handler can log in before that. */
+async function* respond<Message>(
+  call: Call,
+  messages: AsyncIterable<Message>,
+): AsyncIterable<Message> {
+  try {
+    for await (const message of messages) {
+      writeHeaders(call, call.header);
+      yield message;
+    }
+    writeHeaders(call, call.header);
+  } catch (error) {
+    throw failure(call, error);
+  }
+}
+
+function writeHeaders(call: Call, header: Headers | undefined): void {
+  if (call.hasResponded || header === undefined) return;
+  call.hasResponded = true;
+  call.visit.writeHeaders(header);
+}
+
+/** Converts a refusal and sets the cookies. Other errors pass unchanged, unless they carry one. */
+function failure(call: Call, thrown: unknown): unknown {
+  const extra = new Headers();
+  writeHeaders(call, call.header ?? extra);
+  const converted =
+    thrown instanceof SessionRefusal
+      ? new ConnectError(thrown.message, CODES[thrown.status], refusalMetadata(thrown), [], thrown)
+      : thrown;
+  if (!extra.has("set-cookie")) return converted;
+  const { rawMessage, code, metadata, details } =
+    converted instanceof ConnectError
+      ? converted
+      : new ConnectError("internal error", Code.Internal);
+  // Build a new error, because the handler's may be shared with other calls. Connect keeps only the
+  // last `Set-Cookie` of an error, and the session cookie comes first.
+  const error = new ConnectError(rawMessage, code, [...metadata, ...[...extra].reverse()]);
+  return Object.assign(error, { details, cause: thrown });
+}

@@ -1,0 +1,134 @@
+import { setMaxListeners } from "node:events";
+
+import type { Validation } from "../validation/validation.js";
+import type { GateRequest } from "./gate-context.js";
+import type { RequestSession } from "./request-session.js";
+import { SessionActions } from "./session-actions.js";
+
+/**
+ * Passes on the items of a stream for as long as the request's session is valid. If the session
+ * ends or cannot be confirmed, the iteration throws a `SessionRefusal`, even while it waits for an
+ * item. It also throws one if the request has no session, and an `AbortError` if the request ends.
+ *
+ * `source` is an async iterable, or a function that creates one. The function's signal aborts when
+ * the iteration ends for any reason, so that a waiting source can release its resources.
+ */
+export function followStream<Item>(
+  coatcheck: RequestSession,
+  source: AsyncIterable<Item> | ((signal: AbortSignal) => AsyncIterable<Item>),
+): AsyncIterableIterator<Item> {
+  const controller = followRequest(coatcheck);
+  try {
+    const items = typeof source === "function" ? source(controller.signal) : source;
+    return abortable(items, controller.signal, controller);
+  } catch (error) {
+    controller.abort();
+    throw error;
+  }
+}
+
+/**
+ * Follows the request's session until the returned controller aborts. It aborts by itself when the
+ * request ends, with the reason of `ended` if given, and with a `SessionRefusal` when the session
+ * ends.
+ */
+export function followRequest(coatcheck: RequestSession, ended?: AbortSignal): AbortController {
+  const state = SessionActions.stateOf(coatcheck);
+  const controller = new AbortController();
+  if (state.session === undefined) {
+    controller.abort(state.refuse());
+    return controller;
+  }
+  const follow = state.sessions.follow(state.token);
+  const removeListener = onAbort(ended ?? endOf(state.request), () => {
+    controller.abort(ended?.reason);
+  });
+  onAbort(follow.signal, () => {
+    controller.abort(state.refuse(follow.signal.reason as Validation));
+  });
+  onAbort(controller.signal, () => {
+    follow.close();
+    removeListener();
+  });
+  return controller;
+}
+
+const ends = new WeakMap<object, AbortSignal>();
+
+/** `onEnd` cannot remove a listener, so the many streams of a WebSocket share this signal. */
+function endOf(request: GateRequest<unknown>): AbortSignal {
+  const known = ends.get(request);
+  if (known !== undefined) return known;
+  const ended = new AbortController();
+  setMaxListeners(0, ended.signal);
+  request.onEnd(ended.abort.bind(ended, undefined));
+  ends.set(request, ended.signal);
+  return ended.signal;
+}
+
+/** Calls the listener when the signal aborts, or now if it has. The result removes the listener. */
+export function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  if (signal.aborted) listener();
+  else signal.addEventListener("abort", listener);
+  return signal.removeEventListener.bind(signal, "abort", listener);
+}
+
+/** Runs a step, but rejects with the signal's reason as soon as the signal aborts. */
+export async function unlessAborted<Result>(
+  signal: AbortSignal,
+  step: () => Promise<Result>,
+): Promise<Result> {
+  signal.throwIfAborted();
+  let removeListener: (() => void) | undefined;
+  try {
+    return await new Promise((resolve, reject) => {
+      removeListener = onAbort(signal, () => {
+        reject(signal.reason as Error);
+      });
+      step().then(resolve, reject);
+    });
+  } finally {
+    removeListener?.();
+  }
+}
+
+/**
+ * Iterates `source` until the signal aborts, and aborts `finished` at the end. This is not a
+ * generator, because a generator's `return` would wait for the pending item.
+ */
+export function abortable<Item>(
+  source: AsyncIterable<Item>,
+  signal: AbortSignal,
+  finished?: AbortController,
+): AsyncIterableIterator<Item> {
+  const iterator = source[Symbol.asyncIterator]();
+  const done = { done: true, value: undefined } as const;
+  let isDone = false;
+  function finish(): void {
+    isDone = true;
+    finished?.abort();
+  }
+  // Not awaited, because a source that is waiting may never return.
+  onAbort(signal, () => {
+    iterator.return?.().catch(() => undefined);
+  });
+  return {
+    async next() {
+      if (isDone) return done;
+      const result = await unlessAborted(signal, () => iterator.next()).catch((error: unknown) => {
+        if (isDone) return done;
+        finish();
+        throw error;
+      });
+      if (result.done === true) finish();
+      return result;
+    },
+    return() {
+      finish();
+      return Promise.resolve(done);
+    },
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+  };
+}
