@@ -5,9 +5,9 @@ import ts from "typescript";
 
 import { ROOT } from "../../kit/process/child.js";
 
-/** Returns the code block of docs/sdk/frameworks.md whose first line names this file. */
-export function recipe(file: string): string {
-  const blocks = readFileSync(`${ROOT}docs/sdk/frameworks.md`, "utf8").split("```");
+/** Returns the code block of a page in docs/sdk whose first line names this file. */
+export function recipe(file: string, page = "frameworks.md"): string {
+  const blocks = readFileSync(`${ROOT}docs/sdk/${page}`, "utf8").split("```");
   const block = blocks.find((text) => text.startsWith(`ts\n// ${file}\n`));
   if (block === undefined) throw new Error(`The manual has no block for ${file}`);
   return block.slice("ts".length);

@@ -1,0 +1,116 @@
+import type { Server } from "node:http";
+
+import type { RequestSession } from "@coatcheck/client/http";
+import { type Client, type ClientOptions, createClient } from "graphql-ws";
+import { createSchema } from "graphql-yoga";
+import { onTestFinished } from "vitest";
+import { WebSocket } from "ws";
+
+import {
+  type Application,
+  eventsOf,
+  type Framework,
+  listen,
+  runRecipe,
+  type SentHeaders,
+} from "../application.js";
+
+interface Result {
+  readonly data?: Record<string, unknown> | null;
+  readonly errors?: readonly { readonly extensions?: Record<string, unknown> }[];
+}
+
+/** Serves a schema with the manual's recipe. */
+export async function serveYoga(application: Application) {
+  const schema = createSchema<{ coatcheck: RequestSession }>({
+    typeDefs: "type Query { me: String } type Subscription { feed: String }",
+    resolvers: {
+      Query: { me: (_root, _args, { coatcheck }) => application.me(coatcheck) },
+      Subscription: {
+        feed: { subscribe: () => application.subscribe(), resolve: ([item]: [string]) => item },
+      },
+    },
+  });
+  const { sessions } = application;
+  const { server } = await runRecipe<{ server: Server }>("graphql.ts", { sessions, schema });
+  return { server, url: `${await listen(server)}/graphql` };
+}
+
+export function socketClient(
+  url: string,
+  headers: SentHeaders,
+  options?: Partial<ClientOptions>,
+): Client {
+  const client = createClient({
+    url: url.replace("http", "ws"),
+    retryAttempts: 0,
+    // The socket stays open, so that only the end of an operation can release its follower.
+    lazyCloseTimeout: 120_000,
+    webSocketImpl: class extends WebSocket {
+      constructor(address: string, protocol: string) {
+        super(address, protocol, { headers });
+      }
+    },
+    ...options,
+  });
+  onTestFinished(() => client.dispose());
+  return client;
+}
+
+type Send = (query: string, headers: SentHeaders, signal?: AbortSignal) => AsyncIterable<Result>;
+
+function onYoga(transport: (url: string) => Send): Framework {
+  return async (application) => {
+    const send = transport((await serveYoga(application)).url);
+    async function run(results: AsyncIterable<Result>, onItem: (item: string) => void) {
+      for await (const { data, errors } of results) {
+        if (errors !== undefined) throw new AggregateError(errors);
+        onItem(Object.values(data ?? {}).join());
+      }
+    }
+    return {
+      codes: {
+        unauthenticated: "UNAUTHENTICATED",
+        forbidden: "FORBIDDEN",
+        unavailable: "UNAVAILABLE",
+        internal: "INTERNAL_SERVER_ERROR",
+      },
+      codeOf: (error) =>
+        ((Array.isArray(error) ? { errors: error } : error) as Result).errors?.[0]?.extensions?.[
+          "code"
+        ],
+      async me(headers) {
+        let subject = "";
+        await run(send("{ me }", headers), (item) => (subject = item));
+        return subject;
+      },
+      feed: (headers, onItem, signal) =>
+        run(send("subscription { feed }", headers, signal), onItem),
+    };
+  };
+}
+
+export const onYogaHttp = onYoga(
+  (url) =>
+    async function* (query, headers, signal) {
+      const accept = signal === undefined ? "application/json" : "text/event-stream";
+      const response = await fetch(url, {
+        method: "POST",
+        headers: { ...headers, accept, "content-type": "application/json" },
+        body: JSON.stringify({ query }),
+        signal: signal ?? null,
+      });
+      if (signal === undefined) yield (await response.json()) as Result;
+      else
+        for await (const { type, data } of eventsOf(response))
+          if (type === "next") yield JSON.parse(data) as Result;
+    },
+);
+
+export const onYogaSocket = onYoga((url) => (query, headers, signal) => {
+  const results = socketClient(url, headers).iterate({ query });
+  signal?.addEventListener("abort", () => {
+    results.return?.().catch(() => undefined);
+  });
+  return results as AsyncIterable<Result>;
+});
