@@ -222,3 +222,24 @@ describe("the options", () => {
 it("names the remedy if the interceptor is missing", () => {
   expect(() => coatcheckOf({ values: createContextValues() })).toThrow("Add coatcheck() to");
 });
+
+it("ends an idle stream with the reason of Connect's shutdown signal", async () => {
+  const { application, bearer: headers, followers } = await startApplication();
+  const shutdown = new AbortController();
+  const router = {
+    interceptors: [coatcheck(application.sessions)],
+    shutdownSignal: shutdown.signal,
+  };
+  async function* feed() {
+    for await (const value of application.feed()) yield { value };
+  }
+  const transport = createRouterTransport((routes) => routes.service(Account, { feed }), {
+    router,
+  });
+  const failure = failureOf(valuesOf(createClient(Account, transport).feed({}, { headers })));
+  await eventually(() => application.subscribers === 1);
+
+  shutdown.abort(new ConnectError("Restarting", Code.Unavailable));
+
+  expect([(await failure).message, followers()]).toEqual(["[unavailable] Restarting", 0]);
+});
