@@ -1,8 +1,8 @@
 import type { Server } from "node:http";
+import { createRequire } from "node:module";
 
 import type { RequestSession } from "@coatcheck/client/http";
 import { type Client, type ClientOptions, createClient } from "graphql-ws";
-import { createSchema } from "graphql-yoga";
 import { onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 
@@ -15,6 +15,11 @@ import {
   type SentHeaders,
 } from "../application.js";
 
+// Importing Yoga's types would add the DOM library to all tests, which changes the type of `fetch`.
+const { createSchema } = createRequire(import.meta.url)("graphql-yoga") as {
+  createSchema: (definition: object) => unknown;
+};
+
 interface Result {
   readonly data?: Record<string, unknown> | null;
   readonly errors?: readonly { readonly extensions?: Record<string, unknown> }[];
@@ -22,10 +27,13 @@ interface Result {
 
 /** Serves a schema with the manual's recipe. */
 export async function serveYoga(application: Application) {
-  const schema = createSchema<{ coatcheck: RequestSession }>({
+  const schema = createSchema({
     typeDefs: "type Query { me: String } type Subscription { feed: String }",
     resolvers: {
-      Query: { me: (_root, _args, { coatcheck }) => application.me(coatcheck) },
+      Query: {
+        me: (_root: unknown, _args: unknown, { coatcheck }: { coatcheck: RequestSession }) =>
+          application.me(coatcheck),
+      },
       Subscription: {
         feed: { subscribe: () => application.subscribe(), resolve: ([item]: [string]) => item },
       },
