@@ -49,7 +49,7 @@ export class Application {
 }
 
 /** A framework's own client, connected to a server that the manual's recipe has set up. */
-export interface Caller {
+interface Caller {
   me(headers: SentHeaders): Promise<string>;
   /** Resolves when the stream ends normally. `signal` makes the client leave. */
   feed(headers: SentHeaders, onItem: (item: string) => void, signal: AbortSignal): Promise<void>;
