@@ -106,23 +106,28 @@ describe("a handler's CDN caching headers", () => {
   });
 });
 
-describe.for(FRAMEWORKS.filter(([name]) => name !== "grpc-js"))("%s", ([, framework]) => {
-  it("names the RFC 6750 error only if the request had a bearer token", async () => {
-    const { browser, sessions } = await openSite(framework);
-    await browser.logIn();
-    const { token } = browser;
-    async function challengeOf(route: "user" | "strong", authorization = ""): Promise<unknown> {
-      return (await browser.get(route, { headers: { authorization } })).header("www-authenticate");
-    }
+describe.for(FRAMEWORKS.filter(([name]) => name !== "grpc-js" && name !== "Connect"))(
+  "%s",
+  ([, framework]) => {
+    it("names the RFC 6750 error only if the request had a bearer token", async () => {
+      const { browser, sessions } = await openSite(framework);
+      await browser.logIn();
+      const { token } = browser;
+      async function challengeOf(route: "user" | "strong", authorization = ""): Promise<unknown> {
+        return (await browser.get(route, { headers: { authorization } })).header(
+          "www-authenticate",
+        );
+      }
 
-    expect(await challengeOf("strong")).toBeUndefined();
-    expect(await challengeOf("strong", `Bearer ${token}`)).toBe(
-      'Bearer error="insufficient_scope"',
-    );
-    await sessions.revoke({ token });
-    expect(await challengeOf("user", `Bearer ${token}`)).toBe('Bearer error="invalid_token"');
-    expect(await challengeOf("user")).toBe("Bearer");
-    expect(await challengeOf("user", "Bearer other")).toBe('Bearer error="invalid_token"');
-    expect(await challengeOf("user", "Basic YTpi")).toBe("Bearer");
-  });
-});
+      expect(await challengeOf("strong")).toBeUndefined();
+      expect(await challengeOf("strong", `Bearer ${token}`)).toBe(
+        'Bearer error="insufficient_scope"',
+      );
+      await sessions.revoke({ token });
+      expect(await challengeOf("user", `Bearer ${token}`)).toBe('Bearer error="invalid_token"');
+      expect(await challengeOf("user")).toBe("Bearer");
+      expect(await challengeOf("user", "Bearer other")).toBe('Bearer error="invalid_token"');
+      expect(await challengeOf("user", "Basic YTpi")).toBe("Bearer");
+    });
+  },
+);

@@ -8,6 +8,7 @@ import { expect, onTestFinished } from "vitest";
 import type { Instance } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
+import { onConnect } from "./frameworks/connect.js";
 import {
   type OpenResponse,
   type Framework,
@@ -19,7 +20,12 @@ import { onGrpc } from "./frameworks/grpc.js";
 import { onNode, WEB_FRAMEWORKS } from "./frameworks/http.js";
 
 /** Every framework that has an adapter, by name. */
-export const FRAMEWORKS = Object.entries({ ...WEB_FRAMEWORKS, Node: onNode, "grpc-js": onGrpc });
+export const FRAMEWORKS = Object.entries({
+  ...WEB_FRAMEWORKS,
+  Node: onNode,
+  "grpc-js": onGrpc,
+  Connect: onConnect,
+});
 
 type Handler = (coatcheck: RequestSession) => unknown;
 

@@ -150,5 +150,7 @@ async function serveAndUse(sandbox: Sandbox, project: string, usage: Usage = {})
 }
 
 function fullProgram(address: string): string {
-  return ONE_COPY + program({ entries: ALL_ENTRIES, address });
+  // The Connect adapter imports its optional peer, which not all of these projects install.
+  const entries = ALL_ENTRIES.filter((entry) => entry !== "@coatcheck/client/connect");
+  return ONE_COPY + program({ entries, address });
 }
