@@ -2026,6 +2026,8 @@ export interface GetStatsResponse extends Added<{
   activeSessions: bigint;
   /** The statistics for each day of the period, oldest first. */
   days: PeriodStats[];
+  /** The name of the configured caller that made this call. Empty from an older authority. */
+  caller: string;
 }> {
   /** The server's version. */
   serverVersion: string;
@@ -2286,6 +2288,11 @@ export interface FindSessionsRequest extends Added<{
    * An authority of an earlier release ignores this field, so check the subject of each result.
    */
   subject: string;
+  /**
+   * If true, an IPv4 address in `ip_address` also matches its IPv4-mapped form, such as
+   * `::ffff:203.0.113.7`, and the reverse. An older authority ignores this field.
+   */
+  matchMappedIpv4: boolean;
 }> {
   /** The tenant to search. To leave this field empty, the caller needs access to all tenants. */
   tenantId: string;
@@ -2989,19 +2996,77 @@ export interface StreamSyncsResponse_Item {
 }
 export const StreamSyncsResponse_Item = coatcheck_v1_revocation_service.StreamSyncsResponse_Item as MessageFns<StreamSyncsResponse_Item>;
 
+/** Requests the expiries after the client's cursors. */
+export interface ListExpiriesRequest {
+  /**
+   * The last cursor that the client received for each partition, indexed by partition. A partition
+   * with a missing or empty cursor starts after its newest expiry.
+   */
+  cursors: string[];
+  /** The tenants whose expiries to return, at most 64. Empty means all of the caller's tenants. */
+  tenantIds: string[];
+}
+export const ListExpiriesRequest = coatcheck_v1_revocation_service.ListExpiriesRequest as MessageFns<ListExpiriesRequest>;
+
+/** The next expiries of each partition. */
+export interface ListExpiriesResponse {
+  /** One page per partition. A partition that could not be read is omitted. */
+  pages: ExpiryPage[];
+}
+export const ListExpiriesResponse = coatcheck_v1_revocation_service.ListExpiriesResponse as MessageFns<ListExpiriesResponse>;
+
+/**
+ * The next expiries of one partition. A cursor is an opaque string of at most 64 characters, which
+ * are lowercase letters, digits and hyphens.
+ */
+export interface ExpiryPage {
+  /** The partition, from 0 to 15. */
+  partition: number;
+  /** Set if the client may have missed expiries. Handle it before `expiries`. */
+  gap: coatcheck_v1_revocation_service.ExpiryGap;
+  /** The cursor after the gap, and before the first expiry. */
+  startCursor: string;
+  /** At most 50 expiries, in the order in which they were recorded. */
+  expiries: Expiry[];
+  /** The cursor after this page. It also moves past the expiries of other tenants. */
+  endCursor: string;
+  /** True if the client should call again without waiting. */
+  more: boolean;
+}
+export const ExpiryPage = coatcheck_v1_revocation_service.ExpiryPage as MessageFns<ExpiryPage>;
+
+/** A session that has timed out and cannot be recovered. */
+export interface Expiry {
+  /** The id of the session. */
+  sessionId: string;
+  /** The session's tenant. */
+  tenantId: string;
+  /** True if the idle timeout ended the session, and false if the absolute timeout did. */
+  idle: boolean;
+  /** When the authority recorded the expiry, which is later than the session's deadline. */
+  recordedAt: Timestamp | undefined;
+  /** The cursor just after this expiry. */
+  cursor: string;
+}
+export const Expiry = coatcheck_v1_revocation_service.Expiry as MessageFns<Expiry>;
+
 export { ResetReason } from "./coatcheck/v1/revocation_service.js";
 
 export { RevocationEventKind } from "./coatcheck/v1/revocation_service.js";
+
+export { ExpiryGap } from "./coatcheck/v1/revocation_service.js";
 
 export type RevocationServiceService = {
   readonly watchRevocations: ServiceMethod<"/coatcheck.v1.RevocationService/WatchRevocations", WatchRevocationsRequest, WatchRevocationsResponse, true>;
   readonly syncRevocations: ServiceMethod<"/coatcheck.v1.RevocationService/SyncRevocations", SyncRevocationsRequest, SyncRevocationsResponse, false>;
   readonly streamSyncs: ServiceMethod<"/coatcheck.v1.RevocationService/StreamSyncs", StreamSyncsRequest, StreamSyncsResponse, true, true>;
+  readonly listExpiries: ServiceMethod<"/coatcheck.v1.RevocationService/ListExpiries", ListExpiriesRequest, ListExpiriesResponse, false>;
 };
 export const RevocationServiceService = coatcheck_v1_revocation_service.RevocationServiceService as RevocationServiceService;
 
 export interface RevocationServiceServer extends grpc.UntypedServiceImplementation, Added<{
   streamSyncs: grpc.handleBidiStreamingCall<StreamSyncsRequest, StreamSyncsResponse>;
+  listExpiries: grpc.handleUnaryCall<ListExpiriesRequest, ListExpiriesResponse>;
 }> {
   watchRevocations: grpc.handleServerStreamingCall<WatchRevocationsRequest, WatchRevocationsResponse>;
   syncRevocations: grpc.handleUnaryCall<SyncRevocationsRequest, SyncRevocationsResponse>;
@@ -3037,6 +3102,14 @@ export interface RevocationServiceClient extends grpc.Client {
    */
   streamSyncs(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
   streamSyncs(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
+  /**
+   * Returns the sessions that have expired since the client's cursors, or reports a gap. Expiries
+   * come from the audit trail and are not in the revocation log. An authority instance whose audit
+   * trail is switched off fails the call with NOT_IMPLEMENTED.
+   */
+  listExpiries(request: ListExpiriesRequest, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
+  listExpiries(request: ListExpiriesRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
+  listExpiries(request: ListExpiriesRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
 }
 export const RevocationServiceClient = coatcheck_v1_revocation_service.RevocationServiceClient as ClientClass<RevocationServiceClient, RevocationServiceService>;
 

@@ -103,7 +103,11 @@ export interface GetStatsResponse {
     | PeriodStats
     | undefined;
   /** The statistics for each day of the period, oldest first. */
-  days?: PeriodStats[] | undefined;
+  days?:
+    | PeriodStats[]
+    | undefined;
+  /** The name of the configured caller that made this call. Empty from an older authority. */
+  caller?: string | undefined;
 }
 
 /** Session statistics for one or more days. */
@@ -458,7 +462,14 @@ export interface FindSessionsRequest {
    * Matches sessions of this subject. If `tenant_id` is set too, only one partition is searched.
    * An authority of an earlier release ignores this field, so check the subject of each result.
    */
-  subject?: string | undefined;
+  subject?:
+    | string
+    | undefined;
+  /**
+   * If true, an IPv4 address in `ip_address` also matches its IPv4-mapped form, such as
+   * `::ffff:203.0.113.7`, and the reverse. An older authority ignores this field.
+   */
+  matchMappedIpv4?: boolean | undefined;
 }
 
 /** A page of search results. */
@@ -879,6 +890,7 @@ function createBaseGetStatsResponse(): GetStatsResponse {
     activeSessions: 0n,
     period: undefined,
     days: [],
+    caller: "",
   };
 }
 
@@ -946,6 +958,9 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
       for (const v of message.days) {
         PeriodStats.encode(v!, writer.uint32(122).fork()).join();
       }
+    }
+    if (message.caller !== undefined && message.caller !== "") {
+      writer.uint32(130).string(message.caller);
     }
     return writer;
   },
@@ -1092,6 +1107,14 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
             }
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.caller = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1138,6 +1161,7 @@ export const GetStatsResponse: MessageFns<GetStatsResponse> = {
       ? PeriodStats.fromPartial(object.period)
       : undefined;
     message.days = object.days?.map((e) => PeriodStats.fromPartial(e)) || [];
+    message.caller = object.caller ?? "";
     return message;
   },
 };
@@ -2571,6 +2595,7 @@ function createBaseFindSessionsRequest(): FindSessionsRequest {
     pageSize: 0,
     pageToken: "",
     subject: "",
+    matchMappedIpv4: false,
   };
 }
 
@@ -2605,6 +2630,9 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
     }
     if (message.subject !== undefined && message.subject !== "") {
       writer.uint32(82).string(message.subject);
+    }
+    if (message.matchMappedIpv4 !== undefined && message.matchMappedIpv4 !== false) {
+      writer.uint32(88).bool(message.matchMappedIpv4);
     }
     return writer;
   },
@@ -2702,6 +2730,14 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
             message.subject = reader.string();
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.matchMappedIpv4 = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2731,6 +2767,7 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
     message.pageSize = object.pageSize ?? 0;
     message.pageToken = object.pageToken ?? "";
     message.subject = object.subject ?? "";
+    message.matchMappedIpv4 = object.matchMappedIpv4 ?? false;
     return message;
   },
 };

@@ -64,6 +64,27 @@ export namespace RevocationEventKind {
   export type CHANGED = typeof RevocationEventKind.CHANGED;
 }
 
+/** Why a client may have missed expiries. Treat an unknown value as a gap too. */
+export const ExpiryGap = {
+  /** UNSPECIFIED - There is no gap. */
+  UNSPECIFIED: 0,
+  /** MISSING - An expiry after the cursor has left the audit trail, or was never written to it. */
+  MISSING: 1,
+  /** NEW_GENERATION - The cursor belongs to another deployment or log generation, or to data that Redis has lost. */
+  NEW_GENERATION: 2,
+  /** TENANTS_CHANGED - The cursor belongs to a request that covered other tenants. */
+  TENANTS_CHANGED: 3,
+} as const;
+
+export type ExpiryGap = typeof ExpiryGap[keyof typeof ExpiryGap];
+
+export namespace ExpiryGap {
+  export type UNSPECIFIED = typeof ExpiryGap.UNSPECIFIED;
+  export type MISSING = typeof ExpiryGap.MISSING;
+  export type NEW_GENERATION = typeof ExpiryGap.NEW_GENERATION;
+  export type TENANTS_CHANGED = typeof ExpiryGap.TENANTS_CHANGED;
+}
+
 /** Selects the stream's starting position and tenants. */
 export interface WatchRevocationsRequest {
   /**
@@ -470,6 +491,76 @@ export interface StreamSyncsResponse_Item {
      */
     { $case: "renewal"; value: SyncRevocationsResponse }
     | undefined;
+}
+
+/** Requests the expiries after the client's cursors. */
+export interface ListExpiriesRequest {
+  /**
+   * The last cursor that the client received for each partition, indexed by partition. A partition
+   * with a missing or empty cursor starts after its newest expiry.
+   */
+  cursors?:
+    | string[]
+    | undefined;
+  /** The tenants whose expiries to return, at most 64. Empty means all of the caller's tenants. */
+  tenantIds?: string[] | undefined;
+}
+
+/** The next expiries of each partition. */
+export interface ListExpiriesResponse {
+  /** One page per partition. A partition that could not be read is omitted. */
+  pages?: ExpiryPage[] | undefined;
+}
+
+/**
+ * The next expiries of one partition. A cursor is an opaque string of at most 64 characters, which
+ * are lowercase letters, digits and hyphens.
+ */
+export interface ExpiryPage {
+  /** The partition, from 0 to 15. */
+  partition?:
+    | number
+    | undefined;
+  /** Set if the client may have missed expiries. Handle it before `expiries`. */
+  gap?:
+    | ExpiryGap
+    | undefined;
+  /** The cursor after the gap, and before the first expiry. */
+  startCursor?:
+    | string
+    | undefined;
+  /** At most 50 expiries, in the order in which they were recorded. */
+  expiries?:
+    | Expiry[]
+    | undefined;
+  /** The cursor after this page. It also moves past the expiries of other tenants. */
+  endCursor?:
+    | string
+    | undefined;
+  /** True if the client should call again without waiting. */
+  more?: boolean | undefined;
+}
+
+/** A session that has timed out and cannot be recovered. */
+export interface Expiry {
+  /** The id of the session. */
+  sessionId?:
+    | string
+    | undefined;
+  /** The session's tenant. */
+  tenantId?:
+    | string
+    | undefined;
+  /** True if the idle timeout ended the session, and false if the absolute timeout did. */
+  idle?:
+    | boolean
+    | undefined;
+  /** When the authority recorded the expiry, which is later than the session's deadline. */
+  recordedAt?:
+    | Timestamp
+    | undefined;
+  /** The cursor just after this expiry. */
+  cursor?: string | undefined;
 }
 
 function createBaseWatchRevocationsRequest(): WatchRevocationsRequest {
@@ -2386,6 +2477,368 @@ export const StreamSyncsResponse_Item: MessageFns<StreamSyncsResponse_Item> = {
   },
 };
 
+function createBaseListExpiriesRequest(): ListExpiriesRequest {
+  return { cursors: [], tenantIds: [] };
+}
+
+export const ListExpiriesRequest: MessageFns<ListExpiriesRequest> = {
+  encode(message: ListExpiriesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cursors !== undefined && message.cursors.length !== 0) {
+      for (const v of message.cursors) {
+        writer.uint32(10).string(v!);
+      }
+    }
+    if (message.tenantIds !== undefined && message.tenantIds.length !== 0) {
+      for (const v of message.tenantIds) {
+        writer.uint32(18).string(v!);
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListExpiriesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListExpiriesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.cursors!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.tenantIds!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListExpiriesRequest>): ListExpiriesRequest {
+    return ListExpiriesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListExpiriesRequest>): ListExpiriesRequest {
+    const message = createBaseListExpiriesRequest();
+    message.cursors = object.cursors?.map((e) => e) || [];
+    message.tenantIds = object.tenantIds?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseListExpiriesResponse(): ListExpiriesResponse {
+  return { pages: [] };
+}
+
+export const ListExpiriesResponse: MessageFns<ListExpiriesResponse> = {
+  encode(message: ListExpiriesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.pages !== undefined && message.pages.length !== 0) {
+      for (const v of message.pages) {
+        ExpiryPage.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListExpiriesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListExpiriesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = ExpiryPage.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.pages!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListExpiriesResponse>): ListExpiriesResponse {
+    return ListExpiriesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListExpiriesResponse>): ListExpiriesResponse {
+    const message = createBaseListExpiriesResponse();
+    message.pages = object.pages?.map((e) => ExpiryPage.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseExpiryPage(): ExpiryPage {
+  return { partition: 0, gap: 0, startCursor: "", expiries: [], endCursor: "", more: false };
+}
+
+export const ExpiryPage: MessageFns<ExpiryPage> = {
+  encode(message: ExpiryPage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.partition !== undefined && message.partition !== 0) {
+      writer.uint32(8).uint32(message.partition);
+    }
+    if (message.gap !== undefined && message.gap !== 0) {
+      writer.uint32(16).int32(message.gap);
+    }
+    if (message.startCursor !== undefined && message.startCursor !== "") {
+      writer.uint32(26).string(message.startCursor);
+    }
+    if (message.expiries !== undefined && message.expiries.length !== 0) {
+      for (const v of message.expiries) {
+        Expiry.encode(v!, writer.uint32(34).fork()).join();
+      }
+    }
+    if (message.endCursor !== undefined && message.endCursor !== "") {
+      writer.uint32(42).string(message.endCursor);
+    }
+    if (message.more !== undefined && message.more !== false) {
+      writer.uint32(48).bool(message.more);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExpiryPage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExpiryPage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.partition = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.gap = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.startCursor = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const el = Expiry.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.expiries!.push(el);
+            }
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.endCursor = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.more = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ExpiryPage>): ExpiryPage {
+    return ExpiryPage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ExpiryPage>): ExpiryPage {
+    const message = createBaseExpiryPage();
+    message.partition = object.partition ?? 0;
+    message.gap = object.gap ?? 0;
+    message.startCursor = object.startCursor ?? "";
+    message.expiries = object.expiries?.map((e) => Expiry.fromPartial(e)) || [];
+    message.endCursor = object.endCursor ?? "";
+    message.more = object.more ?? false;
+    return message;
+  },
+};
+
+function createBaseExpiry(): Expiry {
+  return { sessionId: "", tenantId: "", idle: false, recordedAt: undefined, cursor: "" };
+}
+
+export const Expiry: MessageFns<Expiry> = {
+  encode(message: Expiry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sessionId !== undefined && message.sessionId !== "") {
+      writer.uint32(10).string(message.sessionId);
+    }
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(18).string(message.tenantId);
+    }
+    if (message.idle !== undefined && message.idle !== false) {
+      writer.uint32(24).bool(message.idle);
+    }
+    if (message.recordedAt !== undefined) {
+      Timestamp.encode(message.recordedAt, writer.uint32(34).fork()).join();
+    }
+    if (message.cursor !== undefined && message.cursor !== "") {
+      writer.uint32(42).string(message.cursor);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Expiry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExpiry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.sessionId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.idle = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.recordedAt = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.cursor = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Expiry>): Expiry {
+    return Expiry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Expiry>): Expiry {
+    const message = createBaseExpiry();
+    message.sessionId = object.sessionId ?? "";
+    message.tenantId = object.tenantId ?? "";
+    message.idle = object.idle ?? false;
+    message.recordedAt = (object.recordedAt !== undefined && object.recordedAt !== null)
+      ? Timestamp.fromPartial(object.recordedAt)
+      : undefined;
+    message.cursor = object.cursor ?? "";
+    return message;
+  },
+};
+
 /**
  * Delivers the revocation log to clients that cache validations.
  *
@@ -2441,6 +2894,21 @@ export const RevocationServiceService = {
     responseSerialize: (value: StreamSyncsResponse): Buffer => Buffer.from(StreamSyncsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): StreamSyncsResponse => StreamSyncsResponse.decode(value),
   },
+  /**
+   * Returns the sessions that have expired since the client's cursors, or reports a gap. Expiries
+   * come from the audit trail and are not in the revocation log. An authority instance whose audit
+   * trail is switched off fails the call with NOT_IMPLEMENTED.
+   */
+  listExpiries: {
+    path: "/coatcheck.v1.RevocationService/ListExpiries" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListExpiriesRequest): Buffer => Buffer.from(ListExpiriesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListExpiriesRequest => ListExpiriesRequest.decode(value),
+    responseSerialize: (value: ListExpiriesResponse): Buffer =>
+      Buffer.from(ListExpiriesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListExpiriesResponse => ListExpiriesResponse.decode(value),
+  },
 } as const;
 
 export interface RevocationServiceServer extends UntypedServiceImplementation {
@@ -2462,6 +2930,12 @@ export interface RevocationServiceServer extends UntypedServiceImplementation {
    * It follows the rules of StreamValidations. Only the result of an item renews a lease.
    */
   streamSyncs: handleBidiStreamingCall<StreamSyncsRequest, StreamSyncsResponse>;
+  /**
+   * Returns the sessions that have expired since the client's cursors, or reports a gap. Expiries
+   * come from the audit trail and are not in the revocation log. An authority instance whose audit
+   * trail is switched off fails the call with NOT_IMPLEMENTED.
+   */
+  listExpiries: handleUnaryCall<ListExpiriesRequest, ListExpiriesResponse>;
 }
 
 export interface RevocationServiceClient extends Client {
@@ -2510,6 +2984,26 @@ export interface RevocationServiceClient extends Client {
     metadata: Metadata,
     options?: Partial<CallOptions>,
   ): ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
+  /**
+   * Returns the sessions that have expired since the client's cursors, or reports a gap. Expiries
+   * come from the audit trail and are not in the revocation log. An authority instance whose audit
+   * trail is switched off fails the call with NOT_IMPLEMENTED.
+   */
+  listExpiries(
+    request: ListExpiriesRequest,
+    callback: (error: ServiceError | null, response: ListExpiriesResponse) => void,
+  ): ClientUnaryCall;
+  listExpiries(
+    request: ListExpiriesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListExpiriesResponse) => void,
+  ): ClientUnaryCall;
+  listExpiries(
+    request: ListExpiriesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListExpiriesResponse) => void,
+  ): ClientUnaryCall;
 }
 
 export const RevocationServiceClient = makeGenericClientConstructor(
