@@ -94,23 +94,21 @@ export class RefreshAttempt {
     if (outcome instanceof Error) throw outcome;
     if (!("lease" in outcome)) return outcome;
     const stop = this.#keepRenewing();
-    return await within(this.#redeem(outcome, stop), { clock, waitMs: PHASE_MAX_MS }).finally(stop);
+    return await within(this.#redeem(outcome), { clock, waitMs: PHASE_MAX_MS }).finally(stop);
   }
 
-  async #redeem(base: Snapshot, stopRenewing: () => Promise<void>): Promise<Secrets> {
+  async #redeem(base: Snapshot): Promise<Secrets> {
     const { refresh } = this.#context;
     try {
       const result = await refresh(new Map(base.secrets), base.session);
       if (!isPlainObject(result)) throw wrongValue("refresh", "to return a plain object", result);
       const given = Object.entries(result).filter(([, value]) => value !== undefined);
       const strings = given.filter((pair): pair is [string, string] => typeof pair[1] === "string");
-      await stopRenewing();
       const stored = await this.#finish("done", base, new Map(strings));
       // Checked last, so that one wrong value does not lose the new refresh token.
       stringMap(new Map(given), "result of refresh");
       return stored;
     } catch (thrown) {
-      await stopRenewing();
       // If the release fails too, the lease expires.
       await Promise.allSettled([this.#finish("failed", base, new Map())]);
       throw thrown;
@@ -139,19 +137,16 @@ export class RefreshAttempt {
     });
   }
 
-  /** Returns a function that stops the heartbeat and waits for its last write. */
-  #keepRenewing(): () => Promise<void> {
+  /** Returns a function that stops the heartbeat. No write waits for an earlier one. */
+  #keepRenewing(): () => void {
     const { sessions, sessionId, leaseMs, clock } = this.#context;
-    let lastWrite: Promise<unknown> | undefined;
     const renew = (): void => {
       timer = clock.setTimer(leaseMs / 5, renew);
-      const write = sessions.update(sessionId, { setPrivate: this.#heartbeat() });
-      lastWrite = Promise.allSettled([lastWrite, write]);
+      sessions.update(sessionId, { setPrivate: this.#heartbeat() }).catch(() => undefined);
     };
     let timer = clock.setTimer(leaseMs / 5, renew);
-    return async () => {
+    return () => {
       timer.cancel();
-      await lastWrite;
     };
   }
 

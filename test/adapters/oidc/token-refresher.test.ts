@@ -213,6 +213,19 @@ describe("the lease", () => {
     expect(events).toEqual(["changed", "revoked"]);
   });
 
+  it("is released although a renewal has no response", async () => {
+    const { holding, stored } = await start();
+    const clock = new ManualClock();
+    const holder = await holding({ clock });
+    holder.update.mockReturnValueOnce(new Promise(() => undefined));
+    clock.advance(6_000);
+    expect(holder.update).toHaveBeenCalledTimes(2);
+
+    holder.respond(NEW);
+
+    expect([await holder.result, await stored()]).toEqual([NEW, NEW]);
+  });
+
   it("passes on after the holder's leaseMs, and its former holder overwrites nothing", async () => {
     const { instance, holding, stored } = await start();
     const clock = new ManualClock();
@@ -264,6 +277,10 @@ describe("the lease", () => {
 
     expect(await failed).toMatchObject({ reason: "timeout" });
     await eventually(() => clock.timerCount === 0);
+    // The jump sent a minute's renewals at once, and a conflict with one would wait for this clock.
+    await eventually(() =>
+      holder.update.mock.settledResults.every(({ type }) => type === "fulfilled"),
+    );
     holder.respond(NEW);
     await expect.poll(stored, { timeout: 30_000 }).toEqual(NEW);
   });
