@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import type { CreatedSession, SessionClient } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
@@ -146,6 +147,28 @@ describe("updateSubject", () => {
     };
 
     expect(await roleOf(sessions, await recover(sessions, idle))).toBe("guest");
+  });
+
+  it("covers or refuses a login that copies a session which has not changed yet", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    const old = await sessions.create(ADMIN);
+    let [loginMarker, copyId] = ["", ""];
+    intercept.before = async (method) => {
+      if (method !== "list") return;
+      intercept.before = undefined;
+      loginMarker = await sessions.beginLogin();
+      await sessions.revoke(old, { reason: "replaced" });
+      await sleep(2);
+      copyId = (await sessions.create({ ...ADMIN, loginMarker })).session.sessionId;
+    };
+
+    await sessions.updateSubject("ada", DEMOTE);
+
+    expect(await roleOf(sessions, copyId)).toBe("guest");
+    await expect(sessions.create({ ...ADMIN, loginMarker })).rejects.toMatchObject({
+      reason: "session-not-live",
+    });
   });
 
   it("does not undo a later change when it is retried", async () => {

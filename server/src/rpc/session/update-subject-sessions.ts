@@ -7,7 +7,9 @@ import {
 import { randomBase62 } from "../../base/random.js";
 import { fromWireRevision, toWireRevision } from "../../session/codec/convert.js";
 import { laterRevision, type Revision } from "../../session/revision.js";
+import type { AuditOrigin } from "../../store/commands/common.js";
 import type { ListCursor } from "../../store/commands/read-sessions.js";
+import type { AnnounceResult } from "../../store/commands/update-session.js";
 import { SESSIONS_PER_STEP } from "../../store/steps.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
@@ -25,13 +27,15 @@ import { changeSession } from "./update-session.js";
  * 3. A session that is recovered meanwhile continues under a new id with the same creation time, so
  *    step 2 repeats until it finds no further session. A recovery fails if the data that it copied
  *    is outdated.
+ * 4. A login that began after step 1 can replace a session and copy its old values, as a regeneration
+ *    does. All steps therefore run twice, which refuses that login or finds its session.
  */
 
 /** The progress of one call. */
 interface SubjectUpdate {
   readonly request: UpdateSubjectSessionsRequest;
   readonly call: AdmittedCall;
-  readonly announcedAtMs: number;
+  announcedAtMs: number;
   readonly foundIds: Set<string>;
   /** The failures of single sessions, which do not stop the others from changing. */
   readonly failures: unknown[];
@@ -46,19 +50,19 @@ export async function updateSubjectSessions(
   call: AdmittedCall,
 ): Promise<UpdateSubjectSessionsResponse> {
   enforceRules(UPDATE_SUBJECT_RULES, request);
-  const { tenantId, subject } = request;
-  const attempt = { caller: call.callerKey, tenantId };
+  const attempt = { caller: call.callerKey, tenantId: request.tenantId };
   await context.rateLimits.admitChange(attempt);
   await context.rateLimits.countChange(attempt);
   call.check();
-  const announcement = { tenantId, subject, eventId: randomBase62(22), audit: call.origin };
-  const { revision, atMs, leaseMaxMs } = await context.store.announceChange(announcement);
-  context.counters.countEvents(1);
+  const announced = await announce(context, request, call.origin);
   const update: SubjectUpdate = {
-    ...{ request, call, announcedAtMs: atMs, revision },
+    ...{ request, call, announcedAtMs: announced.atMs, revision: announced.revision },
     ...{ foundIds: new Set(), failures: [], updatedCount: 0 },
   };
   try {
+    await updateNewlyFound(context, update);
+    const again = await announce(context, request);
+    [update.announcedAtMs, update.revision] = [again.atMs, again.revision];
     for (let pass = 1; await updateNewlyFound(context, update); pass += 1) {
       if (pass === CONFLICT_ATTEMPTS_MAX) throw unfinished();
     }
@@ -66,12 +70,27 @@ export async function updateSubjectSessions(
   } catch (error) {
     throw withUpdatedCount(error, update.updatedCount);
   }
-  const committed = { revisions: [update.revision], leaseMaxMs };
+  const committed = { revisions: [update.revision], leaseMaxMs: announced.leaseMaxMs };
   return {
     updatedCount: update.updatedCount,
     revision: toWireRevision(update.revision),
     ...(await context.propagation.waitFor(request.propagation, committed, call)),
   };
+}
+
+async function announce(
+  { store, counters }: SessionContext,
+  { tenantId, subject }: UpdateSubjectSessionsRequest,
+  audit?: AuditOrigin,
+): Promise<AnnounceResult> {
+  const result = await store.announceChange({
+    tenantId,
+    subject,
+    eventId: randomBase62(22),
+    audit,
+  });
+  counters.countEvents(1);
+  return result;
 }
 
 /** Runs step 2 once. Returns true if it found a session that no earlier pass did. */
