@@ -15,7 +15,9 @@ type Loss = "replaced" | "revoked" | "other";
 export class SessionEnding {
   /** The user's session that this request has tried to end. */
   previous: Session | undefined;
-  /** Set if that session had already ended. Its data must then not log anybody in. */
+  /** The latest state of the session that this request has replaced. */
+  latest: Session | undefined;
+  /** Set if `previous` had already ended. Its data must then not log anybody in. */
   loss: Loss | undefined;
   /**
    * Set if an anonymous session had ended before this request replaced it. Without a `subject`,
@@ -86,7 +88,7 @@ export class SessionEnding {
     // Until its successor exists, a replaced login has no session that a revocation could end.
     const isGuarded = state.context.options.guardLogin !== undefined && session.subject !== "";
     if (isGuarded && reason === "replaced")
-      await (state.login?.marker ?? state.beginLogin(session.subject));
+      await (state.login?.marker ?? state.beginLogin({ onlyFor: session.subject }));
     const loss = await this.#revoke(session, token, reason);
     if (session.subject !== "") {
       this.previous = session;
@@ -105,6 +107,7 @@ export class SessionEnding {
     const isReplacing = reason === "replaced";
     const hint = isReplacing && { versionHint: Number.MAX_SAFE_INTEGER };
     const checked = await sessions.validate(token, { touch: false, ...hint });
+    if (isReplacing && checked.kind === "valid") this.latest = checked.session;
     const isRetired = checked.kind === "invalid" && checked.outcome === "rotated" && !checked.ended;
     // A retired token must not end the session that the browser has continued with a newer one.
     if (isReplacing && isRetired && session.subject === "") return "other";

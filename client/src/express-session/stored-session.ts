@@ -54,6 +54,8 @@ export class StoredSession {
   readonly #ending: SessionEnding;
   /** The draft that the authority has, as far as this request knows. */
   #saved: Draft | undefined;
+  /** The data that this request knew of the session that it has ended. */
+  #endedValues: Draft["values"] | undefined;
   /** True if a concurrent request has made this request's change, and delivers the cookie. */
   #isRedundant = false;
   /** The details of the login that this request made, if it made one. */
@@ -117,6 +119,7 @@ export class StoredSession {
   async end(reason: EndReason): Promise<void> {
     const saved = this.#saved;
     await this.#ending.end(reason, saved && subjectIfKnown(saved.values, this.#options) !== "");
+    this.#endedValues = saved?.values ?? this.#endedValues;
     this.#saved = undefined;
     this.#isRedundant = false;
   }
@@ -211,6 +214,21 @@ export class StoredSession {
     return { ...draft, values };
   }
 
+  /**
+   * Applies the changes that the replaced session of the same user received during this request, so
+   * that copied data cannot undo `updateSubject`.
+   */
+  #withLateChanges(draft: Draft, subject: string): Draft {
+    const { latest } = this.#ending;
+    const known = this.#endedValues;
+    if (!this.#options.guardLogin || !known || latest?.subject !== subject) return draft;
+    const { set, remove } = difference(known, textsOf(latest, this.#options));
+    const values = new Map(draft.values);
+    for (const [key, text] of set) if (values.get(key) === known.get(key)) values.set(key, text);
+    for (const key of remove) if (values.get(key) === known.get(key)) values.delete(key);
+    return { ...draft, values };
+  }
+
   async #detailsOf(draft: Draft, subject: string): Promise<LoginDetails> {
     const { login } = this.#options;
     const input = await login?.(decodeValues(draft.values), this.#state.request.native);
@@ -238,14 +256,16 @@ export class StoredSession {
       await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
       return;
     }
-    if (this.#ending.loss !== undefined) {
+    const isOwnRevocation = this.#ending.loss === "revoked" && this.#state.login?.isExplicit;
+    if (this.#ending.loss !== undefined && isOwnRevocation !== true) {
       // No session is created, so data that was copied from an ended session logs nobody in.
       this.#isRedundant = (await this.#ending.findSuccessor(subject)) !== undefined;
       if (this.#isRedundant) return;
       throw new SessionRefusal("revoked");
     }
     const lineage = previous && lineageOf(previous);
-    const allAttributes = toAttributes(draft, { maxIdleMs, ...limits, lineage });
+    const latest = this.#withLateChanges(draft, subject);
+    const allAttributes = toAttributes(latest, { maxIdleMs, ...limits, lineage });
     const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), allAttributes);
     await this.#actions.login(
       { ...terms, subject, attributes, removeAttributes: remove },

@@ -32,7 +32,9 @@ export async function admit<Native>(
   const needsToken = isForgeable && isUnsafe && context.csrfTokens !== undefined;
   const submitted = needsToken ? await submittedCsrfToken(state) : undefined;
 
-  if (context.options.guardLogin?.(request.native)) await takeMarker(state);
+  // Any truthy value selects the request, such as the result of `match`.
+  const isLogin = Boolean(context.options.guardLogin?.(request.native));
+  if (isLogin) await takeMarker(state);
   const { importedId } = state;
   if (importedId !== undefined && !isHandshake) await exchange(state, importedId);
   if (state.token !== undefined) await state.validate();

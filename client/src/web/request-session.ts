@@ -4,7 +4,6 @@ import type { Follow } from "../follow/followers.js";
 import type {
   AuthenticationFacts,
   CreateDetails,
-  GuardedLogin,
   LifetimeOptions,
   RevocationOptions,
   RotateOptions,
@@ -28,16 +27,12 @@ export type Issued = Pick<CreatedSession, "session" | "token" | "recoveryToken">
  */
 export type StartOptions = Omit<CreateDetails, "requestId">;
 
-/**
- * The options of `login`. `authenticatedAtMs` defaults to the current time, and `loginMarker` to the
- * latest marker that this request took.
- */
+/** The options of `login`. `authenticatedAtMs` defaults to the current time. */
 export interface LoginOptions
   extends
     AuthenticationFacts,
     LifetimeOptions,
     SessionData,
-    GuardedLogin,
     Pick<StartOptions, "policy" | "device">,
     Pick<RotateOptions, "removeAttributes"> {
   /** The user who has just authenticated, 1 to 256 bytes. */
@@ -60,6 +55,11 @@ interface LoginMarking {
    * the `issuer` role.
    */
   readonly beginLogin: () => Promise<string>;
+  /**
+   * Makes this request's login use a marker that `beginLogin` returned in an earlier request. Throws
+   * an `InvalidArgumentError` if the marker is missing.
+   */
+  readonly continueLogin: (loginMarker: string) => void;
 }
 
 /**

@@ -6,6 +6,7 @@ import type { Follow } from "../follow/followers.js";
 import type {
   CreateOptions,
   DeviceOptions,
+  GuardedLogin,
   RevocationOptions,
   UpdateOptions,
   WithMaps,
@@ -40,7 +41,6 @@ const LOGIN: Schema<LoginOptions> = {
   notAfterMs: ROTATE.notAfterMs,
   ...SESSION_DATA,
   removeAttributes: ROTATE.removeAttributes,
-  loginMarker: ROTATE.loginMarker,
 };
 
 /**
@@ -107,8 +107,14 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
+  /** @public */
   async beginLogin(): Promise<string> {
-    return await this.#state.beginLogin();
+    return await this.#state.beginLogin({ isExplicit: true });
+  }
+
+  /** @public */
+  continueLogin(loginMarker: string): void {
+    this.#state.login = { marker: Promise.resolve(readArgument(loginMarker, "loginMarker", name)) };
   }
 
   /** `unchanged` has further attributes, for the case that no anonymous session passes them on. */
@@ -121,7 +127,7 @@ export class SessionActions<Native> implements RequestSession {
       const details = {
         authenticatedAtMs: context.clock.wallMs(),
         ...this.#label(),
-        ...(input.loginMarker === undefined && (await this.#marker(subject))),
+        ...(await this.#marker(subject)),
         ...input,
         device: this.#deviceOf(input),
       };
@@ -295,13 +301,13 @@ export class SessionActions<Native> implements RequestSession {
    * Throws if the login should have a marker and has none. Otherwise an attacker could avoid the
    * marker with a spelling of the path that the router accepts and `guardLogin` does not.
    */
-  async #marker(subject: string): Promise<Pick<LoginOptions, "loginMarker">> {
+  async #marker(subject: string): Promise<GuardedLogin> {
     const { login, context } = this.#state;
     if (login !== undefined && (login.onlyFor ?? subject) === subject)
       return { loginMarker: await login.marker };
     if (context.options.guardLogin === undefined) return {};
     throw new Error(
-      "Cannot log the user in: guardLogin does not select this request. Add its route, or call coatcheck.beginLogin() before checking the credentials",
+      "Cannot log the user in: guardLogin does not select this request. Add its route, or call coatcheck.continueLogin() with the marker of the login's first request",
     );
   }
 

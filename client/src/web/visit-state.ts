@@ -41,6 +41,16 @@ const TRANSIENT_REASONS: ReadonlySet<FailureReason> = new Set([
 
 export const NO_TOKEN: Validation = { kind: "invalid", outcome: "no-token" };
 
+/** The marker for a request's login. */
+interface RequestLogin {
+  /** Rejects with a 503 refusal if no marker could be taken. */
+  readonly marker: Promise<string>;
+  /** The only subject that the marker may log in, if there is one. */
+  readonly onlyFor?: string;
+  /** True if the handler took the marker, perhaps after it revoked the request's own session. */
+  readonly isExplicit?: true;
+}
+
 /** One request's token, its latest validation result, and the cookies to set in the response. */
 export class VisitState<Native> {
   readonly context: GateContext<Native>;
@@ -57,8 +67,7 @@ export class VisitState<Native> {
   hasResponded = false;
   /** The label of the sessions that this request starts. */
   label: string | undefined;
-  /** The marker for this request's login. It rejects with a 503 refusal if none could be taken. */
-  login: { readonly marker: Promise<string>; readonly onlyFor: string | undefined } | undefined;
+  login: RequestLogin | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
@@ -138,13 +147,13 @@ export class VisitState<Native> {
     process.nextTick(() => (this.#reusable = undefined));
   }
 
-  /** Takes a new marker for this request's login, of any subject or `onlyFor` one. */
-  beginLogin(onlyFor?: string): Promise<string> {
+  /** Takes a new marker for this request's login. */
+  beginLogin(terms?: Omit<RequestLogin, "marker">): Promise<string> {
     const marker = this.sessions.beginLogin().catch((thrown: unknown) => {
       const cause = toSessionAuthorityError(thrown);
       throw new SessionRefusal("unavailable", { retryAfterMs: cause.retryAfterMs, cause });
     });
-    this.login = { marker, onlyFor };
+    this.login = { marker, ...terms };
     return marker;
   }
 

@@ -1,11 +1,22 @@
 // guarantee/fault/login-marker.test.ts races Passport's login against a reset.
 
+import { promisify } from "node:util";
+
+import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
-import { call, changing, openShop } from "./shop.js";
+import { call, changing, openShop, pause, renew } from "./shop.js";
+
+const GUARDED = { guardLogin: ({ path }: Request) => path === "/login" };
+
+function logIn(request: Request): Promise<void> {
+  return promisify((done: (error?: Error) => void) => {
+    request.login({ id: 7 }, done);
+  })();
+}
 
 async function start() {
-  const shop = await openShop({ guardLogin: ({ path }) => path === "/login" }, (app) => {
+  const shop = await openShop(GUARDED, (app) => {
     app.get(
       "/renew",
       changing(async (request) => {
@@ -54,3 +65,68 @@ it("sees a key that updateSubject has changed in all sessions", async () => {
 
   await expect.poll(async () => (await visitor.open()).theme).toBe("light");
 });
+
+it("applies updateSubject to the data that a regeneration has copied", async () => {
+  const slow = pause();
+  const { visitor, sessions } = await openShop(GUARDED, (app) => {
+    app.get("/renew", slow.handler, changing(renew));
+  });
+  await visitor.logIn(7);
+  await visitor.open("/set?theme=admin&cart=full");
+  const renewed = visitor.open("/renew");
+  await slow.reached;
+
+  await sessions.updateSubject(7, { set: { theme: "guest" }, remove: ["cart"] });
+  slow.release();
+
+  const { user, theme, cart } = await renewed;
+  expect({ user, theme, cart }).toEqual({ user: { id: 7 }, theme: "guest", cart: undefined });
+});
+
+it.each([
+  ["/reset?own", "302", 1],
+  ["/reset", "401", 0],
+])("at %s, a login after its own session's revocation gives %s", async (path, status, count) => {
+  const shop = await openShop(GUARDED, (app) => {
+    app.get(
+      "/reset",
+      changing(async (request) => {
+        await shop.sessions.revokeSubject(7);
+        if ("own" in request.query) await request.coatcheck.beginLogin();
+        await logIn(request);
+      }),
+    );
+  });
+  await shop.visitor.logIn(7);
+
+  expect(await shop.visitor.read(path)).toMatch(new RegExp(`^${status} `));
+  expect((await shop.sessions.list(7)).sessions).toHaveLength(count);
+});
+
+it.each([
+  [false, "/code", "302"],
+  [true, "/code", "401"],
+  [false, "/code?forgets", "500"],
+])(
+  "a Passport login in two steps (reset between: %s) at %s gives %s",
+  async (resets, path, status) => {
+    const { visitor, sessions } = await openShop(GUARDED, (app) => {
+      app.get(
+        "/password",
+        changing(async (request) => (request.session.cart = await request.coatcheck.beginLogin())),
+      );
+      app.get(
+        "/code",
+        changing(async (request) => {
+          if (!("forgets" in request.query))
+            request.coatcheck.continueLogin(request.session.cart as string);
+          await logIn(request);
+        }),
+      );
+    });
+    await visitor.open("/password");
+    if (resets) await sessions.revokeSubject(7);
+
+    expect(await visitor.read(path)).toMatch(new RegExp(`^${status} `));
+  },
+);

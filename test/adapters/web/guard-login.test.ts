@@ -45,10 +45,17 @@ describe("a guarded login", () => {
     await browser.post(async (c) => (loginMarker = await c.beginLogin()));
     await sessions.revokeSubject("ada");
 
-    expect((await browser.logIn({ loginMarker })).is).toBe("401 revoked");
-    expect((await browser.logIn({ subject: "bob", loginMarker })).is).toBe("200 bob");
+    async function finish(subject: string): Promise<string> {
+      const { is } = await browser.post(async (c) => {
+        c.continueLogin(loginMarker);
+        await c.login({ subject });
+      });
+      return is;
+    }
+
+    expect([await finish("ada"), await finish("bob")]).toEqual(["401 revoked", "200 bob"]);
     clock.shiftMs += 601_000;
-    expect((await browser.logIn({ subject: "bob", loginMarker })).is).toBe("401 expired-absolute");
+    expect(await finish("bob")).toBe("401 expired-absolute");
   });
 
   it("is unavailable if the request got no marker, even once the authority is back", async () => {
