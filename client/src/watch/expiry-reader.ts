@@ -52,7 +52,11 @@ export class ExpiryReader {
     });
   }
 
-  /** Reads on. Call it whenever the consumer starts to wait, also after an empty delivery. */
+  /**
+   * Reads on. Call it whenever the consumer starts to wait, also after an empty delivery.
+   *
+   * @public
+   */
   start(): void {
     if (!this.#isStarting) this.#log.start();
     if (this.#isBusy || !(this.#isStarting || this.#logState === "connected")) return;
@@ -60,11 +64,16 @@ export class ExpiryReader {
     inBackground(() => this.#poll()).then(this.#onPages, this.#onFailure);
   }
 
-  /** Closes the log's stream until the next `start`. A poll in flight still delivers its events. */
+  /**
+   * Closes the log's stream until the next `start`. A poll in flight still delivers its events.
+   *
+   * @public
+   */
   stop(): void {
     this.#log.stop();
   }
 
+  /** @public */
   close(): void {
     this.#closing.abort();
     this.#timer?.cancel();

@@ -76,9 +76,9 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
     const { session } = await api.create({ tenantId });
     await api.update({ sessionId: session?.sessionId ?? "", set: new Map([["plan", "gold"]]) });
   },
-  updateSubjectSessions: async ({ sessions }, tenantId) => {
+  updateSubjectSessions: async ({ client }, tenantId) => {
     const request = UpdateSubjectSessionsRequest.create({ tenantId, subject: "nobody" });
-    await invoke(sessions.updateSubjectSessions.bind(sessions), request);
+    await invoke(client.updateSubjectSessions.bind(client), request);
   },
   rotateSession: async (api, tenantId) => {
     const { token } = await api.create({ tenantId });

@@ -82,6 +82,22 @@ interface ClockDependentRules {
   readonly rotate: RuleTable<RotateSessionRequest>;
 }
 
+const ROTATE_CROSS_FIELD_RULES: RuleTable<RotateSessionRequest> = [
+  onlyForNewSession("policy", (req) => req.policy === ""),
+  onlyForNewSession("lifetime", (req) => req.lifetime === undefined),
+  onlyForNewSession("device", (req) => req.device === undefined),
+  onlyForNewSession("attributes", (req) => req.attributes.size === 0),
+  onlyForNewSession("remove_attributes", (req) => req.removeAttributes.length === 0),
+  onlyForNewSession("private_attributes", (req) => req.privateAttributes.size === 0),
+  onlyForNewSession("provider", (req) => req.provider === undefined),
+  onlyForNewSession("label", (req) => req.label === ""),
+  onlyForNewSession("login_marker", (req) => req.loginMarker === ""),
+  forbiddenIfPeriodic("bind_subject", (req) => req.bindSubject === ""),
+  forbiddenIfPeriodic("aal", (req) => req.aal === 0),
+  forbiddenIfPeriodic("amr", (req) => req.amr.length === 0),
+  forbiddenIfPeriodic("authenticated_at", (req) => req.authenticatedAt === undefined),
+];
+
 /** Builds the rules of CreateSession and RotateSession, which check timestamps against `nowMs`. */
 export function clockDependentRules(nowMs: () => number): ClockDependentRules {
   return {
@@ -138,21 +154,7 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
         label: [freeText("label", (req) => req.label, LABEL_BOUNDS)],
         loginMarker: [LOGIN_MARKER_RULE],
       },
-      [
-        onlyForNewSession("policy", (req) => req.policy === ""),
-        onlyForNewSession("lifetime", (req) => req.lifetime === undefined),
-        onlyForNewSession("device", (req) => req.device === undefined),
-        onlyForNewSession("attributes", (req) => req.attributes.size === 0),
-        onlyForNewSession("remove_attributes", (req) => req.removeAttributes.length === 0),
-        onlyForNewSession("private_attributes", (req) => req.privateAttributes.size === 0),
-        onlyForNewSession("provider", (req) => req.provider === undefined),
-        onlyForNewSession("label", (req) => req.label === ""),
-        onlyForNewSession("login_marker", (req) => req.loginMarker === ""),
-        forbiddenIfPeriodic("bind_subject", (req) => req.bindSubject === ""),
-        forbiddenIfPeriodic("aal", (req) => req.aal === 0),
-        forbiddenIfPeriodic("amr", (req) => req.amr.length === 0),
-        forbiddenIfPeriodic("authenticated_at", (req) => req.authenticatedAt === undefined),
-      ],
+      ROTATE_CROSS_FIELD_RULES,
     ),
   };
 }
