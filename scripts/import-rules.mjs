@@ -15,7 +15,7 @@ const TABLE = {
     "telemetry/tracing": "",
     store: "base session store/commands telemetry/tracing",
     "session/codec": "session session/rules store/commands telemetry/tracing store",
-    "store/memory/audit": "store/commands store",
+    "store/memory/audit": "base store/commands store",
     "store/memory/partition": "base session session/rules store/commands store store/memory/audit",
     "store/memory": "base session session/rules store/commands store store/memory/partition",
     "store/redis/scripts": "session store/commands",

@@ -1,3 +1,4 @@
+import { countLeading } from "../../../base/binary-search.js";
 import {
   AUDIT_READ_MAX,
   AUDIT_SCAN_MAX,
@@ -197,16 +198,5 @@ function matches(entry: AuditEntry, filter: AuditFilter | undefined): boolean {
 }
 
 function countBefore(entries: readonly StoredEntry[], before: AuditOffset): number {
-  let low = 0;
-  let high = entries.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const offset = entries[middle]?.entry.offset;
-    if (offset !== undefined && encodeOffset(offset) < encodeOffset(before)) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  return low;
+  return countLeading(entries, ({ entry }) => encodeOffset(entry.offset) < encodeOffset(before));
 }

@@ -1,3 +1,4 @@
+import { countLeading } from "../../../base/binary-search.js";
 import type { RevocationEvent } from "../../../session/event.js";
 import { compareRevisions, type Revision } from "../../../session/revision.js";
 import { decideResume, type Fork } from "../../../session/rules/resume.js";
@@ -116,17 +117,6 @@ export class MemoryLog {
    * thousands of events behind.
    */
   #indexAfter(position: Revision): number {
-    let low = 0;
-    let high = this.#events.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const revision = this.#events[middle]?.revision;
-      if (revision !== undefined && compareRevisions(revision, position) <= 0) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return low;
+    return countLeading(this.#events, ({ revision }) => compareRevisions(revision, position) <= 0);
   }
 }

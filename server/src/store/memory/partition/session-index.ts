@@ -1,3 +1,4 @@
+import { countLeading } from "../../../base/binary-search.js";
 import type { ListCursor } from "../../commands/read-sessions.js";
 import type { MemoryRecord } from "./memory-record.js";
 
@@ -98,18 +99,7 @@ export class SubjectIndex {
 
   /** Returns the array index of the first entry at or after a cursor. */
   #indexFrom(cursor: ListCursor): number {
-    let low = 0;
-    let high = this.#entries.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const entry = this.#entries[middle];
-      if (entry !== undefined && compareCursors(entry, cursor) < 0) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return low;
+    return countLeading(this.#entries, (entry) => compareCursors(entry, cursor) < 0);
   }
 }
 
