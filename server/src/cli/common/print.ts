@@ -219,7 +219,9 @@ export function durationMs(duration: Duration | undefined): number | undefined {
 }
 
 /** Formats a revision as `partition/generation-sequence`. */
-export function revisionText(revision: Revision | undefined): string {
+export function revisionText(
+  revision: Record<keyof Revision, number | bigint> | undefined,
+): string {
   return revision === undefined
     ? ""
     : `${revision.partition}/${revision.generation}-${revision.sequence}`;

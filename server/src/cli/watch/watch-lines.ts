@@ -1,13 +1,6 @@
-import type {
-  EventTarget,
-  ExpiredEvent,
-  GapEvent,
-  GapReason,
-  LogEvent,
-  Revision,
-} from "@coatcheck/client";
+import type { EventTarget, ExpiredEvent, GapEvent, GapReason, LogEvent } from "@coatcheck/client";
 
-import type { Printer, Row } from "../common/print.js";
+import { type Printer, revisionText, type Row } from "../common/print.js";
 
 const CANNOT_RESUME = "the authority cannot resume from the last log position";
 const REJECTED =
@@ -112,10 +105,6 @@ function targetText(target: EventTarget): string {
 
 function timeText(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : new Date(ms).toISOString();
-}
-
-function revisionText({ partition, generation, sequence }: Revision): string {
-  return `${partition}/${generation}-${sequence}`;
 }
 
 function snakeCase(name: string): string {
