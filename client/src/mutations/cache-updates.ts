@@ -1,3 +1,5 @@
+import type { EventTarget } from "../base/event.js";
+import type { Revision } from "../base/revision.js";
 import type { SessionEnd } from "../base/session.js";
 import { isSessionId } from "../base/token.js";
 import type { OwnMutation } from "../cache/mutation-applier.js";
@@ -125,23 +127,7 @@ export function updatesAfterRevokeSubject(
     return [{ kind: "subject-uncertain", tenantId, subject, revision }];
   }
   const exemptSessionIds = scope.kind === "except" ? [scope.sessionId] : [];
-  return [
-    {
-      kind: "cutoff",
-      event: {
-        revision,
-        eventId: "",
-        kind: "revoked",
-        trigger: undefined,
-        target: { kind: "subject", subject, except: exemptSessionIds },
-        cutoff: revision,
-        tenantId,
-        reason: call.reason,
-        initiatingEntity: call.initiatingEntity,
-        revokedAtMs: undefined,
-      },
-    },
-  ];
+  return [cutoffOf(call, { kind: "subject", subject, except: exemptSessionIds }, revision)];
 }
 
 /**
@@ -153,24 +139,33 @@ export function updatesAfterRevokeTenant(
   call: RevokeTenantCall,
   { revisions }: Pick<RevokeTenantReply, "revisions">,
 ): readonly OwnMutation[] {
-  const { tenantId, clientId, createdBeforeMs, reason, initiatingEntity } = call;
+  const { tenantId, clientId, createdBeforeMs } = call;
   if (call.dryRun) return [];
   if (createdBeforeMs !== undefined) return [{ kind: "tenant-uncertain", tenantId, revisions }];
-  return revisions.map((revision) => ({
+  const target = { kind: "tenant", clientId, createdBeforeMs } as const;
+  return revisions.map((revision) => cutoffOf(call, target, revision));
+}
+
+function cutoffOf(
+  { tenantId, reason, initiatingEntity }: RevokeSubjectCall | RevokeTenantCall,
+  target: EventTarget,
+  revision: Revision,
+): OwnMutation {
+  return {
     kind: "cutoff",
     event: {
       revision,
       eventId: "",
       kind: "revoked",
       trigger: undefined,
-      target: { kind: "tenant", clientId, createdBeforeMs },
+      target,
       cutoff: revision,
       tenantId,
       reason,
       initiatingEntity,
       revokedAtMs: undefined,
     },
-  }));
+  };
 }
 
 function sessionEndFor(reason: SessionEnd["reason"]): SessionEnd {
