@@ -2,7 +2,6 @@ import { hash } from "node:crypto";
 
 import { call } from "#server/cli/common/connection.js";
 import { loadScript, SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.js";
-import { BatchValidateSessionsRequest } from "@coatcheck/proto";
 
 import type { SeededSession } from "../runner/seed.js";
 import type { BenchRedis } from "../runner/servers.js";
@@ -25,16 +24,11 @@ export async function captureValidation(
   { connection, redis }: BenchInstance,
   requested: readonly SeededSession[],
 ): Promise<ScriptCall> {
-  const client = connection.sessions;
   const items = requested.map(validateRequestFor);
   async function validate(): Promise<unknown> {
     return items.length === 1 && items[0]
-      ? await call(connection, client.validateSession.bind(client), items[0])
-      : await call(
-          connection,
-          client.batchValidateSessions.bind(client),
-          BatchValidateSessionsRequest.create({ items }),
-        );
+      ? await call(connection, "validateSession", items[0])
+      : await call(connection, "batchValidateSessions", { items });
   }
   // The first call on a connection may carry the source.
   await validate();

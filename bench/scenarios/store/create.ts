@@ -2,7 +2,7 @@ import { randomBytes, randomUUID } from "node:crypto";
 
 import { call } from "#server/cli/common/connection.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
-import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
+import { CreateSessionRequest } from "@coatcheck/proto";
 
 import { type BenchInstance, startInstance } from "../../load/instance.js";
 import { interleave } from "../../runner/rounds.js";
@@ -102,7 +102,6 @@ async function logIn(
   evictions: number,
 ): Promise<number> {
   const { connection } = instance;
-  const create = connection.sessions.createSession.bind(connection.sessions);
   const queue = subjects.values();
   async function work(): Promise<void> {
     for (const subject of queue) {
@@ -114,7 +113,7 @@ async function logIn(
         requestId: randomUUID(),
         retrySecret: randomBytes(32),
       });
-      const { evicted }: CreateSessionResponse = await call(connection, create, request);
+      const { evicted } = await call(connection, "createSession", request);
       if (evicted.length !== evictions) {
         throw new Error(`The run is invalid: a login evicted ${evicted.length} sessions`);
       }

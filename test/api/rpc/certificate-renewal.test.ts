@@ -31,9 +31,8 @@ async function start(isMutual = true) {
 /** Opens the connection of a command, and returns a function that makes a call on it. */
 function command(options: Parameters<typeof connect>[0]): () => Promise<unknown> {
   const connection = deployment.use(connect(options));
-  const { sessions } = connection;
   const request = ListSessionsRequest.create({ tenantId: "acme", subject: "ada" });
-  return () => call(connection, sessions.listSessions.bind(sessions), request);
+  return () => call(connection, "listSessions", request);
 }
 
 describe("an expired client certificate", () => {

@@ -79,7 +79,7 @@ export async function importedCookie({ authorityLink }: Backend): Promise<string
   const items = [{ foreignId, session: { subject: randomUUID() } }];
   await call(
     connection,
-    connection.sessions.importSessions.bind(connection.sessions),
+    "importSessions",
     ImportSessionsRequest.create({ tenantId: "acme", items }),
   );
   connection.close();

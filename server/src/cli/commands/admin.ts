@@ -1,8 +1,6 @@
 import {
-  GetStatsRequest,
-  ListWatchersRequest,
+  type GetStatsRequest,
   type PeriodStats,
-  ReapSessionsRequest,
   RevocationReason,
   ValidationOutcome,
   type Watcher,
@@ -79,8 +77,7 @@ export function addAdminCommands(program: Command, run: Runner): void {
 }
 
 async function printStats({ connection, print }: CommandContext): Promise<void> {
-  const getStats = connection.admin.getStats.bind(connection.admin);
-  const stats = await call(connection, getStats, GetStatsRequest.create());
+  const stats = await call(connection, "getStats", {});
   const outcomes: Record<string, number> = {};
   for (const { outcome, count } of stats.outcomes) {
     outcomes[`outcome_${enumName(ValidationOutcome, outcome)}`] = Number(count);
@@ -105,8 +102,7 @@ async function printPeriod(
   { connection, print }: CommandContext,
   request: GetStatsRequest,
 ): Promise<void> {
-  const getStats = connection.admin.getStats.bind(connection.admin);
-  const { period, days, activeSessions } = await call(connection, getStats, request);
+  const { period, days, activeSessions } = await call(connection, "getStats", request);
   if (period === undefined) {
     throw new CommandError(
       EXIT.failed,
@@ -160,12 +156,11 @@ function viewPeriod(stats: PeriodStats): Row {
 }
 
 async function reap({ connection, print }: CommandContext, isOnce: boolean): Promise<void> {
-  const reapSessions = connection.admin.reapSessions.bind(connection.admin);
   let removed = 0;
   let more = true;
   await runBulk({
     step: async () => {
-      const round = await call(connection, reapSessions, ReapSessionsRequest.create());
+      const round = await call(connection, "reapSessions", {});
       removed += Number(round.removed);
       ({ more } = round);
       return more && !isOnce;
@@ -178,11 +173,10 @@ async function reap({ connection, print }: CommandContext, isOnce: boolean): Pro
 }
 
 async function printWatchers({ connection, print }: CommandContext): Promise<void> {
-  const list = connection.admin.listWatchers.bind(connection.admin);
   const watchers: Watcher[] = [];
   let pageToken = "";
   do {
-    const page = await call(connection, list, ListWatchersRequest.create({ pageToken }));
+    const page = await call(connection, "listWatchers", { pageToken });
     watchers.push(...page.watchers);
     pageToken = page.nextPageToken;
   } while (pageToken !== "");

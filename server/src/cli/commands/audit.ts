@@ -1,7 +1,7 @@
 import {
   type AuditEvent,
   InitiatingEntity,
-  ListAuditEventsRequest,
+  type ListAuditEventsRequest,
   RevocationReason,
 } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
@@ -49,11 +49,10 @@ async function printEvents(
   { connection, print }: CommandContext,
   options: AuditOptions,
 ): Promise<void> {
-  const list = connection.admin.listAuditEvents.bind(connection.admin);
   const rows: Row[] = [];
   let pageToken = "";
   do {
-    const request = ListAuditEventsRequest.create({
+    const page = await call(connection, "listAuditEvents", {
       tenantId: options.tenant,
       subject: options.subject,
       sessionId: options.session,
@@ -61,7 +60,6 @@ async function printEvents(
       pageSize: Math.min(PAGE_SIZE_MAX, options.limit - rows.length),
       pageToken,
     });
-    const page = await call(connection, list, request);
     rows.push(...page.events.map(viewEvent));
     pageToken = page.nextPageToken;
   } while (pageToken !== "" && rows.length < options.limit);

@@ -141,11 +141,10 @@ async function importSessions(context: CommandContext, job: ImportJob): Promise<
   }
   const isComparing = job.compare === true;
   const request = { tenantId: job.tenantId, dryRun: isComparing || job.dryRun === true };
-  const method = connection.sessions.importSessions.bind(connection.sessions);
   const unmatchedIds = isComparing ? await findImported(context, job) : new Set<string>();
   const activeImportedCount = unmatchedIds.size;
   async function send(items: ForeignSession[]) {
-    const { results } = await call(connection, method, { ...request, items });
+    const { results } = await call(connection, "importSessions", { ...request, items });
     for (const { sessionId } of results) unmatchedIds.delete(sessionId);
     return results;
   }
@@ -270,7 +269,6 @@ async function findImported(
   { connection }: CommandContext,
   { tenantId, origin }: ImportJob,
 ): Promise<Set<string>> {
-  const search = connection.admin.findSessions.bind(connection.admin);
   const request = FindSessionsRequest.create({
     tenantId,
     origin,
@@ -280,7 +278,7 @@ async function findImported(
   const ids = new Set<string>();
   let pageToken = "";
   do {
-    const page = await call(connection, search, { ...request, pageToken });
+    const page = await call(connection, "findSessions", { ...request, pageToken });
     for (const { sessionId, replacesSessionId } of page.sessions) {
       // A login or recovery keeps the origin but creates a new session id, which no import returns.
       if (replacesSessionId === "") ids.add(sessionId);

@@ -1,8 +1,4 @@
-import {
-  GetStatsRequest,
-  RevokeAllSessionsRequest,
-  SetIncidentModeRequest,
-} from "@coatcheck/proto";
+import { RevokeAllSessionsRequest, SetIncidentModeRequest } from "@coatcheck/proto";
 import { type Command, InvalidArgumentError } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
@@ -90,8 +86,7 @@ function addRevokeAll(incident: Command, run: Runner): void {
         requestId,
         propagation,
       });
-      const revokeAll = connection.admin.revokeAllSessions.bind(connection.admin);
-      const reply = await call(connection, revokeAll, request);
+      const reply = await call(connection, "revokeAllSessions", request);
       print.one({
         partitions: reply.revisions.length,
         ...viewPropagation(reply),
@@ -105,8 +100,7 @@ function addRevokeAll(incident: Command, run: Runner): void {
  * earlier or later.
  */
 async function printIncident({ connection, print }: CommandContext): Promise<void> {
-  const getStats = connection.admin.getStats.bind(connection.admin);
-  const { incident } = await call(connection, getStats, GetStatsRequest.create());
+  const { incident } = await call(connection, "getStats", {});
   print.one({
     running: incident !== undefined,
     max_staleness_ms: durationMs(incident?.maxStaleness),
@@ -127,8 +121,7 @@ async function setIncident(
     stopCreating: options.stopCreating === true,
     lasts: millisToDuration(options.lasts),
   });
-  const setMode = connection.admin.setIncidentMode.bind(connection.admin);
-  const reply = await call(connection, setMode, request);
+  const reply = await call(connection, "setIncidentMode", request);
   print.one({
     running: reply.endsAt !== undefined,
     ends_at: instantText(reply.endsAt),

@@ -1,5 +1,4 @@
 import {
-  BatchRevokeSessionsRequest,
   FindSessionsRequest,
   RevokeTenantSessionsRequest,
   type RevokeTenantSessionsResponse,
@@ -195,13 +194,15 @@ async function reencrypt(
   { connection, print }: CommandContext,
   options: ReencryptOptions,
 ): Promise<void> {
-  const rewrite = connection.admin.reencryptSessions.bind(connection.admin);
   const total = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
   let pageToken = options.resume;
   let pages = 0;
   await runBulk({
     step: async () => {
-      const page = await call(connection, rewrite, { keyId: options.to ?? "", pageToken });
+      const page = await call(connection, "reencryptSessions", {
+        keyId: options.to ?? "",
+        pageToken,
+      });
       total.rewritten += page.rewritten;
       total.unchanged += page.unchanged;
       total.unreadable += page.unreadable;
@@ -234,7 +235,6 @@ async function reencrypt(
 }
 
 async function find({ connection, print }: CommandContext, options: FindOptions): Promise<void> {
-  const search = connection.admin.findSessions.bind(connection.admin);
   const states: Readonly<Record<string, SessionState>> = SessionState;
   const found = new Map<string, Session>();
   let pageToken = "";
@@ -251,7 +251,7 @@ async function find({ connection, print }: CommandContext, options: FindOptions)
       pageSize: Math.min(BATCH_MAX, options.limit - found.size),
       pageToken,
     });
-    const page = await call(connection, search, request);
+    const page = await call(connection, "findSessions", request);
     // An authority of an earlier release ignores the subject, and returns everybody's sessions.
     for (const session of page.sessions.filter((each) => matchesFilter(each, request))) {
       found.set(session.sessionId, session);
@@ -301,7 +301,6 @@ async function revokeTenant(
   tenantId: string,
   options: TenantOptions,
 ): Promise<void> {
-  const revoke = connection.sessions.revokeTenantSessions.bind(connection.sessions);
   const request = RevokeTenantSessionsRequest.create({
     tenantId,
     clientId: options.client,
@@ -313,7 +312,7 @@ async function revokeTenant(
   const isFiltered = options.client !== "" || options.createdBefore !== undefined;
   let counted: RevokeTenantSessionsResponse | undefined;
   if (options.dryRun === true || options.yes !== true) {
-    counted = await call(connection, revoke, dryRun);
+    counted = await call(connection, "revokeTenantSessions", dryRun);
     const { matchedEstimate, sampled } = counted;
     if (options.dryRun === true) {
       print.one({ tenant_id: tenantId, matched: Number(matchedEstimate), is_estimate: sampled });
@@ -325,9 +324,9 @@ async function revokeTenant(
     });
   } else if (isFiltered) {
     // A failed count must not prevent the revocation.
-    counted = await call(connection, revoke, dryRun).catch(() => undefined);
+    counted = await call(connection, "revokeTenantSessions", dryRun).catch(() => undefined);
   }
-  const reply = await call(connection, revoke, request);
+  const reply = await call(connection, "revokeTenantSessions", request);
   print.one({
     tenant_id: tenantId,
     revoked_estimate: Number(reply.matchedEstimate),
@@ -362,7 +361,6 @@ async function revokeListed(
   }
   const sessionIds = readSessionIds(file);
   if (options.yes !== true) await confirmCount(BigInt(sessionIds.length));
-  const revoke = connection.admin.batchRevokeSessions.bind(connection.admin);
   const { reason, reasonUser, reasonAdmin, propagation, requestId } = causeFields(options);
   const cause = { reason, reasonUser, reasonAdmin, propagation, requestId };
   const total = { revoked: 0, already_revoked: 0, not_found: 0 };
@@ -373,7 +371,7 @@ async function revokeListed(
       const batch = sessionIds.slice(processedCount, processedCount + BATCH_MAX);
       if (batch.length === 0) return false;
       const request = { tenantId: options.tenant, sessionIds: batch, ...cause };
-      const reply = await call(connection, revoke, BatchRevokeSessionsRequest.create(request));
+      const reply = await call(connection, "batchRevokeSessions", request);
       total.revoked += reply.revoked;
       total.already_revoked += reply.alreadyRevoked;
       total.not_found += reply.notFound;

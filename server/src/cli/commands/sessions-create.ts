@@ -84,19 +84,10 @@ async function createWhenReady(
 ): Promise<CreateSessionResponse> {
   const endsAtMs = systemClock.monotonicMs() + waitMs;
   for (let attempt = 1; ; attempt += 1) {
-    const last: { error: ServiceError | null } = { error: null };
     try {
-      return await call<CreateSessionRequest, CreateSessionResponse>(
-        connection,
-        (...[message, metadata, options, done]) =>
-          connection.sessions.createSession(message, metadata, options, (error, reply) => {
-            last.error = error;
-            done(error, reply);
-          }),
-        request,
-      );
+      return await call(connection, "createSession", request);
     } catch (error) {
-      if (!mayBeStarting(last.error) || systemClock.monotonicMs() >= endsAtMs) throw error;
+      if (!mayBeStarting(error) || systemClock.monotonicMs() >= endsAtMs) throw error;
     }
     if (attempt === 1) process.stderr.write("Waiting for the authority to become ready\n");
     await sleep(RETRY_MS);
@@ -104,9 +95,10 @@ async function createWhenReady(
 }
 
 /** False for a failure that waiting does not fix, such as a rejected certificate. */
-function mayBeStarting(error: ServiceError | null): boolean {
-  if (error?.code !== status.UNAVAILABLE) return false;
-  const failure = connectionFailureOf(error.details);
+function mayBeStarting(error: unknown): boolean {
+  const { cause } = error as { cause?: ServiceError };
+  if (cause?.code !== status.UNAVAILABLE) return false;
+  const failure = connectionFailureOf(cause.details);
   return failure === undefined || failure === "connection-refused" || failure === "connection-lost";
 }
 

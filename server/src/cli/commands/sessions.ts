@@ -1,12 +1,10 @@
 import {
-  GetSessionRequest,
   InitiatingEntity,
-  ListSessionsRequest,
   Propagation,
   RevocationReason,
-  RevokeSessionRequest,
+  type RevokeSessionRequest,
   type RevokeSessionResponse,
-  RevokeSubjectSessionsRequest,
+  type RevokeSubjectSessionsRequest,
   type Session,
   SessionState,
 } from "@coatcheck/proto";
@@ -87,8 +85,7 @@ export function addSessionCommands(program: Command, run: Runner): Command {
         let pageToken = "";
         do {
           const request = { tenantId, subject, deviceId: device, pageSize: PAGE_SIZE, pageToken };
-          const list = connection.sessions.listSessions.bind(connection.sessions);
-          const page = await call(connection, list, ListSessionsRequest.create(request));
+          const page = await call(connection, "listSessions", request);
           rows.push(...page.sessions.map(viewSession));
           pageToken = page.nextPageToken;
         } while (pageToken !== "");
@@ -101,12 +98,9 @@ export function addSessionCommands(program: Command, run: Runner): Command {
     .argument(...SESSION_ID)
     .action(async (sessionId: string) => {
       await run(async ({ connection, print }) => {
-        const get = connection.sessions.getSession.bind(connection.sessions);
-        const { session, usage } = await call(
-          connection,
-          get,
-          GetSessionRequest.create({ sessionId: sessionId.trim() }),
-        );
+        const { session, usage } = await call(connection, "getSession", {
+          sessionId: sessionId.trim(),
+        });
         if (session === undefined) return;
         print.one({
           ...viewSession(session),
@@ -129,12 +123,10 @@ function addRevoke(sessions: Command, run: Runner): void {
   ).action(async (text: string, options: CauseOptions) => {
     const sessionId = text.trim();
     await run(async ({ connection, print }) => {
-      const revoke = connection.sessions.revokeSession.bind(connection.sessions);
-      const request = RevokeSessionRequest.create({
+      const reply = await call(connection, "revokeSession", {
         target: { $case: "sessionId", value: sessionId },
         ...causeFields(options),
       });
-      const reply = await call(connection, revoke, request);
       if (!reply.found) {
         throw new CommandError(EXIT.failed, `Session ${sessionId} was not found.`);
       }
@@ -164,14 +156,12 @@ function addRevokeSubject(sessions: Command, run: Runner): void {
       .option("--device <device-id>", "revoke only sessions with this device id"),
   ).action(async (tenantId: string, subject: string, options: SubjectOptions) => {
     await run(async ({ connection, print }) => {
-      const revoke = connection.sessions.revokeSubjectSessions.bind(connection.sessions);
-      const request = RevokeSubjectSessionsRequest.create({
+      const reply = await call(connection, "revokeSubjectSessions", {
         tenantId,
         subject,
         scope: scopeOf(options),
         ...causeFields(options),
       });
-      const reply = await call(connection, revoke, request);
       print.one({
         subject,
         revoked_estimate: Number(reply.revokedCountEstimate),

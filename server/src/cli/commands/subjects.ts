@@ -63,13 +63,12 @@ export function addSubjectCommands(program: Command, run: Runner): void {
 }
 
 async function exportSubject({ connection }: CommandContext, user: Subject): Promise<void> {
-  const read = connection.admin.exportSubject.bind(connection.admin);
   const sessions = new Map<string | undefined, ExportedSession>();
   const events: Row[] = [];
   let pageToken = "";
   try {
     do {
-      const page = await call(connection, read, { ...user, pageToken });
+      const page = await call(connection, "exportSubject", { ...user, pageToken });
       for (const exported of page.sessions) sessions.set(exported.session?.sessionId, exported);
       events.push(...page.auditEvents.map(viewEvent));
       pageToken = page.nextPageToken;
@@ -138,12 +137,14 @@ async function eraseSubject(
     // A failover to a Redis replica that lacks the deletions would bring the records back.
     propagation: Propagation.REPLICATED,
   });
-  const erase = connection.admin.eraseSubject.bind(connection.admin);
   const total = { sessions_erased: 0, newer_sessions: 0 };
   let page = EraseSubjectResponse.create();
   await runBulk({
     step: async () => {
-      page = await call(connection, erase, { ...request, pageToken: page.nextPageToken ?? "" });
+      page = await call(connection, "eraseSubject", {
+        ...request,
+        pageToken: page.nextPageToken ?? "",
+      });
       total.sessions_erased += Number(page.sessionsErased);
       total.newer_sessions += Number(page.newerSessions);
       showProgress(`${total.sessions_erased} sessions erased`, total.sessions_erased);

@@ -4,8 +4,6 @@ import {
   SessionServiceClient,
 } from "@coatcheck/proto";
 import {
-  type CallOptions,
-  type ClientUnaryCall,
   makeGenericClientConstructor,
   type Metadata,
   type ServiceDefinition,
@@ -14,6 +12,12 @@ import {
 } from "@grpc/grpc-js";
 
 import { sleep, systemClock } from "../../base/clock.js";
+import {
+  type RequestOf,
+  type ResponseOf,
+  startUnary,
+  type UnaryName,
+} from "../../transport/unary-methods.js";
 import { retryAfterMs, toCommandError } from "./call-error.js";
 import {
   type ConnectionOptions,
@@ -36,16 +40,6 @@ export interface Connection {
   readonly metadata: Metadata;
   close(): void;
 }
-
-/** A unary method of a generated client, in the overload with metadata and call options. */
-type UnaryMethod<Request, Response> = (
-  ...call: [
-    request: Request,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: Response) => void,
-  ]
-) => ClientUnaryCall;
 
 /**
  * Reconnects within a second instead of grpc-js's two minutes, because an operator is waiting. HTTP
@@ -100,33 +94,35 @@ function rebuildWithServerGrpc<Class extends { service: ServiceDefinition; servi
 }
 
 /**
- * Calls a unary method, and throws a `CommandError` if it fails. A RESOURCE_EXHAUSTED error that
- * carries a retry delay is retried after that delay, within the original deadline.
+ * Calls a unary method. If it fails, it throws a `CommandError` whose `cause` is the gRPC error. A
+ * RESOURCE_EXHAUSTED error that carries a retry delay is retried after that delay, within the
+ * original deadline.
  */
-export async function call<Request, Response>(
-  { metadata, target, isPlaintext }: Pick<Connection, "metadata" | "target" | "isPlaintext">,
-  method: UnaryMethod<Request, Response>,
-  request: Request,
-): Promise<Response> {
+export async function call<Name extends UnaryName>(
+  connection: Connection,
+  name: Name,
+  request: RequestOf<Name>,
+): Promise<ResponseOf<Name>> {
+  const { metadata, target, isPlaintext } = connection;
   const deadline = systemClock.wallMs() + COMMAND_DEADLINE_MS;
   for (;;) {
-    const { error, response } = await new Promise<CallResult<Response>>((resolve) => {
-      method(request, metadata, { deadline }, (failure, reply) => {
+    const { error, response } = await new Promise<CallResult<Name>>((resolve) => {
+      startUnary(connection, name, request, metadata, { deadline }, (failure, reply) => {
         resolve({ error: failure, response: reply });
       });
     });
     if (error === null) return response;
     const pauseMs = error.code === status.RESOURCE_EXHAUSTED ? retryAfterMs(error) : undefined;
     if (pauseMs === undefined || systemClock.wallMs() + pauseMs >= deadline) {
-      throw toCommandError(error, target, isPlaintext);
+      throw Object.assign(toCommandError(error, target, isPlaintext), { cause: error });
     }
     await sleep(pauseMs);
   }
 }
 
-interface CallResult<Response> {
+interface CallResult<Name extends UnaryName> {
   readonly error: ServiceError | null;
-  readonly response: Response;
+  readonly response: ResponseOf<Name>;
 }
 
 export interface CommandContext {

@@ -1,4 +1,4 @@
-import { GetStatsRequest, type GetStatsResponse, ValidationOutcome } from "@coatcheck/proto";
+import { ValidationOutcome } from "@coatcheck/proto";
 
 import { call, type Connection } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
@@ -27,8 +27,7 @@ export function sumCounts(entries: readonly (readonly [string, number])[]): Coun
 export async function readCounts(instances: readonly Connection[]): Promise<Counts> {
   const entries: [string, number][] = [];
   for (const instance of instances) {
-    const getStats = instance.admin.getStats.bind(instance.admin);
-    const stats: GetStatsResponse = await call(instance, getStats, GetStatsRequest.create());
+    const stats = await call(instance, "getStats", {});
     for (const { outcome, count } of stats.outcomes)
       entries.push([outcomeName(outcome), Number(count)]);
     entries.push(

@@ -1,12 +1,7 @@
 import { setMaxListeners } from "node:events";
 import { readFileSync } from "node:fs";
 
-import {
-  TouchMode,
-  ValidateSessionRequest,
-  type ValidateSessionResponse,
-  ValidationOutcome,
-} from "@coatcheck/proto";
+import { TouchMode, ValidateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
 
 import { sleep } from "../../base/clock.js";
 import { call, type Connection } from "../common/connection.js";
@@ -119,15 +114,10 @@ function readTokens(dataPath: string): string[] {
  */
 async function checkSample({ connection, tenantId }: LoadTarget, dataPath: string): Promise<void> {
   const tokens = readTokens(dataPath);
-  const validate = connection.sessions.validateSession.bind(connection.sessions);
   const stride = Math.ceil(tokens.length / SAMPLE_TOKENS);
   for (const token of tokens.filter((_token, index) => index % stride === 0)) {
     const request = ValidateSessionRequest.create({ tenantId, token, touch: TouchMode.PEEK });
-    const { outcome, superseded }: ValidateSessionResponse = await call(
-      connection,
-      validate,
-      request,
-    );
+    const { outcome, superseded } = await call(connection, "validateSession", request);
     if (outcome !== ValidationOutcome.VALID || superseded) {
       const state = superseded ? "rotated" : outcomeName(outcome);
       throw new CommandError(

@@ -1,14 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import {
-  CreateSessionRequest,
-  type CreateSessionResponse,
-  ListSessionsRequest,
-  type ListSessionsResponse,
-  RevocationReason,
-  RevokeSessionRequest,
-  type RevokeSessionResponse,
-} from "@coatcheck/proto";
+import { CreateSessionRequest, RevocationReason, RevokeSessionRequest } from "@coatcheck/proto";
 
 import { sleep } from "../../base/clock.js";
 import { call, type Connection } from "../common/connection.js";
@@ -62,14 +54,11 @@ export async function createSessions(
   subjects: readonly string[],
   supervision: Supervision = {},
 ): Promise<SeededSession[]> {
-  const create = connection.sessions.createSession.bind(connection.sessions);
   const attributes = new Map(Object.entries(SESSION_DATA.attributes));
   const seeded: SeededSession[] = [];
   await forEachSubject(subjects, supervision, async (subject) => {
     const request = CreateSessionRequest.create({ ...SESSION_DATA, attributes, tenantId, subject });
-    const { token, session } = await withRetries<CreateSessionResponse>(
-      async () => await call(connection, create, request),
-    );
+    const { token, session } = await withRetries(() => call(connection, "createSession", request));
     seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
   });
   return seeded;
@@ -86,15 +75,13 @@ export async function revokeSessions(
   supervision: Supervision,
 ): Promise<number> {
   const { connection, tenantId } = tenant;
-  const list = connection.sessions.listSessions.bind(connection.sessions);
   let revoked = 0;
   await forEachSubject(subjects, supervision, async (subject) => {
     const ids: string[] = [];
-    const request = ListSessionsRequest.create({ tenantId, subject, pageSize: PAGE_SIZE });
     let pageToken = "";
     do {
-      const page = await withRetries<ListSessionsResponse>(
-        async () => await call(connection, list, { ...request, pageToken }),
+      const page = await withRetries(() =>
+        call(connection, "listSessions", { tenantId, subject, pageSize: PAGE_SIZE, pageToken }),
       );
       ids.push(...page.sessions.map(({ sessionId }) => sessionId));
       pageToken = page.nextPageToken;
@@ -114,14 +101,13 @@ async function revoke(
   { connection, tenantId }: TestTenant,
   target: RevokeSessionRequest["target"],
 ): Promise<void> {
-  const method = connection.sessions.revokeSession.bind(connection.sessions);
   const request = RevokeSessionRequest.create({
     tenantId,
     target,
     reason: RevocationReason.ADMIN,
     reasonAdmin: "End of a load test",
   });
-  await withRetries<RevokeSessionResponse>(async () => await call(connection, method, request));
+  await withRetries(() => call(connection, "revokeSession", request));
 }
 
 /** After a failure or a stop, it waits for the steps in flight, so that none outlives a cleanup. */
