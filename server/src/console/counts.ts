@@ -1,4 +1,4 @@
-import { GetStatsRequest, type GetStatsResponse } from "@coatcheck/proto";
+import type { GetStatsResponse } from "@coatcheck/proto";
 
 import { systemClock, type Timer } from "../base/clock.js";
 import { ConsoleError } from "./failure.js";
@@ -73,8 +73,7 @@ export class SessionCounts {
   }
 
   async #stats(tenantId: string, days: number): Promise<GetStatsResponse> {
-    const request = GetStatsRequest.create({ tenantId, days });
-    return await this.#instances.call(({ admin }, ...rest) => admin.getStats(request, ...rest));
+    return await this.#instances.call("getStats", { tenantId, days });
   }
 }
 

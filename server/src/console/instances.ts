@@ -1,8 +1,15 @@
 import type { AdminServiceClient, SessionServiceClient } from "@coatcheck/proto";
-import { type CallOptions, type Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import { type Metadata, status } from "@grpc/grpc-js";
 import { service as health } from "grpc-health-check";
 
 import { systemClock } from "../base/clock.js";
+import {
+  type CallArguments,
+  type RequestOf,
+  type ResponseOf,
+  startUnary,
+  type UnaryName,
+} from "../transport/unary-methods.js";
 import { ConsoleError, toConsoleError } from "./failure.js";
 
 const DEADLINE_MS = 10_000;
@@ -17,10 +24,7 @@ export interface Instance {
 }
 
 /** Starts a unary call. `rest` holds the arguments that follow the request. */
-type StartCall<Response> = (
-  instance: Instance,
-  ...rest: [Metadata, CallOptions, (error: ServiceError | null, response: Response) => void]
-) => unknown;
+type StartCall<Response> = (instance: Instance, ...rest: CallArguments<Response>) => void;
 
 /** The authority instances of one deployment. Failed calls reject with a `ConsoleError`. */
 export class Instances {
@@ -41,8 +45,11 @@ export class Instances {
    * Calls the current instance, and moves on to the next if it is unavailable. A call that may have
    * taken effect is not sent again.
    */
-  async call<Response>(start: StartCall<Response>): Promise<Response & { target: string }> {
-    return await this.#failOver((instance) => send(instance, start));
+  async call<Name extends UnaryName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResponseOf<Name>> {
+    return await this.#failOver((instance) => send(instance, unary(name, request)));
   }
 
   /** Moves on to an instance that is ready, and returns its address. Rejects if none is. */
@@ -51,8 +58,12 @@ export class Instances {
   }
 
   /** Calls the instance with one of `targets`. */
-  async callAt<Response>(target: string, start: StartCall<Response>): Promise<Response> {
-    return await send(this.#all[this.targets.indexOf(target)], start);
+  async callAt<Name extends UnaryName>(
+    target: string,
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResponseOf<Name>> {
+    return await send(this.#all[this.targets.indexOf(target)], unary(name, request));
   }
 
   async #failOver<Result>(
@@ -101,6 +112,15 @@ export async function requireReady(instance: Instance | undefined): Promise<{ ta
   });
   if (isReady) return { target };
   throw new ConsoleError("unavailable", `${target} responds, but cannot use Redis or is stopping`);
+}
+
+function unary<Name extends UnaryName>(
+  name: Name,
+  request: RequestOf<Name>,
+): StartCall<ResponseOf<Name>> {
+  return (instance, ...rest) => {
+    startUnary(instance, name, request, ...rest);
+  };
 }
 
 async function send<Response>(

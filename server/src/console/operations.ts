@@ -1,19 +1,4 @@
-import {
-  GetStatsRequest,
-  type GetStatsResponse,
-  InitiatingEntity,
-  ListSessionsRequest,
-  type ListSessionsResponse,
-  ListWatchersRequest,
-  type ListWatchersResponse,
-  RevocationReason,
-  RevokeSessionRequest,
-  type RevokeSessionResponse,
-  RevokeSubjectSessionsRequest,
-  type RevokeSubjectSessionsResponse,
-  SetIncidentModeRequest,
-  type SetIncidentModeResponse,
-} from "@coatcheck/proto";
+import { InitiatingEntity, RevocationReason, SetIncidentModeRequest } from "@coatcheck/proto";
 import { z } from "zod";
 
 import { millisToDuration } from "../session/codec/convert.js";
@@ -133,9 +118,7 @@ async function run<Name extends keyof Api>(
 }
 
 async function readStatus({ instances }: OperationContext): Promise<Response<"status">> {
-  const { incident, ...stats } = await instances.call<GetStatsResponse>(({ admin }, ...rest) =>
-    admin.getStats(GetStatsRequest.create(), ...rest),
-  );
+  const { incident, ...stats } = await instances.call("getStats", {});
   return {
     caller: stats.caller ?? "",
     version: stats.serverVersion,
@@ -155,9 +138,7 @@ async function readCaller(
   { instances }: OperationContext,
   { tenant: tenantId }: Request<"caller">,
 ): Promise<Response<"caller">> {
-  const stats = await instances.call<GetStatsResponse>(({ admin }, ...rest) =>
-    admin.getStats({ tenantId, days: 1 }, ...rest),
-  );
+  const stats = await instances.call("getStats", { tenantId, days: 1 });
   return { caller: stats.caller ?? "" };
 }
 
@@ -166,10 +147,7 @@ async function listSessions(
   { tenant: tenantId, subject, cursor: pageToken }: Request<"sessions">,
 ): Promise<Response<"sessions">> {
   const pageSize = SESSIONS_PER_PAGE;
-  const request = ListSessionsRequest.create({ tenantId, subject, pageToken, pageSize });
-  const reply = await instances.call<ListSessionsResponse>(({ sessions }, ...rest) =>
-    sessions.listSessions(request, ...rest),
-  );
+  const reply = await instances.call("listSessions", { tenantId, subject, pageToken, pageSize });
   return { rows: reply.sessions.map(sessionRow), next: reply.nextPageToken };
 }
 
@@ -185,17 +163,12 @@ async function revoke(
     requestId,
   };
   if (sessionId === undefined) {
-    const request = RevokeSubjectSessionsRequest.create({ ...common, subject });
-    const reply = await instances.call<RevokeSubjectSessionsResponse>(({ sessions }, ...rest) =>
-      sessions.revokeSubjectSessions(request, ...rest),
-    );
+    const reply = await instances.call("revokeSubjectSessions", { ...common, subject });
     const count = Number(reply.revokedCountEstimate);
     return { outcome: "revoked", count, effectiveWithinMs: millis(reply.effectiveWithin) };
   }
   const target = { $case: "sessionId", value: sessionId } as const;
-  const reply = await instances.call<RevokeSessionResponse>(({ sessions }, ...rest) =>
-    sessions.revokeSession(RevokeSessionRequest.create({ ...common, target }), ...rest),
-  );
+  const reply = await instances.call("revokeSession", { ...common, target });
   const ifFound = reply.alreadyRevoked ? "already-revoked" : "revoked";
   return {
     outcome: reply.found ? ifFound : "not-found",
@@ -207,10 +180,10 @@ async function listWatchers(
   { instances }: OperationContext,
   { target, cursor }: Request<"watchers">,
 ): Promise<Response<"watchers">> {
-  const request = ListWatchersRequest.create({ pageToken: cursor, pageSize: WATCHERS_PER_PAGE });
-  const reply = await instances.callAt<ListWatchersResponse>(target, ({ admin }, ...rest) =>
-    admin.listWatchers(request, ...rest),
-  );
+  const reply = await instances.callAt(target, "listWatchers", {
+    pageToken: cursor,
+    pageSize: WATCHERS_PER_PAGE,
+  });
   return {
     rows: reply.watchers.map(watcherRow),
     next: reply.nextPageToken,
@@ -240,8 +213,6 @@ async function setIncident(
     lasts: millisToDuration(lastsMs),
     maxStaleness: maxStalenessMs === undefined ? undefined : millisToDuration(maxStalenessMs),
   });
-  const reply = await instances.call<SetIncidentModeResponse>(({ admin }, ...rest) =>
-    admin.setIncidentMode(request, ...rest),
-  );
+  const reply = await instances.call("setIncidentMode", request);
   return { effectiveWithinMs: millis(reply.effectiveWithin) };
 }

@@ -1,11 +1,4 @@
-import {
-  FindSessionsRequest,
-  type FindSessionsResponse,
-  GetSessionRequest,
-  type GetSessionResponse,
-  ListAuditEventsRequest,
-  type ListAuditEventsResponse,
-} from "@coatcheck/proto";
+import { FindSessionsRequest, type ListAuditEventsRequest } from "@coatcheck/proto";
 
 import { systemClock } from "../base/clock.js";
 import { matchesFilter } from "../session/codec/search-filter.js";
@@ -26,9 +19,7 @@ interface Scan {
 }
 
 export async function readSession(instances: Instances, sessionId: string): Promise<SessionRow> {
-  const { session } = await instances.call<GetSessionResponse>(({ sessions }, ...rest) =>
-    sessions.getSession(GetSessionRequest.create({ sessionId }), ...rest),
-  );
+  const { session } = await instances.call("getSession", { sessionId });
   if (session === undefined) throw new ConsoleError("not-found", "No session has this id");
   return sessionRow(session);
 }
@@ -41,10 +32,7 @@ export async function readAudit(
 ): Promise<Page<AuditRow>> {
   return await scan(limits, async (pageToken, rowsLeft) => {
     const pageSize = Math.min(rowsLeft, AUDIT_PAGE_MAX);
-    const request = ListAuditEventsRequest.create({ ...filter, pageToken, pageSize });
-    const reply = await instances.call<ListAuditEventsResponse>(({ admin }, ...rest) =>
-      admin.listAuditEvents(request, ...rest),
-    );
+    const reply = await instances.call("listAuditEvents", { ...filter, pageToken, pageSize });
     return { rows: reply.events.map(auditRow), next: reply.nextPageToken };
   });
 }
@@ -57,9 +45,7 @@ export async function findSessions(
 ): Promise<Page<SessionRow>> {
   const { rows, next } = await scan(limits, async (pageToken, pageSize) => {
     const request = FindSessionsRequest.create({ ...filter, pageToken, pageSize });
-    const reply = await instances.call<FindSessionsResponse>(({ admin }, ...rest) =>
-      admin.findSessions(request, ...rest),
-    );
+    const reply = await instances.call("findSessions", request);
     // An older authority ignores the subject.
     const matches = reply.sessions.filter((session) => matchesFilter(session, request));
     return { rows: matches.map(sessionRow), next: reply.nextPageToken };
