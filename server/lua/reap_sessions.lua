@@ -102,6 +102,11 @@ local function expire_entries(trail)
   if #entries > 0 and redis.call('ZCARD', key) == 0 then
     -- Lets the doctor distinguish a trail that has aged out from one that was deleted.
     redis.call('HSET', head_key, 'aged:' .. trail, oldest_kept)
+    -- The evicted owners go too. Their losses become untraced, so every watcher behind gets a gap.
+    if trail == 'expired' then
+      redis.call('DEL', key .. ':e')
+      head_changes.traced = 0
+    end
   end
   return #entries
 end

@@ -150,6 +150,10 @@ export class MemoryAudit {
       this.#remove(stream, 0, expired);
       return expired;
     });
+    if (this.#streams.expired.length === 0) {
+      this.#expiries.traced = 0;
+      this.#evictedOwners.clear();
+    }
     return Math.max(...dropped);
   }
 

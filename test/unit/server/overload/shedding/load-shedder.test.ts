@@ -133,8 +133,14 @@ describe("an authority instance with too many calls in flight", () => {
     expect(shedder.counters.shed.get(PATHS.revoke.slice(1))).toBe(0);
   });
 
-  it.each(Object.values(RevocationServiceService))("refuses $path as a Sync", ({ path }) => {
+  const { listExpiries, ...logMethods } = RevocationServiceService;
+
+  it.each(Object.values(logMethods))("refuses $path as a Sync", ({ path }) => {
     expect(createShedder().shed(path).details.metadata).toEqual({ shed: "sync" });
+  });
+
+  it("refuses a poll for expiries as a list, because no lease depends on it", () => {
+    expect(createShedder().shed(listExpiries.path).details.metadata).toEqual({ shed: "list" });
   });
 
   it("readmits classes in reverse order, each only well below the load at which it was shed", () => {
