@@ -82,9 +82,11 @@ describe("updateSubject", () => {
     await eventually(async () => (await cachedRole(other)) === "guest");
   });
 
-  it("invalidates a cache that read the session again before it was changed", async () => {
+  it("invalidates a cache that read the session again before it was changed, even if the call fails later", async () => {
+    let announcements = 0;
     const { sessions, other }: Awaited<ReturnType<typeof start>> = await start({
       before: async (method) => {
+        if (method === "announceChange" && ++announcements === 2) throw new Error("a crash");
         if (method !== "update") return;
         await eventually(() => other.peek(token) === undefined);
         await warmCache(other, token);
@@ -93,7 +95,9 @@ describe("updateSubject", () => {
     const token = (await sessions.create(ADMIN)).token.reveal();
     await warmCache(other, token);
 
-    await sessions.updateSubject("ada", DEMOTE);
+    await expect(sessions.updateSubject("ada", DEMOTE)).rejects.toMatchObject({
+      applied: "unknown",
+    });
 
     await eventually(() => other.peek(token) === undefined);
     expect(await other.validate(token)).toMatchObject({ session: { version: 2 } });
@@ -122,18 +126,24 @@ describe("updateSubject", () => {
     expect(await sessions.history(sessionId)).toEqual([]);
   });
 
-  it("covers a session that is recovered after the call has listed it", async () => {
+  it("covers a session that is recovered twice during the call", async () => {
     const intercept: Intercept = {};
     const { sessions } = await start(intercept);
-    const idle = await createIdle(sessions);
-    let recoveredId = "";
-    intercept.before = async (method) => {
-      if (method === "update" && recoveredId === "") recoveredId = await recover(sessions, idle);
+    let latest = await createIdle(sessions);
+    let recoveries = 0;
+    intercept.before = async (method, command) => {
+      const { includesRecoverable = false } = (command ?? {}) as { includesRecoverable?: boolean };
+      if (method !== "update" || !includesRecoverable || recoveries === 2) return;
+      recoveries += 1;
+      const { sessionId } = latest.session;
+      await eventually(async () => (await sessions.get(sessionId)).state === "expired");
+      const recovery = await sessions.recover(latest.recoveryToken ?? "");
+      latest = recovery.kind === "recovered" ? recovery : expect.fail(recovery.kind);
     };
 
     await sessions.updateSubject("ada", DEMOTE);
 
-    expect(await roleOf(sessions, recoveredId)).toBe("guest");
+    expect([recoveries, await roleOf(sessions, latest.session.sessionId)]).toEqual([2, "guest"]);
   });
 
   it("covers a recovery that has already copied the old role", async () => {
