@@ -94,21 +94,24 @@ export class RefreshAttempt {
     if (outcome instanceof Error) throw outcome;
     if (!("lease" in outcome)) return outcome;
     const stop = this.#keepRenewing();
-    return await within(this.#redeem(outcome), { clock, waitMs: PHASE_MAX_MS }).finally(stop);
+    return await within(this.#redeem(outcome, stop), { clock, waitMs: PHASE_MAX_MS }).finally(stop);
   }
 
-  async #redeem(base: Snapshot): Promise<Secrets> {
+  async #redeem(base: Snapshot, stopRenewing: () => void): Promise<Secrets> {
     const { refresh } = this.#context;
     try {
       const result = await refresh(new Map(base.secrets), base.session);
       if (!isPlainObject(result)) throw wrongValue("refresh", "to return a plain object", result);
       const given = Object.entries(result).filter(([, value]) => value !== undefined);
       const strings = given.filter((pair): pair is [string, string] => typeof pair[1] === "string");
+      // Further renewals would conflict with the final write.
+      stopRenewing();
       const stored = await this.#finish("done", base, new Map(strings));
       // Checked last, so that one wrong value does not lose the new refresh token.
       stringMap(new Map(given), "result of refresh");
       return stored;
     } catch (thrown) {
+      stopRenewing();
       // If the release fails too, the lease expires.
       await Promise.allSettled([this.#finish("failed", base, new Map())]);
       throw thrown;
