@@ -224,7 +224,9 @@ export class StoredSession {
     if (!this.#options.guardLogin || !known || latest?.subject !== subject) return draft;
     const { set, remove } = difference(known, textsOf(latest, this.#options));
     const values = new Map(draft.values);
-    for (const [key, text] of set) if (values.get(key) === known.get(key)) values.set(key, text);
+    const isCopy = [...known.keys()].every((key) => values.has(key));
+    for (const [key, text] of set)
+      if (values.get(key) === known.get(key) && (isCopy || known.has(key))) values.set(key, text);
     for (const key of remove) if (values.get(key) === known.get(key)) values.delete(key);
     return { ...draft, values };
   }
@@ -256,8 +258,8 @@ export class StoredSession {
       await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
       return;
     }
-    const isOwnRevocation = this.#ending.loss === "revoked" && this.#state.login?.isExplicit;
-    if (this.#ending.loss !== undefined && isOwnRevocation !== true) {
+    const isForgiven = this.#ending.loss === "revoked" && this.#state.login?.isExplicit;
+    if (this.#ending.loss !== undefined && isForgiven !== true) {
       // No session is created, so data that was copied from an ended session logs nobody in.
       this.#isRedundant = (await this.#ending.findSuccessor(subject)) !== undefined;
       if (this.#isRedundant) return;

@@ -51,8 +51,9 @@ export interface RenewOptions extends AuthenticationFacts {
 interface LoginMarking {
   /**
    * Takes a new marker for this request's login, and returns it. Call it after the handler has
-   * itself revoked the user's sessions, or to guard a login that takes several requests. Requires
-   * the `issuer` role.
+   * itself revoked the user's sessions, or to guard a login that takes several requests. No
+   * earlier revocation then stops the login, so check the credentials after this call, unless you
+   * have just reset them. Requires the `issuer` role.
    */
   readonly beginLogin: () => Promise<string>;
   /**

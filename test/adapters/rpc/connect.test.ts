@@ -140,10 +140,11 @@ it("ends a stream at the caller's deadline, after which nothing follows its sess
     async function* () {
       for (;;) yield await sleep(10, { value: "tick" });
     },
-    { "connect-timeout-ms": "200" },
+    { "connect-timeout-ms": "2000" },
   );
 
   send();
+  await eventually(() => followers() === 1);
 
   expect(await body).toContain("deadline_exceeded");
   expect(followers()).toBe(0);

@@ -107,6 +107,17 @@ export function describeExpiryFeed(test: ContractCase): void {
       { auditLength: 4 },
     );
 
+    test("reports an expiry that aged out with the whole trail, unless it was delivered", async (world) => {
+      const behind = await ExpiryFollower.start(world.store, "acme");
+      const current = await ExpiryFollower.start(world.store, "acme");
+      const own = await expire(world, "acme");
+      expect(await current.read()).toEqual(own);
+
+      await world.reapAt(40 * 86_400_000);
+
+      expect([await behind.read(), await current.read()]).toEqual([["MISSING"], []]);
+    });
+
     test(
       "has no gap if the tenant's only evicted entry had been delivered",
       async (world) => {
