@@ -7,7 +7,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { type CliResult, runCli } from "../../kit/process/run-cli.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 let store: Store;
 let tenantId = "";
@@ -246,14 +246,15 @@ describe("a revocation that matches nothing", () => {
   });
 
   it("cannot tell if the count comes from a sample, and still revokes", async () => {
+    // Redis scans in a random order, so no number of sessions makes a sample miss one for certain.
     const large = await deployment.startAuthority({
-      policies: { default: { maxSessionsPerSubject: 0 } },
+      createStore: (options) => {
+        const store = boundStore(storeUnderTest.create(options));
+        const missed = { records: [], read: 32, matched: 0, tenantSessions: 10_000, next: "1-1" };
+        return { ...store, sessions: { ...store.sessions, find: () => Promise.resolve(missed) } };
+      },
     });
-    const alice = { tenantId, subject: "alice" };
-    for (let batch = 0; batch < 6; batch += 1) {
-      await Promise.all(Array.from({ length: 100 }, () => large.api.create(alice)));
-    }
-    const { token } = await large.api.create({ ...alice, clientId: "tv" });
+    const { token } = await large.api.create({ tenantId, subject: "alice", clientId: "tv" });
 
     const run = await runCli(
       ["--json", "sessions", "revoke-tenant", tenantId, "--client", "tv", "--yes"],
