@@ -223,7 +223,8 @@ describe("the console", () => {
       .waitFor();
     await tab.sees("Cannot tell whether the change took effect");
     network.heal();
-    await tab.page.getByText("Connected", { exact: true }).waitFor();
+    // The page keeps its last data in an outage, so only the later session proves a new connection.
+    await tab.page.locator(`[id="device-${later.session.sessionId}"]`).waitFor();
     await tab.sees("1 active session");
     await tab.click("Try again");
 
