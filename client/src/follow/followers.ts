@@ -280,11 +280,10 @@ export class Followers {
     // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
     // elsewhere may have extended the session.
     const remainingMs = this.#remainingMs(session, sourceEntry, follower.authorityTime);
-    // Syncs may be rejected because of another tenant. Without a log position no events arrive, so
-    // poll.
-    const { appliedRevision: applied } =
-      this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
-    const delayMs = applied && this.#options.isCovered(follower.tenantId) ? remainingMs : 0;
+    // Wait for events only if the partition has a lease, whose expiry reveals an outage. It has none
+    // until the first Sync after a reset, or if Syncs are rejected because of another tenant.
+    const { lease } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
+    const delayMs = lease && this.#options.isCovered(follower.tenantId) ? remainingMs : 0;
     this.#scheduleCheck(follower, Math.max(delayMs, this.#options.boundMs()));
   }
 
