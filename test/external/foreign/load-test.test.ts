@@ -17,6 +17,8 @@ const PATH = pathWithGhz();
 const TESTER = keyedCaller("load-test", ["issuer", "validator", "revoker", "auditor"], "*");
 const ISSUER = keyedCaller("issuer", ["issuer", "validator", "auditor"], "*");
 const FEW_CALLS = ["--duration=0s", "--total=10", "--concurrency=2", "--connections=1"];
+// A change counts only when it has succeeded, so concurrent calls can exceed the limit.
+const ONE_AT_A_TIME = ["--concurrency=1", "--connections=1"];
 const ENDLESS = ["--rps=10", "--duration=10m"];
 
 interface Result {
@@ -116,8 +118,9 @@ describe("coatcheck load-test", () => {
     { workload: "create", limits: { creates_per_subject_max: 3 }, failed: 10 },
   ])("reports the goodput and refusals of $workload", async ({ workload, limits, failed }) => {
     const { loadTest } = await start({ ...limits, rate_window: "1h" });
+    const flags = ["--duration=0s", "--total=10", ...ONE_AT_A_TIME];
 
-    const [result] = await resultsOf(loadTest([workload, "--subjects=10", "--", ...FEW_CALLS]));
+    const [result] = await resultsOf(loadTest([workload, "--subjects=10", "--", ...flags]));
 
     expect(result).toMatchObject({ sent: 10, failed, failures: [`ResourceExhausted ${failed}`] });
     expect(result?.goodput_per_s === 0).toBe(failed === 10);
@@ -261,9 +264,9 @@ describe("npm run bench:ghz", () => {
     expect(await kit("seed", "rotate", "--subjects", "10")).toContain(
       `--config ${data}/rotate/rotate.json`,
     );
-    expect(await kit("run", "rotate", "--replica", authority.address, "--", "-c", "4")).toMatch(
-      /^0 rotate: .*\n {2}goodput .*, 6 calls failed\nThe run is valid/,
-    );
+    expect(
+      await kit("run", "rotate", "--replica", authority.address, "--", ...ONE_AT_A_TIME),
+    ).toMatch(/^0 rotate: .*\n {2}goodput .*, 6 calls failed\nThe run is valid/);
     expect(await liveSubjects()).toHaveLength(11);
   });
 });

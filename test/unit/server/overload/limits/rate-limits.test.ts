@@ -121,6 +121,21 @@ describe("session creations", () => {
   });
 });
 
+describe("session changes", () => {
+  it.each(["changesPerCallerMax", "changesPerTenantMax"] as const)(
+    "count towards %s only when they have succeeded",
+    async (limit) => {
+      const rates = createRateLimits({ [limit]: 2 });
+      await rates.countChange(attempt);
+
+      expect(await countAdmitted(5, () => rates.admitChange(attempt))).toBe(5);
+
+      await rates.countChange(attempt);
+      expect(await countAdmitted(5, () => rates.admitChange(attempt))).toBe(0);
+    },
+  );
+});
+
 describe("failed session lookups (misses)", () => {
   it.each([
     ["missesPerCallerMax", { sessionId: "0fBBBBBBBBBBBBBBBBBBBBBB" }, { caller: "desk" }],
