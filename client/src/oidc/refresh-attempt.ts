@@ -1,4 +1,4 @@
-import { type Clock, sleep } from "../base/clock.js";
+import { type Clock, sleep, type Timer } from "../base/clock.js";
 import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 import { wrongValue } from "../base/invalid-argument.js";
 import { systemRandomness } from "../base/random.js";
@@ -49,6 +49,7 @@ export class RefreshAttempt {
   readonly #id = systemRandomness.requestId();
   readonly #held: string;
   readonly #heartbeatKey: string;
+  #renewal: Timer | undefined;
 
   constructor(context: AttemptContext) {
     this.#context = context;
@@ -93,25 +94,27 @@ export class RefreshAttempt {
     });
     if (outcome instanceof Error) throw outcome;
     if (!("lease" in outcome)) return outcome;
-    const stop = this.#keepRenewing();
-    return await within(this.#redeem(outcome, stop), { clock, waitMs: PHASE_MAX_MS }).finally(stop);
+    this.#scheduleRenewal();
+    try {
+      return await within(this.#redeem(outcome), { clock, waitMs: PHASE_MAX_MS });
+    } finally {
+      this.#renewal?.cancel();
+    }
   }
 
-  async #redeem(base: Snapshot, stopRenewing: () => void): Promise<Secrets> {
+  async #redeem(base: Snapshot): Promise<Secrets> {
     const { refresh } = this.#context;
     try {
       const result = await refresh(new Map(base.secrets), base.session);
       if (!isPlainObject(result)) throw wrongValue("refresh", "to return a plain object", result);
       const given = Object.entries(result).filter(([, value]) => value !== undefined);
       const strings = given.filter((pair): pair is [string, string] => typeof pair[1] === "string");
-      // Further renewals would conflict with the final write.
-      stopRenewing();
       const stored = await this.#finish("done", base, new Map(strings));
       // Checked last, so that one wrong value does not lose the new refresh token.
       stringMap(new Map(given), "result of refresh");
       return stored;
     } catch (thrown) {
-      stopRenewing();
+      this.#renewal?.cancel();
       // If the release fails too, the lease expires.
       await Promise.allSettled([this.#finish("failed", base, new Map())]);
       throw thrown;
@@ -125,6 +128,8 @@ export class RefreshAttempt {
     return await this.#poll(async () => {
       const { session, secrets, lease } = await this.read();
       const isHolder = lease === this.#held;
+      // Only the holder can write without a version check, so renewals would starve anyone else.
+      if (!isHolder) this.#renewal?.cancel();
       // A former holder may have the only usable token, but must not overwrite a newer one.
       const isNewest = [...changes.keys()].every((k) => secrets.get(k) === base.secrets.get(k));
       if (!isHolder && (changes.size === 0 || !isNewest)) return secrets;
@@ -140,17 +145,13 @@ export class RefreshAttempt {
     });
   }
 
-  /** Returns a function that stops the heartbeat. No write waits for an earlier one. */
-  #keepRenewing(): () => void {
+  /** Sends heartbeats until `#renewal` is cancelled. No write waits for an earlier one. */
+  #scheduleRenewal(): void {
     const { sessions, sessionId, leaseMs, clock } = this.#context;
-    const renew = (): void => {
-      timer = clock.setTimer(leaseMs / 5, renew);
+    this.#renewal = clock.setTimer(leaseMs / 5, () => {
+      this.#scheduleRenewal();
       sessions.update(sessionId, { setPrivate: this.#heartbeat() }).catch(() => undefined);
-    };
-    let timer = clock.setTimer(leaseMs / 5, renew);
-    return () => {
-      timer.cancel();
-    };
+    });
   }
 
   #heartbeat(): Record<string, string> {

@@ -213,6 +213,27 @@ describe("the lease", () => {
     expect(events).toEqual(["changed", "revoked"]);
   });
 
+  it.for([
+    ["is renewed while its holder writes the result", false, 1],
+    ["is not renewed by a former holder, whose write would conflict", true, 0],
+  ] as const)("%s", async ([, isLost, renewals]) => {
+    const { instance, holding, stored } = await start();
+    const clock = new ManualClock();
+    const holder = await holding({ clock, leaseMs: 1_000 });
+    const successor = instance({ refresh: () => Promise.reject(new Error("invalid_grant")) });
+    if (isLost) await expect(successor.tokens()).rejects.toThrow("invalid_grant");
+    holder.update.mockClear().mockImplementationOnce(async (...call) => {
+      const result = await holder.client.update(...call);
+      clock.advance(200);
+      return result;
+    });
+
+    holder.respond(NEW);
+
+    expect([await holder.result, await stored()]).toEqual([NEW, NEW]);
+    expect(holder.update).toHaveBeenCalledTimes(1 + renewals);
+  });
+
   it("is released although a renewal has no response", async () => {
     const { holding, stored } = await start();
     const clock = new ManualClock();
