@@ -224,9 +224,7 @@ export class StoredSession {
     if (!this.#options.guardLogin || !known || latest?.subject !== subject) return draft;
     const { set, remove } = difference(known, textsOf(latest, this.#options));
     const values = new Map(draft.values);
-    const isCopy = [...known.keys()].every((key) => values.has(key));
-    for (const [key, text] of set)
-      if (values.get(key) === known.get(key) && (isCopy || known.has(key))) values.set(key, text);
+    for (const [key, text] of set) if (values.get(key) === known.get(key)) values.set(key, text);
     for (const key of remove) if (values.get(key) === known.get(key)) values.delete(key);
     return { ...draft, values };
   }

@@ -83,6 +83,23 @@ it("applies updateSubject to the data that a regeneration has copied", async () 
   expect({ user, theme, cart }).toEqual({ user: { id: 7 }, theme: "guest", cart: undefined });
 });
 
+it("applies a key that updateSubject has added to a regeneration that copies only the user", async () => {
+  const slow = pause();
+  const { visitor, sessions } = await openShop(GUARDED, (app) => {
+    app.get("/renew", slow.handler, changing(logIn));
+  });
+  await visitor.logIn(7);
+  await visitor.open("/set?cart=full");
+  const renewed = visitor.open("/renew");
+  await slow.reached;
+
+  await sessions.updateSubject(7, { set: { theme: "guest" } });
+  slow.release();
+
+  const { user, theme, cart } = await renewed;
+  expect({ user, theme, cart }).toEqual({ user: { id: 7 }, theme: "guest", cart: undefined });
+});
+
 it.each([
   ["/reset?own", "302", 1],
   ["/reset", "401", 0],
