@@ -310,7 +310,8 @@ export interface SessionClient extends AsyncDisposable {
   /**
    * Reports pending session activity, closes the connections and clears the cache. Afterwards,
    * validations return `unavailable` and calls that read or change sessions reject, both with the
-   * reason `closed`. It is safe to call more than once.
+   * reason `closed`. Followed sessions are no longer watched, so close their connections first. It
+   * is safe to call more than once.
    */
   close(): Promise<void>;
   /* eslint-enable @typescript-eslint/no-explicit-any */

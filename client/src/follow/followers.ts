@@ -19,7 +19,7 @@ export interface Follow {
    * Aborts when the session is revoked, expires, or cannot be confirmed for `followUnprovenMaxMs`.
    * The signal also aborts if the token is rotated with any trigger other than `periodic`.
    * `signal.reason` is the {@link Validation} that explains why. The signal may already be aborted
-   * when you receive it.
+   * when you receive it. It does not abort after the client has been closed.
    */
   readonly signal: AbortSignal;
   /** Stops watching the session. The signal does not abort after this call. */
@@ -34,7 +34,7 @@ interface FollowersOptions {
   readonly unprovenMaxMs: number;
   readonly queries: SessionQueries;
   /** Returns the cache's log position and lease for each partition. */
-  partitions(): readonly Pick<PartitionState, "appliedRevision" | "lease">[];
+  partitions(): readonly Pick<PartitionState, "appliedRevision" | "lease" | "covers">[];
   /** Returns the current staleness bound, in ms. */
   boundMs(): number;
   /**
@@ -280,11 +280,19 @@ export class Followers {
     // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
     // elsewhere may have extended the session.
     const remainingMs = this.#remainingMs(session, sourceEntry, follower.authorityTime);
-    // Wait for events only if the partition has a lease, whose expiry reveals an outage. It has none
-    // until the first Sync after a reset, or if Syncs are rejected because of another tenant.
-    const { lease } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
-    const delayMs = lease && this.#options.isCovered(follower.tenantId) ? remainingMs : 0;
+    const delayMs = this.#mayWaitForEvents(follower, sourceEntry) ? remainingMs : 0;
     this.#scheduleCheck(follower, Math.max(delayMs, this.#options.boundMs()));
+  }
+
+  /**
+   * True if an event or an expired lease will reveal every revocation after a valid result. A
+   * partition has no lease until the first Sync after a reset, or if Syncs are rejected because of
+   * another tenant. A cached result can also be from before a reset that skipped the event.
+   */
+  #mayWaitForEvents(follower: Follower, sourceEntry: ValidationResult["sourceEntry"]): boolean {
+    const partition = this.#options.partitions()[partitionOf(follower.sessionId)];
+    if (partition?.lease === undefined || !this.#options.isCovered(follower.tenantId)) return false;
+    return sourceEntry === undefined || partition.covers(sourceEntry.snapshot.asOf);
   }
 
   /**
