@@ -7,8 +7,11 @@ import { type Clock, realClock } from "../base/clock.js";
 import { SessionAuthorityError } from "../base/errors.js";
 import { CacheSynchronizer } from "../sync/cache-synchronizer.js";
 
-/** Fake timers that advance automatically do so every 20 ms by default. */
-const FROZEN_AFTER_MS = 500;
+/**
+ * Timers count as frozen after two such waits, because a busy process can miss one. Fake timers
+ * that advance automatically do so every 20 ms by default.
+ */
+const WAIT_MS = 250;
 
 const MESSAGE =
   "Coatcheck cannot reach the authority, because fake timers have stopped the client. Use " +
@@ -28,11 +31,16 @@ export function failIfFrozen<Result>(work: Promise<Result>, clock?: Clock): Prom
     (clock !== undefined && "clock" in setTimeout);
   if (!isFaked) return work;
   return new Promise((resolve, reject) => {
-    const watchdog = realClock.setTimer(FROZEN_AFTER_MS, onFrozen, "keeps-alive");
-    const stopWatching = watchdog.cancel.bind(watchdog);
+    let watchdog = realClock.setTimer(WAIT_MS, waitAgain, "keeps-alive");
     const afterTurn = clock === undefined ? stopWatching : () => clock.setTimer(0, stopWatching);
     process.nextTick(() => setImmediate(afterTurn));
     work.finally(stopWatching).then(resolve, reject);
+    function waitAgain(): void {
+      watchdog = realClock.setTimer(WAIT_MS, onFrozen, "keeps-alive");
+    }
+    function stopWatching(): void {
+      watchdog.cancel();
+    }
     function onFrozen(): void {
       // `validate` never rejects, and its result has no message.
       if (!hasWarned) process.emitWarning(MESSAGE);

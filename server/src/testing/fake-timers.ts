@@ -1,8 +1,11 @@
 import type { Authority } from "../authority/authority.js";
 import { setRealTimer } from "../base/clock.js";
 
-/** Fake timers that advance automatically do so every 20 ms by default. */
-const FROZEN_AFTER_MS = 500;
+/**
+ * Timers count as frozen after two such waits, because a busy process can miss one. Fake timers
+ * that advance automatically do so every 20 ms by default.
+ */
+const WAIT_MS = 250;
 
 /**
  * Rejects with the remedy if fake timers keep an authority from starting. grpc-js needs the global
@@ -12,10 +15,15 @@ export async function failIfFrozen(starting: Promise<Authority>): Promise<Author
   // eslint-disable-next-line @typescript-eslint/unbound-method -- it is not called
   if (![setImmediate, process.nextTick].some((timer) => "clock" in timer)) return await starting;
   return await new Promise((resolve, reject) => {
-    const watchdog = setRealTimer(FROZEN_AFTER_MS, onFrozen, "keeps-alive");
-    const stopWatching = watchdog.cancel.bind(watchdog);
+    let watchdog = setRealTimer(WAIT_MS, waitAgain, "keeps-alive");
     process.nextTick(() => setImmediate(stopWatching));
     starting.finally(stopWatching).then(resolve, reject);
+    function waitAgain(): void {
+      watchdog = setRealTimer(WAIT_MS, onFrozen, "keeps-alive");
+    }
+    function stopWatching(): void {
+      watchdog.cancel();
+    }
     function onFrozen(): void {
       starting.then((authority) => authority.close()).catch(() => undefined);
       reject(

@@ -19,7 +19,7 @@ const RUNNERS = {
 type Runner = keyof typeof RUNNERS;
 
 /** The four tests of docs/sdk/testing.md twice, and those of `fakeTimerTests`. */
-const TEST_COUNT = 4 + 4 + 7;
+const TEST_COUNT = 4 + 4 + 8;
 
 /** Runs the tests of docs/sdk/testing.md, also with the fake timers that the page recommends. */
 export const RUNNER_CELLS: readonly Cell[] = [inRunner("Jest"), inRunner("Vitest")];
@@ -142,6 +142,16 @@ test("fake timers that the test advances work", async () => {
   timers.useFakeTimers();
   let isDone = false;
   const work = start().then(useSession).finally(() => (isDone = true));
+  while (!isDone) await timers.advanceTimersByTimeAsync(1);
+  await work;
+});
+
+test("a busy process is not mistaken for frozen timers", async () => {
+  await start();
+  timers.useFakeTimers();
+  let isDone = false;
+  const work = useSession().finally(() => (isDone = true));
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
   while (!isDone) await timers.advanceTimersByTimeAsync(1);
   await work;
 });
