@@ -117,7 +117,9 @@ async function checkSample({ connection, tenantId }: LoadTarget, dataPath: strin
   const stride = Math.ceil(tokens.length / SAMPLE_TOKENS);
   for (const token of tokens.filter((_token, index) => index % stride === 0)) {
     const request = ValidateSessionRequest.create({ tenantId, token, touch: TouchMode.PEEK });
-    const { outcome, superseded } = await call(connection, "validateSession", request);
+    const { outcome, superseded } = await withRetries(() =>
+      call(connection, "validateSession", request),
+    );
     if (outcome !== ValidationOutcome.VALID || superseded) {
       const state = superseded ? "rotated" : outcomeName(outcome);
       throw new CommandError(
