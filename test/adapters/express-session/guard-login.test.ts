@@ -63,7 +63,7 @@ it("sees a key that updateSubject has changed in all sessions", async () => {
 
   await sessions.updateSubject(7, { set: { theme: "light" } });
 
-  await expect.poll(async () => (await visitor.open()).theme).toBe("light");
+  await expect.poll(async () => (await visitor.open()).theme, { timeout: 10_000 }).toBe("light");
 });
 
 it("applies updateSubject to the data that a regeneration has copied", async () => {

@@ -38,7 +38,11 @@ async function start(beforeRedemption: (nth: number) => Promise<unknown>) {
   const redis = await deployment.startRedis();
   const policies = { default: { maxPrivateAttributeBytes: 1_024 } };
   async function startService() {
-    const authority = await deployment.startAuthority({ redis: { url: redis.url }, policies });
+    const authority = await deployment.startAuthority({
+      redis: { url: redis.url },
+      policies,
+      maxStalenessMs: 30_000,
+    });
     const args = [authority.address, provider.issuer];
     const child = deployment.startChild("test/adapters/oidc/refreshing-service.ts", { args });
     const [url] = await child.waitForLine(/^http:\S+/);

@@ -10,6 +10,7 @@ import { discover, listen } from "./provider.js";
 
 const [authority = "", issuer = ""] = process.argv.slice(2);
 const sessions = createTestClient(authority, { deadlineMs: 10_000 });
+await sessions.ready();
 const config = await discover(issuer);
 
 const freshTokens = tokenRefresher(sessions, {

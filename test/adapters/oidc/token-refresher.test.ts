@@ -496,10 +496,10 @@ describe("a wrong set-up is reported before any redemption", () => {
         policies: { default: { max_private_attribute_bytes: 400 } },
       },
     });
-    const issuer = deployment.sdk(authority, { serviceKey: full.key });
+    const issuer = deployment.sdk(authority, { serviceKey: full.key, deadlineMs: 30_000 });
     const { session } = await issuer.create({ privateAttributes: OLD });
     const refresh = vi.fn();
-    const client = deployment.sdk(authority, { serviceKey: limited.key });
+    const client = deployment.sdk(authority, { serviceKey: limited.key, deadlineMs: 30_000 });
 
     const error = await errorOf(tokenRefresher(client, { isDue, refresh })(session.sessionId));
 

@@ -66,6 +66,8 @@ export async function startApplication(options?: Partial<SessionClientOptions>) 
   const authority = await deployment.startAuthority({ clock, maxStalenessMs: 30_000 });
   const sessions = deployment.sdk(authority.address, { clock, deadlineMs: 30_000, ...options });
   const admin = deployment.sdk(authority.address, { clock, deadlineMs: 30_000 });
+  // Until the client knows the authority's bound, a validation has only 1.5 s.
+  await sessions.ready();
   const { token } = await admin.create({ subject: "ada" });
   return {
     application: new Application(sessions),

@@ -12,7 +12,7 @@ import {
   type HandlerContext,
   type ServiceImpl,
 } from "@connectrpc/connect";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { eventually } from "../../kit/time/eventually.js";
 import { Account } from "../web/frameworks/connect-service.js";
@@ -136,17 +136,18 @@ it("does not start a server stream whose request was held back into an outage", 
 });
 
 it("ends a stream at the caller's deadline, after which nothing follows its session", async () => {
-  const { send, body, followers } = await rawFeed(
+  const { application, send, body, followers } = await rawFeed(
     async function* () {
       for (;;) yield await sleep(10, { value: "tick" });
     },
     { "connect-timeout-ms": "2000" },
   );
+  const follow = vi.spyOn(application.sessions, "follow");
 
   send();
-  await eventually(() => followers() === 1);
 
   expect(await body).toContain("deadline_exceeded");
+  expect(follow).toHaveBeenCalledOnce();
   expect(followers()).toBe(0);
 });
 

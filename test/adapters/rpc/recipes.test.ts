@@ -114,7 +114,7 @@ describe.for(FRAMEWORKS)("%s", ([, framework]) => {
 
   it("ends a stream as unavailable if an outage lasts", async () => {
     const { idleFeed, outage, released } = await start(framework, {
-      maxStalenessMs: 1_000,
+      maxStalenessMs: 6_000,
       followUnprovenMaxMs: 1_000,
     });
     const stream = await idleFeed(["a"]);

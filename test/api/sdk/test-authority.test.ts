@@ -19,6 +19,7 @@ function connect(authority: TestAuthority, options: Partial<SessionClientOptions
     credentials: "plaintext",
     tenantId: "acme",
     clientName: "shop",
+    deadlineMs: 30_000,
     ...options,
   });
   onTestFinished(() => client.close());

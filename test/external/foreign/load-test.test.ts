@@ -115,7 +115,8 @@ describe("coatcheck load-test", () => {
 
   it.each([
     { workload: "rotate", limits: { changes_per_tenant_max: 4 }, failed: 6 },
-    { workload: "create", limits: { creates_per_subject_max: 3 }, failed: 10 },
+    // Ada's session and the 30 seeded ones use up the limit.
+    { workload: "create", limits: { creates_per_tenant_max: 31 }, failed: 10 },
   ])("reports the goodput and refusals of $workload", async ({ workload, limits, failed }) => {
     const { loadTest } = await start({ ...limits, rate_window: "1h" });
     const flags = ["--duration=0s", "--total=10", ...ONE_AT_A_TIME];

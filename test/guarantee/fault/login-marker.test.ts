@@ -64,7 +64,9 @@ async function startApplication(sessions: SessionClient, users: User[], isGuarde
 /** Races a login with the old password against a reset, once for each user. */
 async function race(count: number, isGuarded: boolean) {
   const { url } = await deployment.startRedis();
-  const instances = await Promise.all([startInstance(url), startInstance(url)]);
+  // A validation may take half of the bound.
+  const env = { COATCHECK_MAX_STALENESS: "30s" };
+  const instances = await Promise.all([startInstance(url, env), startInstance(url, env)]);
   const users = Array.from({ length: count }, (): User => ({ password: "old" }));
   const origins = await Promise.all(
     instances.map(({ sessions }) => startApplication(sessions, users, isGuarded)),
