@@ -122,8 +122,9 @@ export interface SessionClientOptions {
   readonly touchFlushMs?: number;
   /**
    * How long a connection that is watched with `follow` stays open while the client cannot confirm
-   * that its session is valid, from 1,000 to 86,400,000 ms. A session that is revoked during an
-   * outage can stay connected for that long. Defaults to 30,000.
+   * that its session is valid, from 1,000 to 86,400,000 ms. The count starts once the cache lease
+   * has expired, so a session that is revoked during an outage can stay connected for this time
+   * plus about twice the staleness bound. Defaults to 30,000.
    */
   readonly followUnprovenMaxMs?: number;
   /**
