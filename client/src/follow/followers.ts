@@ -275,24 +275,23 @@ export class Followers {
     if (follower.rotation === "defensive") follower.rotation = "none";
     // Only a periodic rotation gives the old token a grace period.
     if (superseded && follower.rotation === "none") follower.rotation = "periodic";
+    const partition = this.#options.partitions()[partitionOf(follower.sessionId)];
+    // A cached result can be from before a reset that hid a revocation or a defensive rotation.
+    const isBeforeReset =
+      sourceEntry !== undefined &&
+      partition?.appliedRevision !== undefined &&
+      !partition.covers(sourceEntry.snapshot.asOf);
+    if (isBeforeReset) follower.rotation = "defensive";
     follower.failingSinceMs = undefined;
     follower.backoff.reset();
     // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
     // elsewhere may have extended the session.
     const remainingMs = this.#remainingMs(session, sourceEntry, follower.authorityTime);
-    const delayMs = this.#mayWaitForEvents(follower, sourceEntry) ? remainingMs : 0;
+    // Wait for events only if the partition has a lease, whose expiry reveals an outage. It has none
+    // until the first Sync after a reset, or if Syncs are rejected because of another tenant.
+    const hasEvents = partition?.lease !== undefined && this.#options.isCovered(follower.tenantId);
+    const delayMs = hasEvents && !isBeforeReset ? remainingMs : 0;
     this.#scheduleCheck(follower, Math.max(delayMs, this.#options.boundMs()));
-  }
-
-  /**
-   * True if an event or an expired lease will reveal every revocation after a valid result. A
-   * partition has no lease until the first Sync after a reset, or if Syncs are rejected because of
-   * another tenant. A cached result can also be from before a reset that skipped the event.
-   */
-  #mayWaitForEvents(follower: Follower, sourceEntry: ValidationResult["sourceEntry"]): boolean {
-    const partition = this.#options.partitions()[partitionOf(follower.sessionId)];
-    if (partition?.lease === undefined || !this.#options.isCovered(follower.tenantId)) return false;
-    return sourceEntry === undefined || partition.covers(sourceEntry.snapshot.asOf);
   }
 
   /**
