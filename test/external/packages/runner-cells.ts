@@ -73,10 +73,11 @@ const { ManualClock, startTestAuthority } = await import("@coatcheck/server/test
 const REMEDY = ${JSON.stringify(remedy.replace(/;$/, ""))};
 let authority, sessions;
 
-async function start(options) {
+async function start(options, clientOptions) {
   authority = await startTestAuthority(options);
   sessions = createSessionClient({
-    target: authority.address, credentials: "plaintext", tenantId: "acme", clientName: "shop", ...options,
+    target: authority.address, credentials: "plaintext", tenantId: "acme", clientName: "shop",
+    ...options, ...clientOptions,
   });
 }
 
@@ -147,7 +148,7 @@ test("fake timers that the test advances work", async () => {
 });
 
 test("a busy process is not mistaken for frozen timers", async () => {
-  await start();
+  await start({}, { deadlineMs: 30_000 });
   timers.useFakeTimers();
   let isDone = false;
   const work = useSession().finally(() => (isDone = true));
