@@ -93,7 +93,9 @@ async function timeStart({ url }: RedisServer, folder: string) {
     startTimeoutMs: TIMEOUT_MS,
     env: { COATCHECK_JOURNAL_DIR: folder },
   });
-  const health = deployment.use(new HealthClient(address, credentials.createInsecure()));
+  const health = deployment.use(
+    new HealthClient(address, credentials.createInsecure(), { deadlineMs: 2_000 }),
+  );
   const polling = { timeoutMs: TIMEOUT_MS, intervalMs: 50 };
   await eventually(async () => (await health.check("")) === "SERVING", polling);
   const seconds = (performance.now() - startedAtMs) / 1_000;

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 
 import { createTestClient } from "../../../test/kit/clients/sdk.js";
+import { PRODUCTION_TIMING } from "../../../test/kit/deployment/timing.js";
 import { pick } from "../../../test/kit/random/seeded-random.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { type SeededSession, TENANT } from "../../runner/seed.js";
@@ -24,7 +25,7 @@ const ISSUED_PER_TURN_MAX = 500;
 
 const [address = "", size] = process.argv.slice(2);
 const sdks = Array.from({ length: Number(size) }, () =>
-  createTestClient(address, { tenantId: TENANT }),
+  createTestClient(address, { ...PRODUCTION_TIMING.client, tenantId: TENANT }),
 );
 await Promise.all(sdks.map((sdk) => sdk.ready()));
 

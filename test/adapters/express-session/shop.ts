@@ -17,8 +17,6 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
   const clock = new ShiftedClock();
   const authority = await deployment.startAuthority({
     clock,
-    // With a short bound, a busy machine would make responses too old to be used.
-    maxStalenessMs: 30_000,
     policies: { bound: { binding: { deviceId: "enforce" } }, strong: { minAal: 2 } },
   });
   /** Starts a further instance, such as one of a later deployment. */

@@ -41,7 +41,6 @@ async function start(beforeRedemption: (nth: number) => Promise<unknown>) {
     const authority = await deployment.startAuthority({
       redis: { url: redis.url },
       policies,
-      maxStalenessMs: 30_000,
     });
     const args = [authority.address, provider.issuer];
     const child = deployment.startChild("test/adapters/oidc/refreshing-service.ts", { args });
@@ -53,7 +52,7 @@ async function start(beforeRedemption: (nth: number) => Promise<unknown>) {
     return { authority, child, request };
   }
   const [first, second] = await Promise.all([startService(), startService()]);
-  const sessions = deployment.sdk(first.authority, { deadlineMs: 10_000 });
+  const sessions = deployment.sdk(first.authority);
   const { session, token } = await sessions.create({
     subject: "ada",
     privateAttributes: { refresh_token },

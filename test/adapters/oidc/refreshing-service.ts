@@ -9,7 +9,7 @@ import { createTestClient } from "../../kit/clients/sdk.js";
 import { discover, listen } from "./provider.js";
 
 const [authority = "", issuer = ""] = process.argv.slice(2);
-const sessions = createTestClient(authority, { deadlineMs: 10_000 });
+const sessions = createTestClient(authority);
 await sessions.ready();
 const config = await discover(issuer);
 

@@ -61,16 +61,15 @@ function slowProvider() {
 
 async function start(policy = POLICY) {
   const authority = await deployment.startAuthority({
-    maxStalenessMs: 30_000,
     policies: { default: policy, "express-session": policy },
   });
-  const sessions = deployment.sdk(authority, { deadlineMs: 30_000 });
+  const sessions = deployment.sdk(authority);
   const privateAttributes = policy.maxPrivateAttributeBytes > 0 ? OLD : {};
   const { session, token } = await sessions.create({ subject: "ada", privateAttributes });
   const id = session.sessionId;
 
   function instance(options: Partial<TokenRefresherOptions> = {}) {
-    const client = deployment.sdk(authority, { deadlineMs: 30_000 });
+    const client = deployment.sdk(authority);
     const get = vi.fn<SessionClient["get"]>(client.get.bind(client));
     const update = vi.fn<SessionClient["update"]>(client.update.bind(client));
     const refresh = vi.fn(options.refresh ?? (() => Promise.resolve(NEW)));
@@ -349,7 +348,7 @@ describe("a failure at the authority", () => {
   it("stores the result once the connection is back", async () => {
     const { authority, id, stored } = await start();
     const proxy = await deployment.startProxy(authority);
-    const client = deployment.sdk(proxy, { deadlineMs: 30_000 });
+    const client = deployment.sdk(proxy);
     const get = vi.spyOn(client, "get");
     const refresh = vi.fn(() => {
       proxy.cut();
@@ -496,10 +495,10 @@ describe("a wrong set-up is reported before any redemption", () => {
         policies: { default: { max_private_attribute_bytes: 400 } },
       },
     });
-    const issuer = deployment.sdk(authority, { serviceKey: full.key, deadlineMs: 30_000 });
+    const issuer = deployment.sdk(authority, { serviceKey: full.key });
     const { session } = await issuer.create({ privateAttributes: OLD });
     const refresh = vi.fn();
-    const client = deployment.sdk(authority, { serviceKey: limited.key, deadlineMs: 30_000 });
+    const client = deployment.sdk(authority, { serviceKey: limited.key });
 
     const error = await errorOf(tokenRefresher(client, { isDue, refresh })(session.sessionId));
 

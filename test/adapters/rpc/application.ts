@@ -63,9 +63,9 @@ export type Framework = (application: Application) => Promise<Caller>;
 /** Starts an authority and a service's client, and logs in through another client. */
 export async function startApplication(options?: Partial<SessionClientOptions>) {
   const clock = new ShiftedClock();
-  const authority = await deployment.startAuthority({ clock, maxStalenessMs: 30_000 });
-  const sessions = deployment.sdk(authority.address, { clock, deadlineMs: 30_000, ...options });
-  const admin = deployment.sdk(authority.address, { clock, deadlineMs: 30_000 });
+  const authority = await deployment.startAuthority({ clock });
+  const sessions = deployment.sdk(authority.address, { clock, ...options });
+  const admin = deployment.sdk(authority.address, { clock });
   // Until the client knows the authority's bound, a validation has only 1.5 s.
   await sessions.ready();
   const { token } = await admin.create({ subject: "ada" });

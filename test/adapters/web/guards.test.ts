@@ -6,6 +6,7 @@ import express, { type Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { serve } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, FRAMEWORKS, openSite, type Site } from "./site.js";
@@ -74,7 +75,9 @@ describe("a guard after other middleware", () => {
   });
 
   it("validates again if synchronous code ran past the cache lease", async () => {
-    const result = await visit(({ clock }) => (clock.shiftMs += 30_000));
+    const result = await visit(
+      ({ clock }) => (clock.shiftMs += LONG_TIMING.authority.maxStalenessMs),
+    );
 
     expect(result).toEqual({ is: "200 ada", validations: 2 });
   });

@@ -5,6 +5,7 @@ import { createGrpcTransport } from "#client/transport/grpc-transport.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
@@ -46,7 +47,7 @@ describe.for(FRAMEWORKS)("after update() in %s", ([, framework]) => {
 });
 
 /** A logged-in browser at an instance whose validation replies pass through `link.onReply`. */
-async function openReader(maxStalenessMs = 30_000) {
+async function openReader(maxStalenessMs = LONG_TIMING.authority.maxStalenessMs) {
   const { authority, sessions, clock } = await openSite(onNode);
   const names = { tenantId: "acme", clientName: "reader", clock, maxStalenessMs };
   const real = createGrpcTransport(
@@ -63,7 +64,7 @@ async function openReader(maxStalenessMs = 30_000) {
       return reply;
     },
   };
-  const reader = createSessionClient({ ...names, deadlineMs: 30_000, transport });
+  const reader = createSessionClient({ ...names, ...LONG_TIMING.client, transport });
   onTestFinished(() => reader.close());
   const browser = new Browser([await startApplication(onNode, reader, {})]);
   const { token, session } = await sessions.create({ subject: "ada" });

@@ -13,7 +13,6 @@ it("emits one process warning per operation if a service without a logger lacks 
       { name: "reader", roles: ["validator"], tenants: "*", key: reader },
       { name: "writer", roles: ["issuer"], tenants: "*", key: writer },
     ]),
-    maxStalenessMs: 30_000,
   });
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
   onTestFinished(() => {

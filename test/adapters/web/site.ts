@@ -47,8 +47,6 @@ export async function openSite(
   const clock = new ShiftedClock();
   const authority = await deployment.startAuthority({
     clock,
-    // With a short bound, a busy machine would make responses too old to be used.
-    maxStalenessMs: 30_000,
     policies: {
       default: { rotationGraceMs: 60_000 },
       bound: { binding: { ipAddress: "enforce", userAgent: "enforce", deviceId: "enforce" } },
@@ -64,7 +62,6 @@ export function connect(target: string, clock = systemClock, serviceKey?: string
   return deployment.sdk(target, {
     clientName: "shop",
     clock,
-    deadlineMs: 30_000,
     ...(serviceKey !== undefined && { serviceKey }),
   });
 }

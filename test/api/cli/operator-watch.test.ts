@@ -136,7 +136,7 @@ describe("coatcheck watch --checkpoint", () => {
     const killed = start(...args);
     await eventually(() => existsSync(path));
     await killed.kill();
-    const client = deployment.sdk(authority, { tenantIds: [tenantId], deadlineMs: 60_000 });
+    const client = deployment.sdk(authority, { tenantIds: [tenantId] });
     const idle = await client.create({ subject: "alice", idleTimeoutMs: 1_000 });
     const absolute = await client.create({ subject: "alice", absoluteTimeoutMs: 1_500 });
 

@@ -4,6 +4,7 @@ import type { Store } from "#server/store/store.js";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { type CliResult, runCli } from "../../kit/process/run-cli.js";
@@ -12,7 +13,7 @@ import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
 let store: Store;
 let tenantId = "";
 
-const authority = await suiteDeployment().startAuthority({
+const authority = await suiteDeployment(PRODUCTION_TIMING).startAuthority({
   createStore: (options) => (store = storeUnderTest.create(options)),
 });
 const { api } = authority;

@@ -8,6 +8,7 @@ import { credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
@@ -22,7 +23,7 @@ const AUDITOR = keyedCaller("auditor", ["auditor"], "*");
 const START_MS = 110_000;
 
 let subject = "";
-const suite = suiteDeployment();
+const suite = suiteDeployment(PRODUCTION_TIMING);
 const ca = suite.certificateAuthority();
 const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
 const authority = await suite.startAuthority({

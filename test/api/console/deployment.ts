@@ -37,7 +37,6 @@ export async function startConsoleAuthority(
       deployment.sdk(authority, {
         serviceKey: KEYS.shop,
         clientName,
-        deadlineMs: 30_000,
         ...overrides,
       }),
     grant: (permissions) => {

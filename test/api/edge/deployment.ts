@@ -7,13 +7,14 @@ import { type Edge, type EdgeOptions, startEdge } from "#server/edge/edge.js";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 
 import type { Instance } from "../../kit/deployment/deployment.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 
-/** The bound L, long enough for a busy machine. Tests shift the clock instead of waiting. */
-export const BOUND_MS = 30_000;
+/** The bound L. Tests shift the clock instead of waiting. */
+export const BOUND_MS = LONG_TIMING.authority.maxStalenessMs;
 export const ISSUER = "https://shop.example";
 
 const FILE = {
@@ -66,7 +67,6 @@ export async function startEdgeDeployment(
   writeFileSync(join(folder, "empty"), "");
   writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...overrides }));
   const authority = await deployment.startAuthority({
-    maxStalenessMs: BOUND_MS,
     limits: { missesPerSessionMax: 3 },
     policies: {
       bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } },
@@ -74,14 +74,14 @@ export async function startEdgeDeployment(
     },
   });
   const tcpProxy = await deployment.startProxy(authority);
-  const sessions = deployment.sdk(authority, { deadlineMs: 30_000, clientName: "login" });
+  const sessions = deployment.sdk(authority, { clientName: "login" });
   const clock = new ShiftedClock();
   const loggedCauses: unknown[] = [];
   const anyPort = { host: "127.0.0.1", port: 0 };
   const edge = deployment.use(
     await startEdge({
       configurationPath,
-      authority: { credentials: "plaintext", deadlineMs: 30_000, target: tcpProxy.address },
+      authority: { credentials: "plaintext", ...LONG_TIMING.client, target: tcpProxy.address },
       listen: { http: anyPort, metrics: anyPort },
       log: {
         ...silentLog,

@@ -5,6 +5,7 @@ import { credentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
 import { bearer, callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { outcomeOf, scrape, startEdgeDeployment } from "./deployment.js";
@@ -26,7 +27,7 @@ async function startWithServiceKey() {
   );
   const authority = await deployment.startAuthority({
     configurationPath: file.path,
-    maxStalenessMs: 3000,
+    ...PRODUCTION_TIMING.authority,
   });
   const tcpProxy = await deployment.startProxy(authority);
   const keyPath = `${file.path}.key`;
@@ -35,6 +36,7 @@ async function startWithServiceKey() {
     target: tcpProxy.address,
     credentials: "plaintext",
     serviceKeyFile: keyPath,
+    ...LONG_TIMING.client,
   } as const;
   const setup = await startEdgeDeployment({}, { listen, authority: connection });
   async function untilReadiness(expected: RegExp): Promise<void> {

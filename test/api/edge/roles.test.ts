@@ -2,8 +2,9 @@ import { silentLog } from "#server/base/log.js";
 import { expect, it } from "vitest";
 
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { BOUND_MS, outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { outcomeOf, startEdgeDeployment } from "./deployment.js";
 
 it("responds with 503 to a logout and logs a hint if the edge lacks the revoker role", async () => {
   const serviceKey = newServiceKey();
@@ -11,7 +12,6 @@ it("responds with 503 to a logout and logs a hint if the edge lacks the revoker 
     configuration: callersSection([
       { name: "edge", roles: ["validator"], tenants: "*", key: serviceKey },
     ]),
-    maxStalenessMs: BOUND_MS,
   });
   const hints: unknown[] = [];
   const { url, logIn } = await startEdgeDeployment(
@@ -20,7 +20,7 @@ it("responds with 503 to a logout and logs a hint if the edge lacks the revoker 
       authority: {
         target: authority.address,
         credentials: "plaintext",
-        deadlineMs: 30_000,
+        ...LONG_TIMING.client,
         serviceKey,
       },
       log: { ...silentLog, warn: ({ hint }) => hints.push(hint) },

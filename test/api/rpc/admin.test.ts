@@ -24,6 +24,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 
 import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
 import { failure, invoke } from "../../kit/clients/session-api.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -32,7 +33,8 @@ const SERVICE = "coatcheck.v1.SessionService/";
 
 let tenantId = "";
 
-const authority = await suiteDeployment().startAuthority();
+// The tests of incident mode assert on the staleness bound, and wait for it.
+const authority = await suiteDeployment().startAuthority(PRODUCTION_TIMING.authority);
 const { api } = authority;
 
 beforeEach(() => {

@@ -13,6 +13,7 @@ import {
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
+import { SteppedSdk } from "../../kit/clients/stepped-sdk.js";
 import {
   type ConfigurationOnDisk,
   callersSection,
@@ -211,11 +212,10 @@ describe("a watcher restricted to one tenant", () => {
     let store: MemoryStore | undefined;
     const authority = await deployment.startAuthority({
       configurationPath: configuration.path,
-      // On a busy machine, a 3 s lease can expire before the Sync response arrives.
-      maxStalenessMs: 10_000,
       createStore: (options) => (store = createMemoryStore(options)),
     });
-    const service = deployment.sdk(authority, { serviceKey: ACME.key });
+    const sdk = deployment.use(new SteppedSdk(authority.address, { serviceKey: ACME.key }));
+    const { client: service } = await sdk.start();
     const eventTenants: string[] = [];
     service.onRevoked(({ tenantId }) => void eventTenants.push(tenantId));
     const { token } = await service.create({ subject: "alice" });
@@ -239,10 +239,7 @@ describe("a watcher restricted to one tenant", () => {
       states.add(service.status().state);
       // A lease lasts three Sync intervals. Waiting for five Syncs in total ensures that the lease
       // held at the start has expired and been renewed.
-      const { syncs } = service.status().counters;
-      if (index % 2_000 === 0) {
-        await eventually(() => service.status().counters.syncs > syncs);
-      }
+      if (index % 2_000 === 0) await sdk.sync();
     }
     // An event of the watcher's own tenant must still arrive after the other tenant's events.
     const own = apiOf(authority.address, ACME);

@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { createTestClient } from "../../kit/clients/sdk.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { runCli } from "../../kit/process/run-cli.js";
@@ -101,7 +102,7 @@ it("logs an edge's expired client certificate as the cause of a 503, and the rec
   const edge = deployment.use(
     await startEdge({
       configurationPath: `${ROOT}server/edge/edge.yaml`,
-      authority: { target, credentials: files.credentials, deadlineMs: 30_000 },
+      authority: { target, credentials: files.credentials, ...LONG_TIMING.client },
       listen: { http: { host: "127.0.0.1", port: 0 } },
       log: { ...silentLog, info: (line) => lines.push(line), warn: (line) => lines.push(line) },
     }),
@@ -144,7 +145,6 @@ describe("an open connection", () => {
     });
     const client = deployment.sdk(authority, {
       credentials: files.credentials,
-      deadlineMs: 30_000,
       tenantIds: ["acme", "globex"],
     });
     const failures: unknown[] = [];

@@ -20,6 +20,7 @@ import {
   type TestCaller,
 } from "../../kit/deployment/callers.js";
 import type { InstanceOptions } from "../../kit/deployment/deployment.js";
+import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort, listeningPort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -182,7 +183,8 @@ describe("an SDK client that connects to an authority", () => {
   it.each([...PERMANENT_FAILURES, ...TRANSIENT_FAILURES])(
     "reports %s as the connection failure %s",
     async (...[, cause, target, credentials]) => {
-      const { client, lines } = connect(await target(), { credentials: credentials() });
+      const timing = cause === "connect-timeout" && PRODUCTION_TIMING.client;
+      const { client, lines } = connect(await target(), { ...timing, credentials: credentials() });
       expect((await client.validate(`cc1_${"0".repeat(73)}`)).kind).toBe("invalid");
 
       await eventually(() => client.status().lastFailure?.cause === cause);
@@ -242,7 +244,7 @@ describe("an SDK client that connects to an authority", () => {
     const silent = createServer();
     const { client } = connect(await listen(silent));
     const { signal, abort } = abortable();
-    const creating = refusal(client.create({ subject: "ada", signal, deadlineMs: 60_000 }));
+    const creating = refusal(client.create({ subject: "ada", signal }));
     await once(silent, "connection");
     abort();
 
@@ -260,7 +262,8 @@ describe("an SDK client that connects to an authority", () => {
         stream.on("error", () => undefined);
         onStream(stream);
       });
-      const { client } = connect(await listen(peer));
+      const timing = connectionFailure === undefined ? PRODUCTION_TIMING : LONG_TIMING;
+      const { client } = connect(await listen(peer), timing.client);
 
       expect(await refusal(client.create({ subject: "ada" }))).toMatchObject({
         reason: connectionFailure === undefined ? "timeout" : "unreachable",

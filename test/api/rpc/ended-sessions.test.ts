@@ -17,7 +17,7 @@ it("onEnded reports an expiry, unless the session was used elsewhere or can be r
       lenient: { idleTimeoutMs: IDLE_MS, recoveryWindowMs: 3_600_000 },
     },
   });
-  const other = deployment.sdk(authority, { deadlineMs: 60_000 });
+  const other = deployment.sdk(authority);
   const service = deployment.sdk(authority, {
     clock: {
       ...systemClock,

@@ -14,7 +14,7 @@ const authority = await suiteDeployment().startAuthority();
 beforeEach(() => {
   warnings = [];
   const logger = { info: () => undefined, warn: (message: string) => warnings.push(message) };
-  client = deployment.sdk(authority, { logger, deadlineMs: 30_000 });
+  client = deployment.sdk(authority, { logger });
 });
 
 describe("create", () => {
@@ -48,7 +48,7 @@ describe("revoke", () => {
   });
 
   it("does not find the session of another tenant", async () => {
-    const other = deployment.sdk(authority, { tenantId: "globex", deadlineMs: 30_000 });
+    const other = deployment.sdk(authority, { tenantId: "globex" });
     const { session } = await other.create({ subject: "ada" });
 
     expect(await client.revoke(session)).toMatchObject({ found: false });

@@ -14,6 +14,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { warmCache } from "../../kit/clients/sdk.js";
 import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import type { Instance } from "../../kit/deployment/deployment.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -72,7 +73,8 @@ const createStore: CreateStore = (options) => {
 };
 
 async function startInstance(): Promise<Instance> {
-  return await deployment.startAuthority({ createStore });
+  // An SDK learns a change of the mode from its next Sync.
+  return await deployment.startAuthority({ ...PRODUCTION_TIMING.authority, createStore });
 }
 
 async function setIncident(

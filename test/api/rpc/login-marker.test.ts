@@ -22,7 +22,7 @@ async function start(options: InstanceOptions = {}) {
   });
   await eventually(() => authority.isReady);
   const tenantId = randomUUID();
-  const sessions = deployment.sdk(authority, { tenantId, deadlineMs: 30_000 });
+  const sessions = deployment.sdk(authority, { tenantId });
   return { authority, sessions, tenantId };
 }
 
@@ -100,7 +100,7 @@ describe.each(Object.entries(LOGINS))("a login marker in %s", (_name, logIn) => 
     const { sessions, authority, tenantId } = await start();
     const partition = subjectPartition(tenantId, "ada");
     const otherTenant = nameIn(partition, (name) => subjectPartition(name, "ada"));
-    const other = deployment.sdk(authority, { tenantId: otherTenant, deadlineMs: 30_000 });
+    const other = deployment.sdk(authority, { tenantId: otherTenant });
     const loginMarker = await sessions.beginLogin();
 
     await sessions.revokeSubject(nameIn(partition, (name) => subjectPartition(tenantId, name)));

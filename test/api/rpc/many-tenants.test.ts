@@ -6,26 +6,30 @@ import { describe, expect, it } from "vitest";
 import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
 import { failure } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 // Tests a multi-tenant service against a real authority (P-103, P-108, P-109).
 
-const L_MS = 3_000;
+const L_MS = PRODUCTION_TIMING.authority.maxStalenessMs;
 const TENANT_IDS = Array.from({ length: 50 }, (_, index) => `tenant-${index}`);
 const READER = { name: "reader", roles: ["validator"], key: newServiceKey() };
 const WRITER = { name: "writer", roles: ["issuer", "revoker", "validator"], key: newServiceKey() };
 const NO_STREAM = { watchTarget: "127.0.0.1:1" };
 
 /** Starts an authority at which the reader may see these tenants, and the writer all. */
-async function start(tenants: Tenants) {
+async function start(tenants: Tenants, timing = LONG_TIMING) {
   function fileOf(granted: Tenants): object {
     return callersSection([
       { ...READER, tenants: granted },
       { ...WRITER, tenants: "*" },
     ]);
   }
-  const authority = await deployment.startAuthority({ configuration: fileOf(tenants) });
+  const authority = await deployment.startAuthority({
+    ...timing.authority,
+    configuration: fileOf(tenants),
+  });
   return {
     authority,
     writer: connect(authority, "*", { serviceKey: WRITER.key }),
@@ -36,12 +40,7 @@ async function start(tenants: Tenants) {
 }
 
 function connect({ address }: Authority, tenantIds: Tenants, more: object = {}): SessionClient {
-  return deployment.sdk(address, {
-    tenantIds,
-    serviceKey: READER.key,
-    deadlineMs: 60_000,
-    ...more,
-  });
+  return deployment.sdk(address, { tenantIds, serviceKey: READER.key, ...more });
 }
 
 async function logIn(writer: SessionClient, tenantId: string): Promise<string> {
@@ -56,7 +55,7 @@ describe("one service with 50 tenants", () => {
   ] as const)(
     "uses one stream and one Sync per period, and gets each revocation within the bound: %s",
     async (...[, tenantIds, more, streams]) => {
-      const { authority, writer } = await start("*");
+      const { authority, writer } = await start("*", PRODUCTION_TIMING);
       const startedMs = performance.now();
       const service = connect(authority, tenantIds, more);
       const notifications: string[] = [];
@@ -99,7 +98,7 @@ describe("one service with 50 tenants", () => {
 
 describe("a service for all of its caller's tenants", () => {
   it("follows a reload of its rights by Sync alone", async () => {
-    const { authority, writer, grant } = await start(["acme"]);
+    const { authority, writer, grant } = await start(["acme"], PRODUCTION_TIMING);
     const service = connect(authority, "*", NO_STREAM);
     const [lost, gained] = [await logIn(writer, "acme"), await logIn(writer, "globex")];
     await warmCache(service.tenant("acme"), lost);

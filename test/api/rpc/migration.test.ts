@@ -100,7 +100,7 @@ describe("ExchangeSession", () => {
   });
 
   it("works through the SDK, whose cache rejects the token as soon as revokeImported returns", async () => {
-    const sessions = deployment.sdk(authority, { clientName: "shop", deadlineMs: MINUTE_MS });
+    const sessions = deployment.sdk(authority, { clientName: "shop" });
     await sessions.ready();
     expect(await sessions.exchange(OLD.foreignId)).toEqual({
       kind: "invalid",

@@ -28,7 +28,7 @@ it("an authority with a 512 MB heap keeps its configuration through oversized re
     expect(child.hasEnded).toBe(false);
   }
 
-  const service = deployment.sdk(address, { deadlineMs: 30_000 });
+  const service = deployment.sdk(address);
   const { session } = await service.create({ subject: "ada", policy: "own" });
   expect(session.policy).toBe("own");
 });

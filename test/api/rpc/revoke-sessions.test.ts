@@ -28,7 +28,8 @@ describe("RevokeSession", () => {
       found: true,
       alreadyRevoked: false,
       achieved: Propagation.COMMITTED,
-      effectiveWithin: { seconds: 3n, nanos: 3_000_000 },
+      // The kit's staleness bound, plus both clocks' errors.
+      effectiveWithin: { seconds: 30n, nanos: 30_000_000 },
     });
     expect(await api.validate(token)).toMatchObject({
       outcome: ValidationOutcome.REVOKED,

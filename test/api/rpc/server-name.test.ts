@@ -60,7 +60,6 @@ async function startTlsTerminator(
 async function createSessionAt(target: string): Promise<unknown> {
   const service = deployment.sdk(target, {
     credentials: { rootCertificates: ca.cert },
-    deadlineMs: 30_000,
   });
   return await service.create({ subject: "ada" });
 }
@@ -132,7 +131,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
         OTEL_TRACES_SAMPLER: "always_on",
       },
     });
-    const service = deployment.sdk(address, { deadlineMs: 30_000 });
+    const service = deployment.sdk(address);
 
     await service.create({ subject: "ada" });
 

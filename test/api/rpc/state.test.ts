@@ -29,7 +29,7 @@ async function start() {
     clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
     createStore: (options) => (store = createMemoryStore(options)),
   });
-  const client = deployment.sdk(authority, { deadlineMs: 20_000 });
+  const client = deployment.sdk(authority);
   const { session, token, recoveryToken } = await authority.api.create({
     attributes,
     clientId: "web",

@@ -3,10 +3,11 @@ import { randomUUID } from "node:crypto";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
 let subject = "";
-const { api } = await suiteDeployment().startAuthority();
+const { api } = await suiteDeployment(PRODUCTION_TIMING).startAuthority();
 
 beforeEach(() => {
   subject = randomUUID();

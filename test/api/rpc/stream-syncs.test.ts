@@ -15,6 +15,7 @@ import { describe, expect, it } from "vitest";
 import { invoke } from "../../kit/clients/session-api.js";
 import { TestSyncStream } from "../../kit/clients/sync-stream.js";
 import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -152,7 +153,7 @@ describe.each([false, true])("a renewal with may_wait %s (P-127)", (mayWait) => 
   });
 
   it("omits only a frozen partition (F-17)", async () => {
-    const { server, stream, faults } = await start();
+    const { server, stream, faults } = await start(PRODUCTION_TIMING.authority);
     faults.frozen.add(3);
     const eventId = await server.revoke(4);
 
@@ -164,7 +165,7 @@ describe.each([false, true])("a renewal with may_wait %s (P-127)", (mayWait) => 
   });
 
   it("fails if every partition is frozen", async () => {
-    const { stream, faults } = await start();
+    const { stream, faults } = await start(PRODUCTION_TIMING.authority);
     for (let partition = 0; partition < 16; partition += 1) faults.frozen.add(partition);
 
     expect((await stream.refusal("renewal", { mayWait })).reason).toBe("STORE_UNAVAILABLE");
@@ -213,7 +214,7 @@ describe("a renewal fails alone (P-127)", () => {
   });
 
   it("if the previous item has no result yet", async () => {
-    const { stream, faults } = await start();
+    const { stream, faults } = await start(PRODUCTION_TIMING.authority);
     faults.frozen.add(3);
 
     const [, second] = await Promise.all([stream.send("renewal"), stream.refusal("renewal")]);

@@ -20,7 +20,7 @@ const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags
 
 describe("the traces of a client", () => {
   it("include neither cache hits nor background work that a request started", async () => {
-    const authority = await deployment.startAuthority({ maxStalenessMs: 30_000 });
+    const authority = await deployment.startAuthority();
     using traces = traceService();
     // The key callback runs inside each call, in the context that a gRPC instrumentation would see.
     const callsInTrace: unknown[] = [];
@@ -29,7 +29,7 @@ describe("the traces of a client", () => {
       if (trace.getActiveSpan() !== undefined) callsInTrace.push(trace.getActiveSpan());
       return key;
     }
-    const options = { tracerProvider: traces.tracerProvider, serviceKey, deadlineMs: 30_000 };
+    const options = { tracerProvider: traces.tracerProvider, serviceKey };
 
     await using service = await traces.request("start", async () => {
       const started = deployment.sdk(authority, options);
@@ -57,13 +57,13 @@ describe("the traces of a client", () => {
 
 describe("the span of a streamed validation", () => {
   async function start() {
-    const authority = await deployment.startAuthority({ maxStalenessMs: 30_000 });
+    const authority = await deployment.startAuthority();
     const traces = traceService();
     deployment.defer(() => {
       traces[Symbol.dispose]();
     });
     const { tracerProvider } = traces;
-    const service = deployment.sdk(authority, { tracerProvider, deadlineMs: 30_000 });
+    const service = deployment.sdk(authority, { tracerProvider });
     let next = 0;
     return { traces, ask: () => service.validate(tokenInPartition(0, next++)) };
   }
@@ -132,7 +132,6 @@ describe("the traces of an authority", () => {
     const service = deployment.sdk(address, {
       tracerProvider,
       serviceKey: key,
-      deadlineMs: 30_000,
     });
 
     const syncs = new TestSyncStream(known);

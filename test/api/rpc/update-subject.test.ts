@@ -23,7 +23,7 @@ async function start(intercept: Intercept = {}) {
     },
   });
   await eventually(() => authority.isReady);
-  const options = { tenantId: randomUUID(), deadlineMs: 30_000 };
+  const options = { tenantId: randomUUID() };
   return {
     sessions: deployment.sdk(authority, options),
     other: deployment.sdk(authority, options),

@@ -4,10 +4,11 @@ import { BindingMode, TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { failure } from "../../kit/clients/session-api.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
 let subject = "";
-const { api } = await suiteDeployment().startAuthority({
+const { api } = await suiteDeployment(PRODUCTION_TIMING).startAuthority({
   policies: {
     endless: { idleTimeoutMs: 0, maxSessionsPerSubject: 0 },
     bound: { binding: { ipAddress: "enforce", userAgent: "warn", deviceId: "off" } },

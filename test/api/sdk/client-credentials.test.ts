@@ -125,7 +125,6 @@ describe("the SDK's service key", () => {
       }
       await using client = createTestClient(authority.address, {
         serviceKey: () => read(key),
-        deadlineMs: 30_000,
         logger: { info: log, warn: log },
       });
 

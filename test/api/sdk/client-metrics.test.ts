@@ -6,6 +6,7 @@ import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { describe, expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { readMetricTable } from "../../kit/docs/metric-table.js";
 import { freePort } from "../../kit/process/free-port.js";
@@ -59,7 +60,8 @@ describe("a client's metrics", () => {
 
   it("count hits and misses, and report the age of the revocation feed", async () => {
     const { provider, read } = createMeters();
-    const service = deployment.sdk(authority, { meterProvider: provider });
+    const timed = await deployment.startAuthority(PRODUCTION_TIMING.authority);
+    const service = deployment.sdk(timed, { meterProvider: provider });
     const { token } = await service.create({ anonymous: true });
     await service.ready();
     await warmCache(service, token.reveal());

@@ -2,6 +2,7 @@
 
 import type { SessionClient } from "#client/session-client.js";
 import type { Authority } from "#server/authority/create-authority.js";
+import { millisToDuration } from "#server/session/codec/convert.js";
 import {
   type FollowedSession,
   ListAuditEventsRequest,
@@ -16,6 +17,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 
 import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -120,7 +122,7 @@ describe("the validation of a followed session", () => {
       cacheable: false,
       superseded: false,
       tokenFamily: followed.tokenFamily,
-      maxStaleness: { seconds: 3n, nanos: 0 },
+      maxStaleness: millisToDuration(LONG_TIMING.authority.maxStalenessMs),
     });
     expect(response.issued).toEqual(followed.tokenFamily);
     expect(Number(response.validFor?.seconds)).toBeGreaterThan(29 * 60);

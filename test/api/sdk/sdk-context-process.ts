@@ -81,7 +81,7 @@ storages.push(new AsyncLocalStorage());
 function log(): void {
   recordContext("logger");
 }
-const options = { deadlineMs: 30_000, touchFlushMs: 100, logger: { info: log, warn: log } };
+const options = { touchFlushMs: 100, logger: { info: log, warn: log } };
 const service = await serve("construct", () => createService(target, options));
 const issuer = await serve("construct", () => createService(target, options));
 const own = await serve("create", () => service.create({ subject: "ada" }));

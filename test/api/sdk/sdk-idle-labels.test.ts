@@ -32,12 +32,11 @@ async function start(intercept: Intercept = {}) {
   const authority = await deployment.startAuthority({
     clock: { ...systemClock, wallMs: clock.wallMs },
     createStore: wrappedStore(intercept),
-    maxStalenessMs: 30_000,
     drainReconnectMs: 100,
     policies: { default: policy, lenient: { ...policy, recoveryWindowMs: HOUR_MS } },
   });
-  const sessions = deployment.sdk(authority, { clock, deadlineMs: 30_000 });
-  const other = deployment.sdk(authority, { clock, deadlineMs: 30_000 });
+  const sessions = deployment.sdk(authority, { clock });
+  const other = deployment.sdk(authority, { clock });
   function advance(ms: number): void {
     aheadMs += ms;
   }

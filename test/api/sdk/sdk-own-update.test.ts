@@ -7,11 +7,11 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 async function start() {
-  const authority = await deployment.startAuthority({ maxStalenessMs: 30_000 });
+  const authority = await deployment.startAuthority();
   // The proxy can cut the writer off from its events, so that only the response informs it.
   const proxy = await deployment.startProxy(authority);
-  const writer = deployment.sdk(authority, { deadlineMs: 30_000, watchTarget: proxy.address });
-  const other = deployment.sdk(authority, { deadlineMs: 30_000 });
+  const writer = deployment.sdk(authority, { watchTarget: proxy.address });
+  const other = deployment.sdk(authority);
   const { token, session } = await other.create({
     subject: "ada",
     authenticatedAtMs: Date.now() - 60_000,

@@ -9,7 +9,6 @@ import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { silentLog } from "#server/base/log.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
-import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { Client, credentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
@@ -18,10 +17,6 @@ import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
-
-function open(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
-  return deployment.sdk(target, { deadlineMs: 60_000, ...options });
-}
 
 describe("the SDK keeps its connections (P-118)", () => {
   it.each([
@@ -48,7 +43,7 @@ describe("the SDK keeps its connections (P-118)", () => {
       new HealthClient(authority.address, credentials.createInsecure()),
     );
     const proxy = await deployment.startProxy(authority);
-    const service = open(proxy.address);
+    const service = deployment.sdk(proxy.address);
 
     for (const untilMs = performance.now() + 1_000; performance.now() < untilMs;) {
       await expect(service.create({ subject: "ada" })).rejects.toMatchObject({ reason });
@@ -71,7 +66,7 @@ describe("the SDK keeps its connections (P-118)", () => {
         stream.on("error", () => undefined).close(constants.NGHTTP2_REFUSED_STREAM);
       });
     await new Promise<void>((resolve) => deployment.use(server).listen(0, "127.0.0.1", resolve));
-    const service = open(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+    const service = deployment.sdk(`127.0.0.1:${(server.address() as AddressInfo).port}`);
 
     for (let call = 0; call < 10; call += 1) {
       await expect(service.create({ subject: "ada" })).rejects.toMatchObject({
@@ -125,7 +120,10 @@ describe("the SDK's revocations (P-119)", () => {
       }),
     });
     const proxy = await deployment.startProxy(authority);
-    const service = open(proxy.address, isSeparate ? { watchTarget: authority.address } : {});
+    const service = deployment.sdk(
+      proxy.address,
+      isSeparate ? { watchTarget: authority.address } : {},
+    );
     await service.ready();
     const { session } = await service.create({ subject: "ada" });
     isHolding = true;
@@ -167,7 +165,9 @@ describe("SDK clients of one caller at one address", () => {
       info: () => undefined,
       warn: (message: string, fields?: object) => sdkLines.push({ ...fields, message }),
     };
-    const sdks = Array.from({ length: count }, () => open(address, { serviceKey, logger }));
+    const sdks = Array.from({ length: count }, () =>
+      deployment.sdk(address, { serviceKey, logger }),
+    );
     await Promise.all(sdks.map((sdk) => sdk.ready()));
     return { sdks, authorityLines, sdkLines };
   }

@@ -26,7 +26,6 @@ const provider: ProviderLogin = {
 async function start(): Promise<{ sessions: SessionClient; browser: Browser }> {
   const limits = { maxAttributeBytes: 100, maxPrivateAttributeBytes: 100 };
   const authority = await deployment.startAuthority({
-    maxStalenessMs: 30_000,
     drainReconnectMs: 100,
     policies: { default: limits, single: { maxSessionsPerSubject: 1 } },
   });

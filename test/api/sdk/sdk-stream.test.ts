@@ -105,11 +105,8 @@ describe("a rotated service key (P-115)", () => {
       return callersSection([{ name: "web", roles: ["validator"], tenants: ["acme"], key }]);
     }
     const file = deployment.configurationFile(callers());
-    const authority = await deployment.startAuthority({
-      configurationPath: file.path,
-      maxStalenessMs: 60_000,
-    });
-    const client = deployment.sdk(authority, { serviceKey: () => key, deadlineMs: 30_000 });
+    const authority = await deployment.startAuthority({ configurationPath: file.path });
+    const client = deployment.sdk(authority, { serviceKey: () => key });
     await client.ready();
     expect(summarize(await client.validate(tokenInPartition(0, 0)))).toBe("not-found");
 

@@ -12,17 +12,22 @@ import { describe, expect, it } from "vitest";
 import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.js";
 import { callersSection, keyedCaller, newServiceKey } from "../../kit/deployment/callers.js";
 import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { SyncRelay } from "./sync-relay.js";
 
-/** The default staleness bound. */
-const L_MS = 3_000;
+const L_MS = PRODUCTION_TIMING.authority.maxStalenessMs;
 
 async function startAuthority(options: InstanceOptions = {}): Promise<Instance> {
   const watch = { pullIntervalMs: 5, syncPullSpacingMs: 1 };
-  return await deployment.startAuthority({ watch, drainReconnectMs: 50, ...options });
+  return await deployment.startAuthority({
+    maxStalenessMs: L_MS,
+    watch,
+    drainReconnectMs: 50,
+    ...options,
+  });
 }
 
 async function connect(target: string, options?: Partial<SessionClientOptions>) {

@@ -29,10 +29,6 @@ async function start(options: InstanceOptions = {}): Promise<Instance & { timeOu
   return Object.assign(instance, { timeOut: () => (aheadMs += 2_000) });
 }
 
-function connect(target: Instance): SessionClient {
-  return deployment.sdk(target, { deadlineMs: 60_000 });
-}
-
 /** Returns the next event that is not `progress`. */
 async function next(watch: AsyncIterableIterator<Event>): Promise<Event> {
   for (;;) {
@@ -48,7 +44,7 @@ function expiryOf({ sessionId }: Session, reason = "expired-idle"): object {
 
 it("delivers expiries beside revocations, and only to a watch that asks for them", async () => {
   const authority = await start();
-  const client = connect(authority);
+  const client = deployment.sdk(authority);
   const [both, plain] = [client.watch({ expiries: true }), client.watch()];
   expect([(await next(both)).kind, (await next(plain)).kind]).toEqual(["connected", "connected"]);
   const { session: idle } = await client.create({ subject: "ada", ...BRIEF });
@@ -73,7 +69,7 @@ it("delivers expiries beside revocations, and only to a watch that asks for them
 
 it("resumes from its first checkpoint, and from each expiry of a page", async () => {
   const authority = await start();
-  const client = connect(authority);
+  const client = deployment.sdk(authority);
   let { checkpoint } = await next(client.watch({ expiries: true }));
   const created = [];
   for (let count = 0; count < 3; count += 1) {
@@ -92,7 +88,7 @@ it("resumes from its first checkpoint, and from each expiry of a page", async ()
 });
 
 it("reports a gap if the checkpoint comes from a watch without expiries", async () => {
-  const client = connect(await start());
+  const client = deployment.sdk(await start());
   const { session } = await client.create();
   const first = await next(client.watch({ expiries: true }));
   const { checkpoint } = await next(client.watch({ checkpoint: first.checkpoint }));
@@ -106,9 +102,9 @@ it("reports a gap if the checkpoint comes from a watch without expiries", async 
 });
 
 it("reports a gap for the checkpoint of another authority, and then delivers expiries", async () => {
-  const { checkpoint } = await next(connect(await start()).watch({ expiries: true }));
+  const { checkpoint } = await next(deployment.sdk(await start()).watch({ expiries: true }));
   const restarted = await start();
-  const client = connect(restarted);
+  const client = deployment.sdk(restarted);
 
   const watch = client.watch({ expiries: true, checkpoint });
 
@@ -130,7 +126,7 @@ it("delivers only the caller's tenants to a watch of all tenants", async () => {
       { name: "root", roles: ["issuer", "admin"], tenants: "*", key: root },
     ]),
   });
-  const admin = deployment.sdk(authority, { tenantIds: "*", serviceKey: root, deadlineMs: 60_000 });
+  const admin = deployment.sdk(authority, { tenantIds: "*", serviceKey: root });
   const all = admin.watch({ expiries: true });
   const watch = deployment
     .sdk(authority, { tenantIds: "*", serviceKey: own })
@@ -160,7 +156,7 @@ it("goes on in the other partitions while one is unreachable, and starts that on
       return { ...store, audit: { ...store.audit, readExpiries } };
     },
   });
-  const watch = connect(authority).watch({ expiries: true });
+  const watch = deployment.sdk(authority).watch({ expiries: true });
   expect((await next(watch)).kind).toBe("connected");
 
   unreachable = -1;
@@ -169,7 +165,7 @@ it("goes on in the other partitions while one is unreachable, and starts that on
 });
 
 it("throws if the audit trail is switched off", async () => {
-  const watch = connect(await start({ noAudit: true })).watch({ expiries: true });
+  const watch = deployment.sdk(await start({ noAudit: true })).watch({ expiries: true });
 
   await expect(async () => {
     for await (const { kind } of watch) expect(kind).not.toBe("connected");

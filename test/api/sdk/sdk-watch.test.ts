@@ -25,7 +25,7 @@ async function start(options: InstanceOptions = {}): Promise<Authority> {
 }
 
 function connect(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
-  return deployment.sdk(target, { deadlineMs: 60_000, tenantIds: ["acme"], ...options });
+  return deployment.sdk(target, { tenantIds: ["acme"], ...options });
 }
 
 /** Returns the next event that is not `progress`. */

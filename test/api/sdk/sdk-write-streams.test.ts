@@ -81,7 +81,7 @@ async function start(client: Partial<SessionClientOptions> = {}, options: Instan
     ...options,
   });
   const proxy = await startProxy(authority.address);
-  const sdk = deployment.sdk(proxy.address, { deadlineMs: 30_000, ...client });
+  const sdk = deployment.sdk(proxy.address, client);
   /** Makes each kind of write once, and returns the distinct methods that the proxy saw. */
   async function writeAll(): Promise<string[]> {
     const { session, token } = await sdk.create({ subject: "ada" });
@@ -173,7 +173,7 @@ describe("a write whose stream breaks (P-113)", () => {
     const { sdk, proxy, intercept } = await start();
     const { session } = await sdk.create({ subject: "ada" });
     await sdk.close();
-    const writer = deployment.sdk(proxy.address, { deadlineMs: 30_000 });
+    const writer = deployment.sdk(proxy.address);
     const writes: string[] = [];
     proxy.interfere = (stream, forward) => {
       proxy.interfere = undefined;

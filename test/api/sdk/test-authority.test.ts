@@ -8,6 +8,8 @@ import {
 import { ManualClock, startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
 import { describe, expect, expectTypeOf, it, onTestFinished } from "vitest";
 
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
+
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
 const BOUND_MS = 3_000;
@@ -19,7 +21,7 @@ function connect(authority: TestAuthority, options: Partial<SessionClientOptions
     credentials: "plaintext",
     tenantId: "acme",
     clientName: "shop",
-    deadlineMs: 30_000,
+    ...LONG_TIMING.client,
     ...options,
   });
   onTestFinished(() => client.close());

@@ -6,6 +6,7 @@ import type { TOTP } from "otpauth";
 
 import { createShop } from "../../../examples/shop/app.js";
 import { Users } from "../../../examples/shop/users.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { listenDuringTest } from "../../kit/network/listen.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
@@ -24,7 +25,8 @@ interface TwoShops {
 
 /** Starts an authority and two instances, each with its own cache, until the test ends. */
 export async function startTwoShops(users = new Users()): Promise<TwoShops> {
-  const authority = await deployment.startAuthority();
+  // An outage shows only after the staleness bound.
+  const authority = await deployment.startAuthority(PRODUCTION_TIMING.authority);
   const network = await deployment.startProxy(authority);
   const secret = randomBytes(32).toString("hex");
 
@@ -48,5 +50,5 @@ export async function serve(listener: RequestListener): Promise<number> {
 }
 
 function connect(target: string): SessionClient {
-  return deployment.sdk(target, { clientName: "shop", deadlineMs: 20_000 });
+  return deployment.sdk(target, { clientName: "shop" });
 }

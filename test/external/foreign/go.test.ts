@@ -90,7 +90,7 @@ it("the Go example sends a service key from a file or a variable", async () => {
   writeFileSync(configurationPath, JSON.stringify(callers));
   writeFileSync(keyFile, `${key}\n`);
   const authority = await deployment.startAuthority({ configurationPath });
-  const issuer = deployment.sdk(authority, { serviceKey: issuerKey, deadlineMs: 30_000 });
+  const issuer = deployment.sdk(authority, { serviceKey: issuerKey });
   const input = `acme ${(await issuer.create({ subject: "alice" })).token.reveal()}\n`;
   async function outputWith(env: Record<string, string>): Promise<string> {
     const args = [`-address=${authority.address}`, "-timeout=30s"];

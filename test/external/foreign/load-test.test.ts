@@ -36,8 +36,7 @@ async function start(limits: object = {}) {
     ...callersSection([TESTER, ISSUER]),
     limits,
   };
-  // A stream must open within L/6, which a busy machine may miss with the default L.
-  const options = { configuration, maxStalenessMs: 30_000, redis: { url: inject("redisUrl") } };
+  const options = { configuration, redis: { url: inject("redisUrl") } };
   const authority = await deployment.startAuthority(options);
   const api = deployment.api(authority, { serviceKey: TESTER.key });
   await api.create({ tenantId: "bench", subject: "ada" });

@@ -19,11 +19,6 @@ const HOST = "127.0.0.1";
 const CONCURRENCY = 32;
 /** An item takes more than 70 bytes, so this many exceed nginx's `client_max_body_size` of 1 MB. */
 const ITEMS = 16_000;
-/**
- * The staleness bound and every timeout. A validation times out after half of the bound, so with
- * the default one, a pause of the machine for 1.5 s would fail all validations in flight.
- */
-const TIMEOUT_MS = 30_000;
 
 const CONFIGURATIONS = {
   nginx: (port: number, upstreams: readonly number[], locations = "") => `
@@ -87,8 +82,7 @@ async function startInstance(url: string, port = 0): Promise<Authority> {
     listen: { host: HOST, port },
     metricsListen: { host: HOST, port: 0 },
     drainReconnectMs: 100,
-    maxStalenessMs: TIMEOUT_MS,
-    redis: { url, commandTimeoutMs: TIMEOUT_MS },
+    redis: { url },
   });
   await eventually(() => authority.isReady);
   return authority;
@@ -132,7 +126,7 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
   async function startLoad() {
     const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
-    const options = { deadlineMs: TIMEOUT_MS, cacheEntriesMax: 0 };
+    const options = { cacheEntriesMax: 0 };
     const service = deployment.sdk(await startProxy(name, instances), options);
     const sessions = await Promise.all(
       Array.from({ length: CONCURRENCY }, (_, user) => service.create({ subject: `user-${user}` })),
@@ -189,7 +183,7 @@ describe.each(["nginx", "Envoy"] as const)("writes through %s", (name) => {
   it("each take effect once, past 1 MB of requests and while an instance drains", async () => {
     const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
-    const service = deployment.sdk(await startProxy(name, instances), { deadlineMs: TIMEOUT_MS });
+    const service = deployment.sdk(await startProxy(name, instances));
     async function write(user: number): Promise<void> {
       const { session, token } = await service.create({ subject: `user-${user}` });
       for (let version = 1; version <= 12; version += 1) {
@@ -257,7 +251,7 @@ describe("writes through an nginx that refuses the write streams (P-117)", () =>
   it.each([403, 404, 405])("are unary calls after HTTP status %i", async (code) => {
     const instance = await startInstance((await deployment.startRedis()).url);
     const address = await startProxy("nginx", [instance], `location ~ Writes$ { return ${code}; }`);
-    const service = deployment.sdk(address, { deadlineMs: TIMEOUT_MS });
+    const service = deployment.sdk(address);
 
     const { token } = await service.create({ subject: "ada" });
 
@@ -278,7 +272,7 @@ describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
 
     // Each client opens its own stream, so some of them start on the instance without Redis.
     for (let client = 0; client < 4; client += 1) {
-      const service = deployment.sdk(address, { deadlineMs: TIMEOUT_MS, cacheEntriesMax: 0 });
+      const service = deployment.sdk(address, { cacheEntriesMax: 0 });
       for (let user = 0; user < 10; user += 1) {
         const { token } = await service.create({ subject: `user-${client}-${user}` });
         expect(await service.validate(token)).toMatchObject({ kind: "valid" });

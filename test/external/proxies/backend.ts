@@ -55,7 +55,7 @@ export async function startBackend(owner: Deployment): Promise<Backend> {
     policies: { bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } } },
   });
   const authorityLink = await owner.startProxy(authority);
-  const sessions = owner.sdk(authority, { deadlineMs: 30_000, clientName: "login" });
+  const sessions = owner.sdk(authority, { clientName: "login" });
   const { http, grpc } = await startEdgeProcess({ defer, authorityLink }, writeRules(folder));
   const keys = `http://127.0.0.1:${http}/.well-known/jwks.json`;
   const service = startProcess(python(), ["test/external/proxies/service.py", keys], {

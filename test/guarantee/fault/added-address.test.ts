@@ -3,7 +3,7 @@ import { once } from "node:events";
 
 import { beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";

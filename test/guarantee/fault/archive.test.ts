@@ -5,7 +5,7 @@ import { RevocationReason } from "@coatcheck/proto";
 import { expect, inject, it } from "vitest";
 
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 it("loses no ended session if the instance that writes the archive is killed", async () => {

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
 import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 

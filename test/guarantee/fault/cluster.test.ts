@@ -3,7 +3,7 @@ import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { RedisCluster } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 

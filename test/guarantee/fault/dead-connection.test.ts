@@ -2,7 +2,7 @@ import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 

@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
 

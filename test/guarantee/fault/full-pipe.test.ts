@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { describe, it, type TestContext } from "vitest";
 
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { type Child, startChild, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";

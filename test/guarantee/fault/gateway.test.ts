@@ -10,7 +10,7 @@ import { WebSocket } from "ws";
 
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { Child } from "../../kit/process/child.js";
 import { eventually } from "../../kit/time/eventually.js";
 

@@ -8,13 +8,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { getHeapSnapshot } from "node:v8";
 
 import { createTestClient } from "../../kit/clients/sdk.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 
 const TOKEN = /cc1_0[0-9a-f][0-9A-Za-z]{71}/g;
 /** At least a token's length, so that the search finds a token that spans two chunks. */
 const OVERLAP = 80;
 
 const [, , address = "", count = "0"] = argv;
-const service = createTestClient(address);
+const service = createTestClient(address, PRODUCTION_TIMING.client);
 await service.ready();
 const kept = (await service.create({ subject: "kept" })).token.reveal();
 await validateMany(Number(count));

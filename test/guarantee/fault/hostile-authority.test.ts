@@ -2,7 +2,7 @@ import { type CreatedSession, SessionAuthorityError, type SessionClient } from "
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
 import { validationOutcome } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { SEED } from "../../kit/random/seed.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { GarblingAuthority } from "./garbling-authority.js";

@@ -3,6 +3,7 @@
 import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 
 import { createTestClient } from "../../kit/clients/sdk.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 
 const [target = "", folder = "", flag] = process.argv.slice(2);
 const saved = `${folder}/checkpoint`;
@@ -10,7 +11,10 @@ const checkpoint = existsSync(saved) ? readFileSync(saved, "utf8") : undefined;
 
 const expiries = flag === "--expiries";
 
-for await (const event of createTestClient(target).watch({ checkpoint, expiries })) {
+for await (const event of createTestClient(target, PRODUCTION_TIMING.client).watch({
+  checkpoint,
+  expiries,
+})) {
   const isEnd = event.kind === "revoked" || event.kind === "expired";
   const isSession = isEnd && event.target.kind === "session";
   if (isSession) appendFileSync(`${folder}/events`, `${event.target.sessionId}\n`);

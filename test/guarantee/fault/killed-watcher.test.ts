@@ -7,7 +7,7 @@ import type { SessionClient } from "@coatcheck/client";
 import { buildSync } from "esbuild";
 import { beforeAll, expect, inject, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 import { createTemporaryFolder } from "../../kit/process/compile.js";
 import { eventually } from "../../kit/time/eventually.js";

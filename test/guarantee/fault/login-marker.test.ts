@@ -10,7 +10,7 @@ import passports from "passport";
 import { Strategy as LocalStrategy } from "passport-local";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { listenDuringTest } from "../../kit/network/listen.js";
 import { SEED } from "../../kit/random/seed.js";
 import { seededRandom } from "../../kit/random/seeded-random.js";

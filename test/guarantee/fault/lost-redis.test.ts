@@ -5,7 +5,11 @@ import { afterEach, beforeAll, describe, expect, inject, it } from "vitest";
 import { HealthClient } from "../../kit/clients/health.js";
 import { validationOutcome } from "../../kit/clients/sdk.js";
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import {
+  productionDeployment as deployment,
+  suiteDeployment,
+} from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -25,7 +29,7 @@ interface ProxiedInstance {
 let failing: ProxiedInstance;
 let other: ProxiedInstance;
 let issuer: SessionClient;
-const suite = suiteDeployment();
+const suite = suiteDeployment(PRODUCTION_TIMING);
 
 async function startInstance(env = {}): Promise<ProxiedInstance> {
   const redisUrl = new URL(inject("redisUrl"));
@@ -36,7 +40,9 @@ async function startInstance(env = {}): Promise<ProxiedInstance> {
   redisUrl.host = toRedis.address;
   const process = await suite.startAuthorityProcess({ redisUrl: redisUrl.href, env });
   const fromSdk = await suite.startProxy(process);
-  const health = suite.use(new HealthClient(process.address, credentials.createInsecure()));
+  const health = suite.use(
+    new HealthClient(process.address, credentials.createInsecure(), { deadlineMs: 2_000 }),
+  );
   return { process, toRedis, fromSdk, health };
 }
 

@@ -10,7 +10,7 @@ import {
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
 import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 

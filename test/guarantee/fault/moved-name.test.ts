@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import { validationOutcome } from "../../kit/clients/sdk.js";
 import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*

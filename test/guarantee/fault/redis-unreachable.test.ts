@@ -7,7 +7,7 @@ import { HealthClient } from "../../kit/clients/health.js";
 import { validationOutcome } from "../../kit/clients/sdk.js";
 import { failure, type SessionApi } from "../../kit/clients/session-api.js";
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -38,7 +38,9 @@ async function startWithShortTimeout(): Promise<AuthorityProcess> {
 }
 
 function healthOf({ address }: AuthorityProcess): HealthClient {
-  return deployment.use(new HealthClient(address, credentials.createInsecure()));
+  return deployment.use(
+    new HealthClient(address, credentials.createInsecure(), { deadlineMs: 2_000 }),
+  );
 }
 
 describe.each([

@@ -2,7 +2,7 @@ import type { SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 

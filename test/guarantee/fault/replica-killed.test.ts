@@ -2,7 +2,7 @@ import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*

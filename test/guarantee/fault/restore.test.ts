@@ -16,6 +16,7 @@ import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeAll, describe, expect, it } from "vitest";
 
 import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
@@ -24,11 +25,11 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const GUIDE = readFileSync(join(ROOT, "docs/operations/backup.md"), "utf8");
 
-const suite = suiteDeployment();
+const suite = suiteDeployment(PRODUCTION_TIMING);
 const redis = await suite.startRedis({ config: { appendonly: "yes" } });
 const folder = suite.folder();
 /** The running instances and their clients. */
-const running = suiteDeployment();
+const running = suiteDeployment(PRODUCTION_TIMING);
 let liveToken: string;
 const ended: string[] = [];
 

@@ -6,9 +6,10 @@ import { argv, stdout } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { createTestClient } from "../../kit/clients/sdk.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 
 const [, , address = "", sessionId = "", delayMs = "0"] = argv;
-const service = createTestClient(address);
+const service = createTestClient(address, PRODUCTION_TIMING.client);
 await service.get(sessionId);
 stdout.write("ready\n");
 await sleep(Number(delayMs));

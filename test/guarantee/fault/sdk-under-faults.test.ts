@@ -2,7 +2,7 @@ import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import type { ValidationSummary } from "../../kit/services/messages.js";
 import { type ServiceProcess, startServiceProcess } from "../../kit/services/service-process.js";

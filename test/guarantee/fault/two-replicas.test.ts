@@ -2,7 +2,7 @@ import type { Rotation, SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*

@@ -5,9 +5,10 @@ import {
   type TenantSessions,
 } from "@coatcheck/client";
 
+import { LONG_TIMING } from "../deployment/timing.js";
 import { eventually } from "../time/eventually.js";
 
-/** An SDK client for tests: tenant "acme", plaintext. */
+/** An SDK client for tests: tenant "acme", plaintext, a long deadline. */
 export function createTestClient(
   target: string,
   options: Partial<SessionClientOptions> = {},
@@ -17,6 +18,7 @@ export function createTestClient(
     ...(options.tenantIds === undefined && { tenantId: "acme" }),
     clientName: "test",
     credentials: "plaintext",
+    ...LONG_TIMING.client,
     ...options,
   });
 }

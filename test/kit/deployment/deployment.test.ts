@@ -1,5 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 
+import { resolveOptions } from "#client/options/client-options.js";
+import { createAuthority } from "#server/authority/create-authority.js";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
@@ -7,7 +9,8 @@ import { failure } from "../clients/session-api.js";
 import { type ChildOptions, startChild } from "../process/child.js";
 import { callersSection, newServiceKey } from "./callers.js";
 import { Deployment } from "./deployment.js";
-import { deployment } from "./vitest.js";
+import { LONG_TIMING, PRODUCTION_TIMING } from "./timing.js";
+import { deployment, productionDeployment } from "./vitest.js";
 
 describe("a deployment", () => {
   it("stops in reverse order, continues after a failed step, and throws its error", async () => {
@@ -27,7 +30,7 @@ describe("a deployment", () => {
     const redis = await deployment.startRedis();
     const inProcess = await deployment.startAuthority({ redis: { url: redis.url } });
     const { child, api } = await deployment.startAuthorityProcess({ redisUrl: redis.url });
-    const sdk = deployment.sdk(await deployment.startProxy(inProcess), { deadlineMs: 30_000 });
+    const sdk = deployment.sdk(await deployment.startProxy(inProcess));
     const [folder, namespace] = [deployment.folder(), deployment.namespace];
     const { token } = await sdk.create({ subject: "ada" });
     expect((await api.validate(token.reveal())).outcome).toBe(ValidationOutcome.VALID);
@@ -66,6 +69,18 @@ describe("a deployment", () => {
     );
 
     expect(await failure(api.create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
+  });
+
+  it("has the long timing, or on request the product's defaults", async () => {
+    const [long, production, product] = [
+      await deployment.startAuthority(),
+      await productionDeployment.startAuthority(),
+      deployment.use(await createAuthority()),
+    ].map((authority) => authority.stats().maxStalenessMs);
+    const { deadlineMs } = resolveOptions({ target: "unused", tenantId: "acme", clientName: "a" });
+
+    expect([long, production]).toEqual([LONG_TIMING.authority.maxStalenessMs, product]);
+    expect(PRODUCTION_TIMING.client).toEqual({ deadlineMs });
   });
 
   it("of a test stops in reverse order with the test's own hooks", () => {

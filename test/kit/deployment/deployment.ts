@@ -25,6 +25,7 @@ import {
 import { storeUnderTest } from "../store/wrapped-store.js";
 import { TestCa } from "../tls/certificates.js";
 import { ConfigurationOnDisk } from "./callers.js";
+import { PRODUCTION_TIMING, type Timing } from "./timing.js";
 
 /** The options of an authority instance that runs in this process. */
 export interface InstanceOptions extends AuthorityOptions {
@@ -79,7 +80,13 @@ export function freshNamespace(): string {
  */
 export class Deployment implements AsyncDisposable {
   readonly #cleanUps: (() => unknown)[] = [];
+  readonly #timing: Timing;
   #namespace: string | undefined;
+
+  /** Benchmarks and the fault harness rely on the default. `vitest.ts` passes the long timing. */
+  constructor(timing = PRODUCTION_TIMING) {
+    this.#timing = timing;
+  }
 
   /** The Redis key prefix that the instances share. It changes when the deployment stops. */
   get namespace(): string {
@@ -102,6 +109,7 @@ export class Deployment implements AsyncDisposable {
           : createRedisStore({ ...defaults, ...store }),
       configurationPath: file?.path,
       limits: { eventLoopDelayMaxMs: 0, storeWaitMaxMs: 10_000, ...limits },
+      ...this.#timing.authority,
       ...rest,
     });
     function reconfigure(next: object | string): void {
@@ -112,7 +120,10 @@ export class Deployment implements AsyncDisposable {
     return Object.assign(this.use(authority), { api: this.api(authority), reconfigure });
   }
 
-  /** Starts an instance as a child process, and waits until it listens. It logs only warnings. */
+  /**
+   * Starts an instance as a child process, and waits until it listens. It logs only warnings, and
+   * has the product's staleness bound unless `env` sets another.
+   */
   async startAuthorityProcess(options: ProcessOptions = {}): Promise<AuthorityProcess> {
     const { redisUrl, configuration, nodeArgs = [] } = options;
     const { spawn = (child: ChildOptions) => startChild("server/src/main.ts", child) } = options;
@@ -169,7 +180,7 @@ export class Deployment implements AsyncDisposable {
 
   /** Creates an SDK client, by default in plaintext and for the tenant "acme". */
   sdk(target: Target, options?: Partial<SessionClientOptions>): SessionClient {
-    return this.use(createTestClient(addressOf(target), options));
+    return this.use(createTestClient(addressOf(target), { ...this.#timing.client, ...options }));
   }
 
   /** Creates an empty temporary directory. */

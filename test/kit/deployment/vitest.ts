@@ -1,6 +1,7 @@
 import { afterAll, onTestFinished } from "vitest";
 
 import { Deployment } from "./deployment.js";
+import { LONG_TIMING, PRODUCTION_TIMING } from "./timing.js";
 
 class TestDeployment extends Deployment {
   override defer(cleanUp: () => unknown): void {
@@ -11,11 +12,14 @@ class TestDeployment extends Deployment {
 }
 
 /** The deployment of the running test. Use it in a test or in `beforeEach`, never concurrently. */
-export const deployment: Deployment = new TestDeployment();
+export const deployment: Deployment = new TestDeployment(LONG_TIMING);
+
+/** Replaces `deployment` in a file whose tests are all about time. */
+export const productionDeployment: Deployment = new TestDeployment(PRODUCTION_TIMING);
 
 /** Returns a deployment that stops after the last test of the enclosing file or `describe`. */
-export function suiteDeployment(): Deployment {
-  const shared = new Deployment();
+export function suiteDeployment(timing = LONG_TIMING): Deployment {
+  const shared = new Deployment(timing);
   afterAll(() => shared.stop());
   return shared;
 }

@@ -211,8 +211,7 @@ it("fails no request while every certificate and the CA are replaced", async () 
   const proxy = { ca: oldCa.cert, identity: oldProxy };
   const fleet = await deploy(ca.folder, files);
   const { edge, watch, target } = fleet;
-  // Issuing certificates blocks this process, so its own calls get a long deadline.
-  const own = { credentials: files.service.credentials, deadlineMs: 30_000 };
+  const own = { credentials: files.service.credentials };
   await using service = createTestClient(target, own);
   const stop = startLoad(service, fleet, proxy);
 

@@ -10,6 +10,7 @@ import { describe, expect, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
 import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { type Rewrite, rewriteCommands } from "../../kit/network/resp.js";
 import { runCli } from "../../kit/process/run-cli.js";
@@ -34,7 +35,10 @@ const ADMINISTRATIVE = [
 async function startAuthority(url: string, options: Partial<RedisStoreOptions> = {}) {
   const log = new CollectedLog();
   const redis = { ...options, url, log, dangerousRedis: false };
-  const { address, api } = await deployment.startAuthority({ redis });
+  const { address, api } = await deployment.startAuthority({
+    ...PRODUCTION_TIMING.authority,
+    redis,
+  });
   const health = deployment.use(new HealthClient(address, credentials.createInsecure()));
   return { api, health, logged: () => log.entries.map(({ message }) => message).join("\n") };
 }

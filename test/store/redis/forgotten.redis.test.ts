@@ -9,6 +9,7 @@ import { beforeEach, describe, expect, inject, it } from "vitest";
 import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
 import { failure, type SessionApi } from "../../kit/clients/session-api.js";
 import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 
 /*
@@ -26,8 +27,10 @@ let cachingClient: SessionClient;
 beforeEach(async () => {
   namespace = freshNamespace();
   const authority = await deployment.startAuthority({
+    // EVERYWHERE waits for the staleness bound.
+    ...PRODUCTION_TIMING.authority,
     limits: { emptyRevocationsPerCallerMax: 1, rateWindowMs: 600_000 },
-    redis: { url, namespace, commandTimeoutMs: 10_000 },
+    redis: { url, namespace },
   });
   api = authority.api;
   // A touch would find that the session is gone, and hide a missing event.

@@ -18,6 +18,7 @@ import { startApplication } from "../../adapters/express-session/application.js"
 import { Visitor } from "../../adapters/express-session/visitor.js";
 import { invoke, type SessionApi } from "../../kit/clients/session-api.js";
 import { Deployment } from "../../kit/deployment/deployment.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
 import { scanKeys } from "../../kit/redis/harness.js";
@@ -92,7 +93,7 @@ beforeEach(async () => {
 async function start(journal?: string): Promise<Instance> {
   const journalPath = journal === undefined ? undefined : join(folder, journal);
   let store: Store | undefined;
-  const owner = new Deployment();
+  const owner = new Deployment(LONG_TIMING);
   onTestFinished(() => owner.stop());
   const authority = await owner.startAuthority({
     maxStalenessMs: OPTIONS.maxStalenessMs,
@@ -115,7 +116,7 @@ async function start(journal?: string): Promise<Instance> {
     });
   }
   function tenant(tenantId: string): SessionClient {
-    return owner.sdk(authority, { tenantId, deadlineMs: 30_000 });
+    return owner.sdk(authority, { tenantId });
   }
   await opened();
   return { api: authority.api, tenant, opened, stop: () => owner.stop() };

@@ -14,7 +14,6 @@ import { traceService } from "../../kit/telemetry/service-traces.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const SERVICE = "coatcheck.v1.SessionService";
-const LONG_DEADLINE = { deadlineMs: 30_000 };
 
 async function start(env: Readonly<Record<string, string>>): Promise<AuthorityProcess> {
   return await deployment.startAuthorityProcess({
@@ -35,8 +34,8 @@ describe("an authority with a collector", () => {
     });
     using traces = traceService();
     const { tracerProvider } = traces;
-    await using service = createTestClient(address, { ...LONG_DEADLINE, tracerProvider });
-    await using issuer = createTestClient(address, LONG_DEADLINE);
+    await using service = createTestClient(address, { tracerProvider });
+    await using issuer = createTestClient(address);
     await service.ready();
     const { token, session } = await issuer.create({ subject: "alice" });
 
@@ -127,7 +126,7 @@ describe("an authority with a collector", () => {
       OTEL_EXPORTER_OTLP_METRICS_TIMEOUT: "50",
       OTEL_METRIC_EXPORT_INTERVAL: "200",
     });
-    await using service = createTestClient(address, LONG_DEADLINE);
+    await using service = createTestClient(address);
     const { token } = await service.create({ subject: "alice" });
     await called;
     await eventually(() => child.stderr.includes("telemetry was dropped"));
@@ -150,7 +149,7 @@ describe("OTEL_ variables in upper case", () => {
       OTEL_METRIC_EXPORT_INTERVAL: "200",
       OTEL_EXPORTER_OTLP_COMPRESSION: "zip",
     });
-    await using service = createTestClient(address, LONG_DEADLINE);
+    await using service = createTestClient(address);
 
     await service.create({ subject: "alice" });
 

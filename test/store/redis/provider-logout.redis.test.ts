@@ -12,7 +12,7 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { useRedisStore } from "./use-store.js";
 
-const COMMON = { namespace: freshNamespace(), commandTimeoutMs: 10_000 };
+const COMMON = { namespace: freshNamespace() };
 useRedisStore(COMMON);
 
 await import("../../api/rpc/provider-logout.test.js");

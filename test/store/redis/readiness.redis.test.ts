@@ -27,7 +27,7 @@ async function deploy(rules: string, options: AuthorityOptions = {}, config = {}
   await admin.call("ACL", "SETUSER", "app", "on", ">hunter2", ...rules.split(" "));
   const url = `redis://app:hunter2@127.0.0.1:${server.port}`;
   const log = new CollectedLog();
-  const redis = { url, log, namespace: "cc:", commandTimeoutMs: 5_000 };
+  const redis = { url, log, namespace: "cc:" };
   const { address, api } = await deployment.startAuthority({ ...options, redis });
   const health = deployment.use(new HealthClient(address, credentials.createInsecure()));
   return {
