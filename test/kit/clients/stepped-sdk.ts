@@ -33,7 +33,7 @@ export class SteppedSdk {
   /** Advances the clock until the client has sent its next Sync. */
   sendSync(): void {
     const { syncs } = this.client.status().counters;
-    while (this.client.status().counters.syncs === syncs) this.clock.advance(1);
+    while (this.client.status().counters.syncs === syncs) this.clock.advanceToTimer();
   }
 
   /** Sends Syncs one after another, and waits until each has succeeded or failed. */
