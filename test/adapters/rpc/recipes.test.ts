@@ -83,7 +83,9 @@ describe.for(FRAMEWORKS)("%s", ([, framework]) => {
 
     application.during = (coatcheck) => coatcheck.require({ minAal: 3 });
     expect(await me(bearer)).toBe("forbidden");
-    application.during = () => Promise.reject(new Error("The handler is broken"));
+    // Yoga and nice-grpc print the error, and a stack would look like a failed test.
+    const expected = Object.assign(new Error("The handler is broken on purpose"), { stack: "" });
+    application.during = () => Promise.reject(expected);
     expect(await me(bearer)).toBe("internal");
     application.during = () => application.sessions.revokeSubject("ada");
     expect(await me(bearer)).toBe("unauthenticated");
