@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { pack } from "../../../scripts/release/pack.js";
+import { onExit } from "../../kit/process/on-exit.js";
 import { print } from "../../kit/process/print.js";
 import { verdictOf } from "./cell.js";
 import { INSTALL_CELLS } from "./install-cells.js";
@@ -52,10 +53,9 @@ Object.assign(process.env, {
 });
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "coatcheck-packages-")));
-process.once("exit", () => {
+onExit(() => {
   rmSync(folder, { recursive: true, force: true });
 });
-for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
 
 const registry = (await shell("npm config get registry", folder)).trim();
 if (values.core) await useLockedRegistry(registry);

@@ -44,9 +44,6 @@ const options = {
   rounds: positiveOption("rounds"),
 };
 
-// Child processes are killed by an exit handler, which a signal alone would skip.
-for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
-
 let missed = 0;
 const startedAtMs = performance.now();
 for (const scenario of chooseScenarios(SCENARIOS, positionals)) {

@@ -3,6 +3,7 @@ import type { Stream } from "node:stream";
 import { fileURLToPath } from "node:url";
 
 import { compiledEntry, compileTree } from "./compile.js";
+import { onExit } from "./on-exit.js";
 
 /** The repository's root folder, ending in a slash. */
 export const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
@@ -28,13 +29,6 @@ export interface ChildExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
-
-const running = new Set<ChildProcess>();
-
-// A child must not outlive the test process. This cannot cover a SIGKILL of the test process.
-process.once("exit", () => {
-  for (const child of running) child.kill("SIGKILL");
-});
 
 let compiledRoot = process.env["COATCHECK_TEST_BUILD"];
 
@@ -74,8 +68,8 @@ export function startProcess(
   });
   if (onMessage !== undefined) child.on("message", onMessage);
   child.stdin?.end(input);
-  running.add(child);
-  child.once("close", () => running.delete(child));
+  const forget = onExit(() => child.kill("SIGKILL"));
+  child.once("close", forget);
   return new Child(child, `${command} ${args.join(" ")}`);
 }
 

@@ -12,6 +12,8 @@ import { fileURLToPath } from "node:url";
 
 import { buildSync } from "esbuild";
 
+import { onExit } from "./on-exit.js";
+
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 export const WORKSPACES = ["proto", "client", "server"];
 
@@ -37,7 +39,7 @@ export function compileTree(): string {
 export function createTemporaryFolder(prefix: string): string {
   mkdirSync(`${ROOT}dist`, { recursive: true });
   const folder = mkdtempSync(`${ROOT}dist/${prefix}-`);
-  process.once("exit", () => {
+  onExit(() => {
     rmSync(folder, { recursive: true, force: true });
   });
   return folder;

@@ -5,10 +5,12 @@
 //   3. a container, if an engine is running and the image starts
 //   4. the redis-server on the PATH, which scripts/launch.mjs provides, started on a free port
 
+import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
 
+import { onExit } from "../process/on-exit.js";
 import {
   configuredProgram,
   productOfInfo,
@@ -96,11 +98,14 @@ async function fromContainer(): Promise<AcquiredRedis | undefined> {
     const url = container.getConnectionUrl();
     const product = await productAt(url);
     if (product === undefined) throw new Error(`nothing answers at ${url}`);
+    // The container stops with its Redis. An exit leaves no time for an asynchronous call.
+    const forget = onExit(() => spawnSync("redis-cli", ["-u", url, "shutdown", "nosave"]));
     return {
       url,
       product,
       source: `container of ${IMAGE}`,
       release: async () => {
+        forget();
         await container.stop();
       },
     };

@@ -7,6 +7,7 @@ import { Redis } from "ioredis";
 
 import { type Child, startProcess } from "../process/child.js";
 import { freePort } from "../process/free-port.js";
+import { onExit } from "../process/on-exit.js";
 import { eventually } from "../time/eventually.js";
 import { REDIS_PROGRAM } from "./program.js";
 
@@ -52,6 +53,9 @@ const DEFAULT_CONFIG = {
 export class RedisServer implements RedisTopology {
   readonly port: number;
   readonly folder = mkdtempSync(join(tmpdir(), "coatcheck-redis-"));
+  readonly #forgetFolder = onExit(() => {
+    this.#removeFolder();
+  });
   readonly #options: RedisServerOptions;
   readonly #config: RedisConfig;
   #child: Child | undefined;
@@ -172,7 +176,12 @@ export class RedisServer implements RedisTopology {
   async close(): Promise<void> {
     this.#admin?.disconnect();
     await this.kill();
-    rmSync(this.folder, { recursive: true, force: true });
+    this.#forgetFolder();
+    this.#removeFolder();
+  }
+
+  #removeFolder(): void {
+    rmSync(this.folder, { recursive: true, force: true, maxRetries: 3 });
   }
 
   get #sentinelPath(): string {
