@@ -18,17 +18,19 @@ interface Step {
 }
 
 const TYPES = tool("types", "tsc", "--build");
-const ESLINT = tool("eslint", "eslint", "--max-warnings=0", ".");
+const PRETTIER = tool("prettier", "prettier", "--check", "--log-level=warn", ".");
+/** The longest steps come first. One ESLint process for all files would exhaust Node's heap. */
 const OTHERS: readonly Step[] = [
+  tool("eslint on the tests", "eslint", "--max-warnings=0", "test"),
+  tool("eslint on the rest", "eslint", "--max-warnings=0", "--ignore-pattern=test/", "."),
+  tool("code for tests alone", "knip", "--production", "--config", "scripts/knip-product.jsonc"),
+  tool("dead code", "knip", "--config", "scripts/knip.jsonc"),
   { name: "generated code is current", run: () => isCurrent(GENERATED, generateInto) },
   { name: "API reports are current", run: () => isCurrent([API_REPORTS], writeApiReports) },
   { name: "SDK reference is current", run: () => isCurrent([SDK_REFERENCE], writeSdkReference) },
   tool("buf lint", "buf", "lint"),
   { name: "buf breaking", run: breaking },
   tool("buf format", "buf", "format", "--diff", "--exit-code", "--path", "proto/coatcheck"),
-  tool("dead code", "knip", "--config", "scripts/knip.jsonc"),
-  tool("code for tests alone", "knip", "--production", "--config", "scripts/knip-product.jsonc"),
-  tool("prettier", "prettier", "--check", "--log-level=warn", "."),
   tool("publint proto", "publint", "--strict", "proto"),
   // The descriptors are data: there are no types to look for.
   attw("proto", "--exclude-entrypoints", "descriptors.binpb"),
@@ -43,15 +45,19 @@ async function main(): Promise<void> {
   const { values } = parseArgs({ options: { report: { type: "string" } } });
   const failures: string[] = [];
   let passed = 0;
-  async function runInOrder(steps: readonly Step[]): Promise<void> {
-    for (const step of steps) {
-      if (await report(step)) passed += 1;
-      else failures.push(step.name);
+  async function runTwoAtATime(steps: readonly Step[]): Promise<void> {
+    const waiting = steps.values();
+    async function work(): Promise<void> {
+      for (const step of waiting) {
+        if (await report(step)) passed += 1;
+        else failures.push(step.name);
+      }
     }
+    await Promise.all([work(), work()]);
   }
-  // The compiler writes files that later steps read. ESLint takes as long as all others together.
-  await runInOrder([TYPES]);
-  await Promise.all([runInOrder([ESLINT]), runInOrder(OTHERS)]);
+  // The compiler writes files that the other steps read.
+  await runTwoAtATime([TYPES, PRETTIER]);
+  await runTwoAtATime(OTHERS);
   const failed = failures.length;
   console.log(`\n${passed} passed, ${failed} failed`);
   if (values.report !== undefined) {

@@ -14,7 +14,7 @@ const OPTIONS = { cwd: ROOT, encoding: "utf8", maxBuffer: 256 * 1024 * 1024 } as
 
 /** Runs a tool from node_modules synchronously. */
 export function runTool(tool: string, args: readonly string[], cwd = ROOT): ToolResult {
-  const run = spawnSync(process.execPath, [binOf(tool), ...args], { ...OPTIONS, cwd });
+  const run = spawnSync(process.execPath, [...nodeArgs(tool), ...args], { ...OPTIONS, cwd });
   const failure = run.error === undefined ? "" : `${run.error.message}\n`;
   return { ok: run.status === 0, output: failure + run.stdout + run.stderr };
 }
@@ -22,7 +22,7 @@ export function runTool(tool: string, args: readonly string[], cwd = ROOT): Tool
 /** Like `runTool`, without blocking. */
 export async function runToolAsync(tool: string, args: readonly string[]): Promise<ToolResult> {
   return await new Promise((resolve) => {
-    execFile(process.execPath, [binOf(tool), ...args], OPTIONS, (error, stdout, stderr) => {
+    execFile(process.execPath, [...nodeArgs(tool), ...args], OPTIONS, (error, stdout, stderr) => {
       // The error's message includes stderr.
       resolve({ ok: error === null, output: stdout + (error?.message ?? stderr) });
     });
@@ -30,6 +30,7 @@ export async function runToolAsync(tool: string, args: readonly string[]): Promi
 }
 
 /** buf links to a Node wrapper as the other tools do, so node runs them all. */
-function binOf(tool: string): string {
-  return realpathSync(`${ROOT}node_modules/.bin/${tool}`);
+function nodeArgs(tool: string): string[] {
+  // A larger young generation means fewer garbage collections.
+  return ["--max-semi-space-size=128", realpathSync(`${ROOT}node_modules/.bin/${tool}`)];
 }
