@@ -5,21 +5,30 @@ import { dirname } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { parseCLI } from "vitest/node";
 
-// Rejects an invalid seed before anything else is printed.
+// These reject an invalid seed or scale before anything else is printed.
+import "./kit/random/scale.js";
 import "./kit/random/seed.js";
 import { exposeInternals } from "./guarantee/model/expose-internals.js";
 
 // The lists below hold path prefixes.
 
+/** The tests that need the transformed sources of `exposeInternals`. */
+const MODELS = ["guarantee/model/"];
+
 /** Tests that spend their time on child processes, failovers, real timeouts or volume. */
 const SLOW = [
   ...within("store/redis/", "cluster sentinel deposed-primary store-state doctor preflight import"),
   ...within("store/redis/", "operator otlp encryption large- leaks malformed pasted privacy init"),
-  ...within("store/redis/", "express-session certificate-renewal single-node"),
+  ...within("store/redis/", "express-session certificate-renewal single-node provider-logout"),
+  ...within("store/redis/", "rights limits restore lost-imports credentials readiness database"),
+  ...within("store/redis/", "connection-pair connect-redis replica-proofs audit-age journal"),
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
-  ...within("api/rpc/", "otlp-start changed-grpc"),
-  ...["api/cli/", "api/console/", "api/sdk/commonjs", "adapters/web/tabs", "guarantee/fault/"],
-  ...["adapters/oidc/refresh-processes", "repo/readme"],
+  ...within("api/rpc/", "otlp-start changed-grpc limits health archive error-canary environment"),
+  ...within("api/", "cli/ console/ sdk/commonjs edge/configuration edge/health"),
+  ...within("adapters/", "web/tabs oidc/refresh-processes rpc/recipes"),
+  ...within("unit/", "bench/report server/configuration/yaml-input server/rpc/validation/rules-of"),
+  ...within("repo/", "readme snippets interrupted-run"),
+  ...["guarantee/fault/", ...MODELS],
 ];
 
 /** Tests that wait for Redis failovers and frozen processes, which is too slow for CI. */
@@ -31,7 +40,7 @@ const EXTERNAL = ["compat/", "external/"];
 /** The files of each suite that Vitest runs. scripts/launch/suites.mjs passes its name as the mode. */
 const MODES: Readonly<Record<string, readonly string[]>> = {
   quick: [
-    ...["unit/", "guarantee/protocol/", "guarantee/model/"],
+    ...["unit/", "guarantee/protocol/", ...MODELS],
     ...within("repo/", "constants documents layout links manifests"),
   ],
   slow: SLOW,
@@ -43,24 +52,15 @@ const MODES: Readonly<Record<string, readonly string[]>> = {
   versions: ["compat/"],
   topologies: TOPOLOGIES,
   stores: ["store/contract/sequences"],
-  model: ["guarantee/model/"],
+  servers: ["store/"],
+  model: MODELS,
 };
 
-/** Each subdirectory of these is a Vitest project, as is every other directory of test/. */
-const GROUPS = ["adapters", "api", "external", "guarantee", "store"];
-
-/** The tests of a project with this set-up may `inject("redisUrl")`. */
-const REDIS = "kit/redis/global-setup.ts";
-
-const GLOBAL_SETUP: Readonly<Record<string, string>> = {
-  contract: REDIS,
-  "express-session": REDIS,
-  redis: REDIS,
-  fault: REDIS,
-  foreign: REDIS,
+/** The set-up that a suite needs before its tests. */
+const MODE_SETUP: Readonly<Record<string, string>> = {
   deploy: "external/deploy/global-setup.ts",
   proxies: "external/proxies/global-setup.ts",
-  compat: "compat/support/global-setup.ts",
+  versions: "compat/support/global-setup.ts",
 };
 
 function within(directory: string, names: string): string[] {
@@ -78,7 +78,7 @@ function testFiles(mode: string): string[] {
   const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], {
     allowUnknownOptions: true,
   });
-  const selects = filter.length > 0 || (options.project ?? options.testNamePattern) !== undefined;
+  const selects = filter.length > 0 || options.testNamePattern !== undefined;
   const leftOut = selects ? EXTERNAL : [...EXTERNAL, ...SLOW, ...TOPOLOGIES];
   return all.filter((path) => !isIn(leftOut, path));
 }
@@ -87,27 +87,26 @@ function isIn(prefixes: readonly string[], path: string): boolean {
   return prefixes.some((prefix) => path.startsWith(prefix));
 }
 
-function projectOf(path: string): string {
-  const [top = "", second = ""] = path.split("/");
-  return GROUPS.includes(top) ? second : top;
-}
-
+/** Each project transforms and loads every module again, so only the models have their own. */
 function projects(mode: string): TestProjectInlineConfiguration[] {
   const files = testFiles(mode);
-  return [...new Set(files.map(projectOf))].map((name) => ({
+  return ["models", "tests"].map((name) => ({
     root: import.meta.dirname,
     cacheDir: "../node_modules/.vite",
     // Workspaces resolve to each other's sources; the others are Vite's defaults but for "module",
     // which is for bundlers and names files that Node cannot load. Only `ssr` reaches modules that
     // run in Node: `resolve.conditions` does not.
     ssr: { resolve: { conditions: ["@coatcheck/source", "node", "development|production"] } },
-    plugins: name === "model" ? [exposeInternals()] : [],
+    plugins: name === "models" ? [exposeInternals()] : [],
     test: {
       name,
-      include: files.filter((path) => projectOf(path) === name),
-      globalSetup: GLOBAL_SETUP[name] ?? [],
-      setupFiles: ["kit/random/property-setup.ts"],
-      provide: { isModelDeep: mode === "model", storeSteps: mode === "stores" ? 100_000 : 2_000 },
+      include: files.filter((path) => isIn(MODELS, path) === (name === "models")),
+      globalSetup: (name === "tests" ? MODE_SETUP[mode] : undefined) ?? [],
+      setupFiles: ["kit/random/property-setup.ts", "kit/process/worker-setup.ts"],
+      provide: { isModelDeep: mode === "model" },
+      env: mode === "stores" ? { COATCHECK_TEST_SCALE: "25" } : {},
+      // A larger young generation means fewer garbage collections.
+      execArgv: ["--max-semi-space-size=64"],
       // The files of a project share their modules, which saves loading them for each file. So a
       // test must leave modules and the process unchanged.
       isolate: false,
@@ -122,7 +121,9 @@ export default defineConfig(({ mode }) => ({
   // Coverage can report a file that no test loads only if it is below the root.
   root: dirname(import.meta.dirname),
   test: {
-    globalSetup: ["test/kit/global-setup.ts"],
+    globalSetup: ["test/kit/global-setup.ts", "test/kit/redis/global-setup.ts"],
+    // A line for each finished file. The default prints nothing until the end in some environments.
+    reporters: ["default"],
     // The default leaves a core to Vitest itself, but most tests wait for processes of their own.
     maxWorkers: availableParallelism() + 1,
     projects: projects(mode),

@@ -25,6 +25,7 @@ import onHeaders from "on-headers";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { listenDuringTest } from "../../kit/network/listen.js";
+import { repetitions } from "../../kit/random/scale.js";
 
 type Step = (response: ServerResponse, done: (error?: unknown) => void) => unknown;
 type Prepare = (response: ServerResponse) => Promise<void> | undefined;
@@ -170,7 +171,7 @@ it("behaves like a real response for generated calls", async () => {
     },
   );
 
-  await fc.assert(property, { seed: 39, numRuns: 300 });
+  await fc.assert(property, { seed: 39, numRuns: repetitions(300, 50) });
 });
 
 const ORDERS = ["none", "before", "after"] as const;

@@ -8,6 +8,7 @@ import expressSession from "express-session";
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
+import { repetitions } from "../../kit/random/scale.js";
 import { type Routes, startApplication } from "./application.js";
 import { call, openShop } from "./shop.js";
 import { Visitor } from "./visitor.js";
@@ -223,5 +224,5 @@ it("decodes a text as JSON, unless it is not JSON or a number that would change"
     expect(decode(text)).toEqual(reference(text));
   });
 
-  fc.assert(property, { seed: 1, numRuns: 3_000 });
+  fc.assert(property, { seed: 1, numRuns: repetitions(3_000) });
 });

@@ -6,6 +6,7 @@ import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { LONG_TIMING } from "../../kit/deployment/timing.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
@@ -90,7 +91,7 @@ describe("the version cookie", () => {
     await browser.logIn();
     const stale: number[] = [];
 
-    for (let round = 0; round < 200; round += 1) {
+    for (let round = 0; round < repetitions(400); round += 1) {
       await browser.post((coatcheck) => coatcheck.update({ set: { cart: String(round) } }));
       for (const cart of [await cartOf(browser), await cartOf(browser)])
         if (cart !== String(round)) stale.push(round);

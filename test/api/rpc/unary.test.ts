@@ -29,6 +29,7 @@ import {
   readFailure,
 } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { SEED } from "../../kit/random/seed.js";
 import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
@@ -149,7 +150,7 @@ describe("a malformed token", () => {
     const { token, session } = await api.create();
     calls = [];
 
-    for (let round = 0; round < 40; round += 1) {
+    for (let round = 0; round < repetitions(160); round += 1) {
       const items = Array.from({ length: 250 }, () => ({ token: garbage(token) }));
       const { items: responses } = await api.batch(items);
       for (const { result } of responses) {
@@ -165,7 +166,7 @@ describe("a malformed token", () => {
 });
 
 describe("a malformed or oversized request", () => {
-  it("is refused in 2,000 random shapes, and the server keeps serving", async () => {
+  it("is refused in random shapes, and the server keeps serving", async () => {
     const raw = new Client(authority.address, credentials.createInsecure());
     const codes = new Set<number>();
     for (let round = 0; round < 40; round += 1) {

@@ -4,6 +4,7 @@ import { status as GrpcCode } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
@@ -15,18 +16,20 @@ beforeEach(async () => {
 });
 
 describe("a burst", () => {
-  it("of 100,000 events reaches a reading watcher whole and in order (F-12)", async () => {
+  it("of events reaches a reading watcher whole and in order (F-12)", async () => {
+    // Each partition gets more events than one pull returns.
+    const count = repetitions(100_000, 20_000);
     const watch = server.watch();
     await eventually(() => watch.messages.length > 0);
     const sent: string[][] = Array.from({ length: 16 }, () => []);
 
-    for (let index = 0; index < 100_000; index += 1) {
+    for (let index = 0; index < count; index += 1) {
       const partition = index % 16;
       sent[partition]?.push(await server.revoke(partition));
       // Yield to the server's event loop, as a remote caller would.
       if (index % 200 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
-    await eventually(() => watch.eventIds().length === 100_000);
+    await eventually(() => watch.eventIds().length === count);
 
     const reader = new StrictReader().readAll(watch.messages);
     expect(reader.resets).toEqual([]);

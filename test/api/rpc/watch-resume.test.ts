@@ -3,6 +3,7 @@ import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/p
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { SEED } from "../../kit/random/seed.js";
 import { pick, seededRandom } from "../../kit/random/seeded-random.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -17,6 +18,8 @@ beforeEach(async () => {
   server = await startWatchAuthority({ maxStalenessMs: 1000 });
   deploymentId = await server.store.deploymentId();
 });
+
+const RANDOM_REQUESTS = 100 * repetitions(100);
 
 async function headOf(partition: number): Promise<Revision> {
   const { heads } = await server.sync();
@@ -218,7 +221,7 @@ describe("SyncRevocations", () => {
 });
 
 describe("any request", () => {
-  it("survives 10,000 random requests in bytes, and serves afterwards (R9)", async () => {
+  it("survives random requests in bytes, and serves afterwards (R9)", async () => {
     const random = seededRandom(SEED);
     const definition = {
       path: "/coatcheck.v1.RevocationService/SyncRevocations",
@@ -233,7 +236,7 @@ describe("any request", () => {
     const { heads } = await server.sync();
     let responseCount = 0;
 
-    for (let round = 0; round < 100; round += 1) {
+    for (let round = 0; round < RANDOM_REQUESTS / 100; round += 1) {
       await Promise.all(
         Array.from({ length: 100 }, async () => {
           const bytes = randomRequest(random, start);
@@ -253,29 +256,29 @@ describe("any request", () => {
       );
     }
 
-    expect(responseCount).toBe(10_000);
+    expect(responseCount).toBe(RANDOM_REQUESTS);
     expect((await server.sync()).heads).toEqual(heads);
     const eventId = await server.revoke(0);
     const { events } = await server.sync({ position: [start], deploymentId });
     expect(events.map((event) => event.eventId)).toEqual([eventId]);
   });
 
-  it("survives 10,000 random requests for a stream, and nothing has changed (R9)", async () => {
+  it("survives random requests for a stream, and nothing has changed (R9)", async () => {
     const random = seededRandom(SEED);
     await server.revoke(0);
     const start = await headOf(0);
     const { heads } = await server.sync();
     let opened = 0;
 
-    for (let round = 0; round < 200; round += 1) {
+    for (let round = 0; round < RANDOM_REQUESTS / 50; round += 1) {
       const requests = Array.from({ length: 50 }, () => randomRequest(random, start));
       const answers = await Promise.all(requests.map(isOpened));
       opened += answers.filter(Boolean).length;
     }
 
     // The random requests include both accepted and rejected ones.
-    expect(opened).toBeGreaterThan(1000);
-    expect(opened).toBeLessThan(9000);
+    expect(opened).toBeGreaterThan(RANDOM_REQUESTS * 0.1);
+    expect(opened).toBeLessThan(RANDOM_REQUESTS * 0.9);
     await eventually(() => server.authority.stats().watchers === 0);
     expect((await server.sync()).heads).toEqual(heads);
     const watch = server.watch({ position: [start], deploymentId });

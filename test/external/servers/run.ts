@@ -1,4 +1,4 @@
-// Runs the test projects `contract` and `redis` on each server in binaries.ts, and prints a table.
+// Runs the tests of test/store on each server in binaries.ts, and prints a table.
 //
 //   npm run suite -- servers valkey-9                   on one server
 //   npm run suite -- servers valkey-9 redis/sentinel    only the files with that in their path
@@ -64,7 +64,7 @@ function testOn(name: string, files: readonly string[]): { hasPassed: boolean; c
 function runTests(server: string, files: readonly string[]): VitestReport {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-servers-"));
   const report = join(folder, "report.json");
-  const options = ["--project=contract", "--project=redis", "--maxWorkers=1"];
+  const options = ["--mode=servers", "--maxWorkers=1"];
   const reporters = ["--reporter=default", "--reporter=json"];
   const args = ["run", "--config=test/vitest.config.ts", ...options, ...reporters];
   try {

@@ -99,6 +99,7 @@ async function runVitest(
         ...process.env,
         // The default seed: a mutant that only generated input kills must not survive by chance.
         COATCHECK_TEST_SEED: undefined,
+        COATCHECK_TEST_SCALE: "ci",
         COATCHECK_TEST_REDIS_URL: redisUrl,
         COATCHECK_TEST_SCHEDULES: SCHEDULES,
       },

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
+import { repetitions } from "../../kit/random/scale.js";
 import { SEED } from "../../kit/random/seed.js";
 import { createRedisHarness } from "../../kit/redis/harness.js";
 import { createMemoryHarness } from "../../kit/store/memory-harness.js";
@@ -10,8 +11,7 @@ import { sequenceOf, type Step } from "./sequences/step.js";
 import { PARTITION, START_MS } from "./world.js";
 
 // The contract cases cover situations that were anticipated. Random sequences of operations find
-// other differences between the two stores. `npm run test:stores` runs 100,000 steps, and `npm
-// test` runs a small part of them.
+// other differences between the two stores. `npm run suite -- stores` runs 100,000 steps.
 
 const STEPS_PER_SEQUENCE = 60;
 
@@ -49,7 +49,7 @@ describe("the memory store and the Redis store", () => {
     "both stores return identical results for random sequences of operations",
     { timeout: 3_600_000 },
     async () => {
-      const wanted = inject("storeSteps");
+      const wanted = repetitions(4_000);
       const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
         stepCount += await runOnBoth(steps);
       });

@@ -8,6 +8,7 @@ import type { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { type HarnessOptions, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { AUDIT, readTrail } from "../contract/audit-helpers.js";
@@ -332,7 +333,7 @@ describe("batched writes", () => {
         }
         expect(await storedBy(batched.harness)).toEqual(await storedBy(single.harness));
       }),
-      { numRuns: 15 },
+      { numRuns: repetitions(60) },
     );
   });
 });

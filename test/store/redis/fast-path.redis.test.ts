@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 
 /*
  * Compares the fast path of validate_session with the general path. Options, even empty ones,
@@ -138,8 +139,9 @@ async function run(
 
 describe("the fast path of a validation", () => {
   it("returns and writes the same as the general path, on random records", async () => {
+    const numRuns = repetitions(12_000);
     let taken = 0;
-    for (const drawn of fc.sample(cases, { numRuns: 3_000, unbiased: true })) {
+    for (const drawn of fc.sample(cases, { numRuns, unbiased: true })) {
       const [fast, slow, { reply }] = await Promise.all([
         run(fullScript, drawn),
         run(fullScript, drawn, '{"1":{}}'),
@@ -150,7 +152,7 @@ describe("the fast path of a validation", () => {
       if (Array.isArray(reply)) taken += 1;
     }
 
-    expect(taken).toBeGreaterThan(500);
+    expect(taken).toBeGreaterThan(numRuns / 6);
   }, 300_000);
 
   it("stops at the cutoff of a later request's subject, even with the same client, I1", async () => {

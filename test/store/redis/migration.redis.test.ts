@@ -1,6 +1,6 @@
-import { useRedisStore } from "./use-store.js";
+import { importApiTests, useRedisStore } from "./use-store.js";
 
 // These tests advance their store's time, so each authority needs its own namespace.
 useRedisStore();
 
-await import("../../api/rpc/migration.test.js");
+await importApiTests("rpc/migration");

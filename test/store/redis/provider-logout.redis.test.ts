@@ -9,13 +9,14 @@ import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
 import { readFailure, type SessionApi } from "../../kit/clients/session-api.js";
 import { freshNamespace } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { useRedisStore } from "./use-store.js";
+import { importApiTests, useRedisStore } from "./use-store.js";
 
 const COMMON = { namespace: freshNamespace() };
 useRedisStore(COMMON);
 
-await import("../../api/rpc/provider-logout.test.js");
+await importApiTests("rpc/provider-logout");
 
 async function start(url: string): Promise<SessionApi> {
   const authority = await deployment.startAuthority({
@@ -64,8 +65,8 @@ async function raceMany(url: string, rounds: number): Promise<Set<string>> {
 }
 
 describe("a provider's logout that races its login at another authority instance", () => {
-  it("leaves no live session in 2,000 races", async () => {
-    const endings = await raceMany(inject("redisUrl"), 2_000);
+  it("leaves no live session in any race", async () => {
+    const endings = await raceMany(inject("redisUrl"), repetitions(2_000, 200));
 
     expect(endings).toEqual(new Set(["PROVIDER_LOGGED_OUT", "REVOKED"]));
   });

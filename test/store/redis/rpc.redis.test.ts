@@ -9,27 +9,29 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { startHarness } from "./fixtures.js";
-import { useRedisStore } from "./use-store.js";
+import { importApiTests, useRedisStore } from "./use-store.js";
 
 // The handlers' tests do not depend on the store, so they must also pass on Redis. All their
 // authorities share one namespace.
 const url = inject("redisUrl");
 useRedisStore({ namespace: freshNamespace() });
 
-await import("../../api/rpc/create-session.test.js");
-await import("../../api/rpc/validate-session.test.js");
-await import("../../api/rpc/read-sessions.test.js");
-await import("../../api/rpc/update-session.test.js");
-await import("../../api/rpc/rotate-session.test.js");
-await import("../../api/rpc/revoke-sessions.test.js");
-await import("../../api/rpc/many-tenants.test.js");
-await import("../../api/rpc/stats.test.js");
-await import("../../api/rpc/idempotency.test.js");
-await import("../../api/rpc/bind-subject.test.js");
-await import("../../api/rpc/session-terms.test.js");
-await import("../../api/rpc/private-attributes.test.js");
-await import("../../api/rpc/update-subject.test.js");
-await import("../../api/rpc/login-marker.test.js");
+await importApiTests(
+  "rpc/create-session",
+  "rpc/validate-session",
+  "rpc/read-sessions",
+  "rpc/update-session",
+  "rpc/rotate-session",
+  "rpc/revoke-sessions",
+  "rpc/many-tenants",
+  "rpc/stats",
+  "rpc/idempotency",
+  "rpc/bind-subject",
+  "rpc/session-terms",
+  "rpc/private-attributes",
+  "rpc/update-subject",
+  "rpc/login-marker",
+);
 
 describe("an authority whose Redis had a clock that was an hour ahead (R6)", () => {
   const HOUR_MS = 3_600_000;

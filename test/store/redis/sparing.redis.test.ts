@@ -7,6 +7,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
 import { PARTITION, type SessionCredential, SUBJECT, TENANT, World } from "../contract/world.js";
@@ -251,7 +252,7 @@ class Run {
 
 /** The concurrent pairs, and the runs on each. A run also replays the earlier runs' revocations. */
 const PAIRS = 4;
-const RUNS = 25;
+const RUNS = repetitions(100);
 
 it("exemptions, losses and replays in any order revoke exactly the sessions that cutoffs covered", async () => {
   const counts = { live: 0, ended: 0 };

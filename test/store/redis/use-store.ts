@@ -2,6 +2,7 @@ import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/re
 import { afterAll, inject } from "vitest";
 
 import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { ROOT } from "../../kit/process/child.js";
 import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 /**
@@ -21,4 +22,10 @@ export function useRedisStore(overrides: Partial<RedisStoreOptions> = {}): void 
   afterAll(() => {
     storeUnderTest.create = original;
   });
+}
+
+/** Adds the tests of these files of test/api to the current file. */
+export async function importApiTests(...names: readonly string[]): Promise<void> {
+  // The query makes it another module. A worker that has run the file would not evaluate it again.
+  for (const name of names) await import(`${ROOT}test/api/${name}.test.ts?redis`);
 }

@@ -1,11 +1,12 @@
 import { expect, it } from "vitest";
 
 import { print } from "../../../kit/process/print.js";
+import { repetitions } from "../../../kit/random/scale.js";
 import { openSharedContext } from "./context.js";
 import { HOUR, programs } from "./program.js";
 import { search } from "./search.js";
 
-const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? 2_000);
+const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(4_000));
 
 it.for([
   ["express-session", "sequential", 0.3],

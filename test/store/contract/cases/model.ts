@@ -2,6 +2,7 @@ import type { RotationTrigger } from "#server/session/outcome.js";
 import fc from "fast-check";
 import { describe, expect } from "vitest";
 
+import { repetitions } from "../../../kit/random/scale.js";
 import { SEED } from "../../../kit/random/seed.js";
 import {
   type ContractCase,
@@ -240,7 +241,7 @@ export function describeModel(test: ContractCase): void {
       const seed = SEED + run;
       const steps = fc.sample(fc.array(step, { minLength: 30, maxLength: 60 }), {
         seed,
-        numRuns: 3,
+        numRuns: repetitions(12),
       });
       test(`the store and a reference model agree on which sessions are valid, seed ${seed}, S-08`, async (world) => {
         const model = new Run(world);

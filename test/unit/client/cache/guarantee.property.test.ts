@@ -1,9 +1,10 @@
 import { describe, expect, it } from "vitest";
 
 import { runBatch } from "../../../guarantee/schedules/batch.js";
+import { repetitions } from "../../../kit/random/scale.js";
 import { SEED } from "../../../kit/random/seed.js";
 
-const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? 10_000);
+const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? repetitions(40_000));
 /** The minimum share of schedules in which each feature must occur. The rarest has 5 %. */
 const SHARE_MIN = 0.02;
 

@@ -9,6 +9,8 @@ import {
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
+import { repetitions } from "../../../../kit/random/scale.js";
+
 const SPACING_MS = 20;
 
 type Command =
@@ -208,7 +210,7 @@ describe("the pull queue", () => {
 
         expect(model.callers.filter(({ end }) => end === "waiting")).toEqual([]);
       }),
-      { numRuns: 1000 },
+      { numRuns: repetitions(4_000) },
     );
   });
 

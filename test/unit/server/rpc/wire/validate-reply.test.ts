@@ -16,6 +16,8 @@ import {
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
+import { repetitions } from "../../../../kit/random/scale.js";
+
 const NOW_MS = 1_800_000_000_123;
 const instant = fc.integer({ min: 0, max: 4_000_000_000_000 });
 const revision = fc.record({
@@ -84,7 +86,7 @@ describe("a spliced reply", () => {
           tokenFamily: input.tokenFamily && toWireRevision(input.tokenFamily),
         });
       }),
-      { numRuns: 500 },
+      { numRuns: repetitions(2_000) },
     );
   });
 

@@ -1,0 +1,48 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+
+import { build, type Plugin } from "esbuild";
+
+const ENTRIES = ["main.js", "cli/coatcheck.js", "cli/probe/instance.js"];
+
+/** These read their own files, are patched by tests, or share classes with one that is. */
+const EXTERNAL = ["@grpc/*", "grpc-health-check", "@opentelemetry/*", "pino", "esbuild"];
+
+/**
+ * Replaces the programs of a compiled tree with bundles, which start in half the time because they
+ * load fewer files. The package, compatibility and deployment tests run the shipped layout.
+ */
+export async function bundlePrograms(root: string): Promise<void> {
+  const outdir = join(root, "server/dist");
+  await build({
+    entryPoints: ENTRIES.map((entry) => join(outdir, entry)),
+    outdir,
+    allowOverwrite: true,
+    bundle: true,
+    // Modules that the server imports on demand still load on demand.
+    splitting: true,
+    format: "esm",
+    platform: "node",
+    external: EXTERNAL,
+    // Bundled CommonJS packages require Node's modules.
+    banner: {
+      js: 'const require = process.getBuiltinModule("module").createRequire(import.meta.url);',
+    },
+    plugins: [keepModuleUrls(root)],
+  });
+}
+
+/** Keeps each module's `import.meta.url`, by which it finds files such as the Lua scripts. */
+function keepModuleUrls(root: string): Plugin {
+  return {
+    name: "keep-module-urls",
+    setup(bundler) {
+      bundler.onLoad({ filter: /\/server\/dist\/.*\.js$/ }, ({ path }) => {
+        if (!path.startsWith(root)) return undefined;
+        const url = JSON.stringify(pathToFileURL(path).href);
+        return { contents: readFileSync(path, "utf8").replaceAll("import.meta.url", url) };
+      });
+    },
+  };
+}
