@@ -1,5 +1,6 @@
 // `npm run suite -- long [part…]`: the tests that are too long for CI, or whose result can change
-// without a commit. All parts but the mutants use one fresh seed, unless COATCHECK_TEST_SEED is set.
+// without a commit. All parts but the mutants use the full scale and one fresh seed, unless
+// COATCHECK_TEST_SCALE or COATCHECK_TEST_SEED is set.
 
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
@@ -9,8 +10,9 @@ import { ROOT } from "./run-tool.js";
 /** The shell command of each part, in the order of a full run. */
 const PARTS: ReadonlyMap<string, string> = new Map([
   ["seeds", "npm test && npm run suite -- slow"],
-  ["node22", onNode("22.23.3")],
-  ["node24", onNode("24.21.0")],
+  ["node22", ".ci/with-node 22.22.3 npm test"],
+  ["node24", ".ci/with-node 24.16.0 npm test"],
+  ["node26", ".ci/with-node 26.10.0 npm run suite -- slow"],
   ["servers", "npm run suite -- servers"],
   ["topologies", "npm run suite -- topologies"],
   ["packages", "npm run suite -- packages"],
@@ -39,7 +41,7 @@ function main(names: readonly string[]): number {
     return unknown === "--help" ? 0 : 2;
   }
   const seed = process.env["COATCHECK_TEST_SEED"] ?? String(randomInt(1, 2 ** 31));
-  const env = { ...process.env, COATCHECK_TEST_SEED: seed };
+  const env = { COATCHECK_TEST_SCALE: "full", ...process.env, COATCHECK_TEST_SEED: seed };
   const parts = [...PARTS].filter(([name]) => names.length === 0 || names.includes(name));
   const failed: string[] = [];
   for (const [name, command] of parts) {
@@ -53,16 +55,4 @@ function main(names: readonly string[]): number {
     `To reproduce: COATCHECK_TEST_SEED=${seed} npm run suite -- long ${failed.join(" ")}`,
   );
   return 1;
-}
-
-/** Installs that Node from the npm registry, and puts it first on the PATH of the tests. */
-function onNode(version: string): string {
-  const folder = `.ci/work/node-${version}`;
-  const binary = `node@npm:node-${process.platform}-${process.arch}@${version}`;
-  return [
-    `npm install --prefix ${folder} --no-audit --no-fund --ignore-scripts ${binary}`,
-    `export PATH="$PWD/${folder}/node_modules/node/bin:$PATH"`,
-    "node --version",
-    "npm test -- --project unit --project protocol --project rpc --project sdk --project cli",
-  ].join(" && ");
 }
