@@ -10,11 +10,11 @@ import { beforeAll, expect, inject, it } from "vitest";
 import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 import { createTemporaryFolder } from "../../kit/process/compile.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-const KILLS = 50;
-const REVOCATIONS = 10_000;
-const EXPIRIES = 10_000;
+const KILLS = repetitions(50, 3);
+const REVOCATIONS = 200 * KILLS;
 
 interface Setup {
   readonly issuer: SessionClient;
@@ -71,7 +71,7 @@ async function createAndRevoke(issuer: SessionClient): Promise<string> {
   return sessionId;
 }
 
-it("a watcher that is killed 50 times during 10,000 revocations sees every one", async () => {
+it("a watcher that is killed repeatedly during revocations sees every one", async () => {
   const { issuer, startWatcher, recorded } = await startSetup();
   const revoked: string[] = [];
   let watcher = startWatcher();
@@ -138,31 +138,33 @@ function hasAll(lines: readonly string[], sessionIds: readonly string[]): boolea
   return sessionIds.every((sessionId) => seen.has(sessionId));
 }
 
-it("a watcher that is killed 10 times during 10,000 expiries sees every one, and no gap", async () => {
+it("a watcher that is killed repeatedly during expiries sees every one, and no gap", async () => {
+  const kills = repetitions(10, 2);
   const { issuer, startWatcher, recorded } = await startSetup();
   const expired: string[] = [];
   let watcher = startWatcher("--expiries");
   await watcher.waitForLine(/connected/);
 
-  for (let kill = 0; kill < 10; kill += 1) {
-    expired.push(...(await createBrief(issuer, EXPIRIES / 10)));
+  for (let kill = 0; kill < kills; kill += 1) {
+    expired.push(...(await createBrief(issuer, 1_000)));
     await watcher.waitForLine(/expired/);
     await watcher.kill("SIGKILL");
     watcher = startWatcher("--expiries");
   }
   await eventually(() => hasAll(recorded(), expired), { intervalMs: 200 });
 
-  expect(new Set(expired).size).toBe(EXPIRIES);
+  expect(new Set(expired).size).toBe(1_000 * kills);
   expect([...new Set(recorded())].sort()).toEqual(expired.sort());
-  expect(recorded().length).toBeLessThanOrEqual(EXPIRIES + 10);
+  expect(recorded().length).toBeLessThanOrEqual(expired.length + kills);
 }, 600_000);
 
-it("a watcher sees each of 10,000 expiries or a gap, across its restart and a failover", async () => {
+it("a watcher sees each expiry or a gap, across its restart and a failover", async () => {
+  const count = repetitions(4_500, 1_000);
   const redis = await deployment.startRedis({ topology: "replicated" });
   const { issuer, startWatcher, recorded } = await startSetup({}, redis.url);
   const killed = startWatcher("--expiries");
   await killed.waitForLine(/connected/);
-  const replicated = await createBrief(issuer, 4_500);
+  const replicated = await createBrief(issuer, count);
   await killed.waitForLine(/expired/);
   await killed.kill("SIGKILL");
   await redis.admin.set("replicated", 1);
@@ -179,10 +181,10 @@ it("a watcher sees each of 10,000 expiries or a gap, across its restart and a fa
   await eventually(() => repeat(50, () => issuer.create()));
 
   startWatcher("--expiries");
-  const later = await createBrief(issuer, 4_500);
+  const later = await createBrief(issuer, count);
   await eventually(() => hasAll(recorded(), [...replicated, ...later]), { intervalMs: 200 });
 
-  expect(new Set([...replicated, ...lost, ...later]).size).toBe(EXPIRIES);
+  expect(new Set([...replicated, ...lost, ...later]).size).toBe(2 * count + 1_000);
   expect(beforeRestart.filter((line) => line.startsWith("gap"))).toEqual([]);
   const seen = new Set(recorded());
   expect(lost.filter((sessionId) => seen.has(sessionId))).toEqual([]);

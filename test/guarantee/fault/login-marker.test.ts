@@ -12,6 +12,7 @@ import { describe, expect, it } from "vitest";
 
 import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
 import { listenDuringTest } from "../../kit/network/listen.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { SEED } from "../../kit/random/seed.js";
 import { seededRandom } from "../../kit/random/seeded-random.js";
 import { backUp } from "../../kit/redis/snapshots.js";
@@ -119,11 +120,12 @@ async function race(count: number, isGuarded: boolean) {
 }
 
 describe("a slow Passport login that races a reset on two instances", () => {
-  it("never survives in 1,000 races, and no later login is refused", async () => {
-    const totals = await race(1_000, true);
+  it("never survives a race, and no later login is refused", async () => {
+    const races = repetitions(1_000);
+    const totals = await race(races, true);
 
     expect(totals).toMatchObject({ survivors: 0, refusedAfterReset: 0 });
-    expect(totals.refusedDuringReset).toBeGreaterThanOrEqual(334);
+    expect(totals.refusedDuringReset).toBeGreaterThanOrEqual(races / 3);
   }, 240_000);
 
   it("survives without guardLogin", async () => {
