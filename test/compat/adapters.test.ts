@@ -66,7 +66,11 @@ type HeaderValues = Record<string, string>;
 const authority = await CURRENT.serve(suiteDeployment());
 
 describe.each([
-  ...Object.keys(SITES).map((name) => ({ name, since: "ae8e04c9", run: visitSite })),
+  ...Object.keys(SITES).map((name) => ({
+    name,
+    since: name === "connect" ? "e436f6c3" : "ae8e04c9",
+    run: visitSite,
+  })),
   { name: "grpc", since: "ae8e04c9", run: callService },
   { name: "express-session", since: "88e20c3d", run: useExpressSession },
 ])("the adapter $name", { timeout: 600_000 }, ({ name: adapter, since, run }) => {

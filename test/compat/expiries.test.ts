@@ -1,11 +1,11 @@
 // A watch with expiries, in a deployment that still has an instance of a release.
 
 import type { ExpiredEvent, WatchEvent } from "@coatcheck/client";
-import { describe, expect, it } from "vitest";
+import { expect, it } from "vitest";
 
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { Build } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { Build, CURRENT } from "./support/build.js";
+import { RELEASES, releasesBefore, releasesSince } from "./support/releases.js";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -17,17 +17,21 @@ async function firstOf(
   return undefined;
 }
 
-describe.each(RELEASES)("release $name", ({ name }) => {
-  it("makes a watch with expiries throw", async () => {
+it.each(releasesBefore("e436f6c3"))(
+  "release $name makes a watch with expiries throw",
+  async ({ name }) => {
     const client = deployment.sdk(await new Build(name).serve(deployment));
 
     await expect(firstOf(client.watch({ expiries: true }), "connected")).rejects.toMatchObject({
       reason: "not-implemented",
       message: expect.stringContaining("ListExpiries") as string,
     });
-  });
+  },
+);
 
-  it("records expiries that a current instance delivers, or reports as a gap", async () => {
+it.each(RELEASES)(
+  "release $name records expiries that a current instance delivers, or reports as a gap",
+  async ({ name }) => {
     await new Build(name).serveRedis(deployment, url);
     const current = await deployment.startAuthority({ redis: { url, reapIntervalMs: 0 } });
     const client = deployment.sdk(current, { deadlineMs: 60_000 });
@@ -40,5 +44,36 @@ describe.each(RELEASES)("release $name", ({ name }) => {
       // The first release writes no audit entry for an expiry.
       name === "12c9e9ef" ? { feed: "expiries", reason: "too-old" } : { target: { sessionId } },
     );
-  });
-});
+  },
+);
+
+it.each(releasesSince("e436f6c3"))(
+  "release $name and the current build resume each other's checkpoints without a gap",
+  async ({ name }) => {
+    async function connect(build: Build) {
+      const { address: target } = await build.serveRedis(deployment, url);
+      const names = { tenantId: "acme", clientName: "shop", deadlineMs: 60_000 };
+      const { createSessionClient } = await build.loadSdk();
+      const client = deployment.use(
+        createSessionClient({ target, credentials: "plaintext", ...names }),
+      );
+      await client.ready();
+      return client;
+    }
+    const [older, current] = [await connect(new Build(name)), await connect(CURRENT)];
+    const ofOlder = await firstOf(older.watch({ expiries: true }), "connected");
+    const ofCurrent = await firstOf(current.watch({ expiries: true }), "connected");
+
+    const { sessionId } = (await older.create({ absoluteTimeoutMs: 1_000 })).session;
+
+    for (const watch of [
+      current.watch({ expiries: true, checkpoint: ofOlder?.checkpoint }),
+      older.watch({ expiries: true, checkpoint: ofCurrent?.checkpoint }),
+    ]) {
+      expect(await firstOf(watch, "expired", "gap")).toMatchObject({
+        kind: "expired",
+        target: { sessionId },
+      });
+    }
+  },
+);

@@ -12,7 +12,7 @@ import { startProcess } from "../kit/process/child.js";
 import { WORKSPACES } from "../kit/process/compile.js";
 import { apiBreaks } from "./support/api-breaks.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
-import { RELEASES, releasesSince } from "./support/releases.js";
+import { isSince, RELEASES } from "./support/releases.js";
 import { createProgram } from "./support/type-check.js";
 
 interface Command {
@@ -21,6 +21,9 @@ interface Command {
   readonly demands: readonly string[];
 }
 
+let currentModules: ReturnType<typeof load> | undefined;
+let currentCommands: Promise<Command[]> | undefined;
+
 describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
   const release = new Build(name);
 
@@ -28,8 +31,8 @@ describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
     const specifiers = entryPointsOf(release);
     expect(entryPointsOf(CURRENT)).toEqual(expect.arrayContaining(specifiers));
 
-    const modules = specifiers.filter((specifier) => !specifier.endsWith(".binpb"));
-    const [before, after] = [load(release, modules), load(CURRENT, modules)];
+    const modules = modulesOf(release);
+    const [before, after] = [load(release), (currentModules ??= load(CURRENT))];
 
     expect(modules.flatMap((path) => apiBreaks(path, before(path), after(path)))).toEqual([]);
   });
@@ -40,7 +43,7 @@ describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
     const { ok, output } = await runToolAsync("buf", ["breaking", "--against", against]);
 
     // Version 0.1.0 had no go_package, without which protoc-gen-go fails. Nothing else may differ.
-    const hadGoPackage = releasesSince("88e20c3d").some((later) => later.name === name);
+    const hadGoPackage = isSince(name, "88e20c3d");
     const findings = output.split("\n").filter((line) => line.startsWith("proto/"));
     expect(new Set(findings.map((line) => line.replace(/^[^ ]*:\d+:/, "")))).toEqual(
       new Set(hadGoPackage ? [] : ['File option "go_package" changed from "" to "coatcheck/v1".']),
@@ -49,7 +52,8 @@ describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
   });
 
   it("keep every command, argument, flag and choice, and require nothing new", async () => {
-    const [before, after] = await Promise.all([commandsOf(release), commandsOf(CURRENT)]);
+    currentCommands ??= commandsOf(CURRENT);
+    const [before, after] = await Promise.all([commandsOf(release), currentCommands]);
 
     const breaks = before.flatMap(({ path, offers, demands }) => {
       const now = after.find((command) => command.path === path);
@@ -84,8 +88,13 @@ function entryPointsOf(build: Build): string[] {
   });
 }
 
+function modulesOf(build: Build): string[] {
+  return entryPointsOf(build).filter((specifier) => !specifier.endsWith(".binpb"));
+}
+
 /** Returns a lookup of the modules, resolved as a program that imports them would. */
-function load(build: Build, specifiers: readonly string[]) {
+function load(build: Build) {
+  const specifiers = modulesOf(build);
   const path = join(build.root, "entry-points.ts");
   writeFileSync(path, specifiers.map((specifier) => `import "${specifier}";\n`).join(""));
   const program = createProgram(build, [path]);

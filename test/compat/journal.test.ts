@@ -13,13 +13,15 @@ import { backUp } from "../kit/redis/snapshots.js";
 import type { RedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
-import { releasesSince } from "./support/releases.js";
+import { isSince, releasesSince } from "./support/releases.js";
 
 const OPTIONS = { deadlineMs: 60_000 };
+const OLD_ID = "an-id-from-the-old-store";
 
 describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name }) => {
   const suite = suiteDeployment();
   const release = new Build(name);
+  const recordsImports = isSince(name, "e436f6c3");
   const folder = createTemporaryFolder("journals");
   const tokens = new Map<string, string>();
   let server: RedisServer;
@@ -86,28 +88,56 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     await expectReplayed({ COATCHECK_REDIS_URL: server.url });
   });
 
-  it("may share its directory with imports, which the release skips", async () => {
+  /** Has `build` import a session and revoke it, and returns the variables for its journal. */
+  async function journalRevokedImport(build: Build) {
     const env = await goBack();
-    const oldId = "an-id-from-the-old-store";
-    const { child, address } = await CURRENT.serve(deployment, env);
+    const { child, address } = await build.serve(deployment, env);
     await using client = deployment.sdk(address, OPTIONS);
     await client.ready();
-    await outputOf(CURRENT.start(["--target", address, "incident", "end"]));
+    await outputOf(build.start(["--target", address, "incident", "end"]));
     // An instance learns of the end from each partition's log, shortly after the command.
     await eventually(() => client.create({ subject: "bob" }));
-    await client.importSession(oldId, { subject: "ada" });
+    await client.importSession(OLD_ID, { subject: "ada" });
     await client.revokeSubject("ada");
     await child.kill("SIGTERM");
+    return env;
+  }
+
+  async function importAgain(build: Build, env: Record<string, string>): Promise<string> {
+    const { child, address } = await build.serve(deployment, env);
+    try {
+      await using client = deployment.sdk(address, OPTIONS);
+      await client.ready();
+      return await client.importSession(OLD_ID, { subject: "ada" });
+    } finally {
+      await child.kill("SIGTERM");
+    }
+  }
+
+  it("may share its directory with the current build's imports", async () => {
+    const env = await journalRevokedImport(CURRENT);
     await restoreBackup();
 
     await outputOf(release.start(["restore"], env));
-    await outputOf(CURRENT.start(["restore"], env));
+    // Earlier releases skip the imports.
+    if (!recordsImports) await outputOf(CURRENT.start(["restore"], env));
 
-    const older = await release.serve(deployment, env);
-    const olderClient = deployment.sdk(older, OPTIONS);
-    await olderClient.ready();
-    expect(await olderClient.importSession(oldId, { subject: "ada" })).toBe("ended");
+    expect(await importAgain(release, env)).toBe("ended");
   });
+
+  if (recordsImports) {
+    it("keeps a revoked import ended, whichever build has restored it", async () => {
+      const env = await journalRevokedImport(release);
+
+      for (const build of [release, CURRENT]) {
+        await restoreBackup();
+        await outputOf(build.start(["restore"], env));
+
+        const outcome = await importAgain(CURRENT, { COATCHECK_REDIS_URL: server.url });
+        expect(outcome, build.name).toBe("ended");
+      }
+    });
+  }
 
   it.each(["lost", "overflow"])(
     "is refused if it has a recent marker of the kind %s",

@@ -1,23 +1,28 @@
 // Login markers while an instance of a release runs beside a current one.
 // docs/operations/upgrading.md states these results.
 
-import { describe, expect, it } from "vitest";
+import { expect, it } from "vitest";
 
-import { suiteDeployment } from "../kit/deployment/vitest.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { releasesBefore, releasesSince } from "./support/releases.js";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
-describe.each(RELEASES)("an instance of release $name", ({ name }) => {
-  const suite = suiteDeployment();
+/** Starts an instance of the release and a current one, and returns a client of each. */
+async function startBoth(release: string) {
   const options = { deadlineMs: 30_000 };
+  const older = deployment.sdk(await new Build(release).serveRedis(deployment, url), options);
+  const current = deployment.sdk(await deployment.startAuthority({ redis: { url } }), options);
+  await eventually(() => Promise.all([older.list("ada"), current.list("ada")]));
+  return { older, current };
+}
 
-  it("stops a login with its revocation, and cannot check or issue a marker", async () => {
-    const older = suite.sdk(await new Build(name).serveRedis(suite, url), options);
-    const current = suite.sdk(await suite.startAuthority({ redis: { url } }), options);
-    await eventually(() => Promise.all([older.list("ada"), current.list("ada")]));
+it.each(releasesBefore("e436f6c3"))(
+  "an instance of release $name stops a login with its revocation, and cannot check or issue a marker",
+  async ({ name }) => {
+    const { older, current } = await startBoth(name);
     const loginMarker = await current.beginLogin();
 
     await older.revokeSubject("ada");
@@ -36,5 +41,32 @@ describe.each(RELEASES)("an instance of release $name", ({ name }) => {
     await expect(older.updateSubject("ada", {})).rejects.toMatchObject({
       reason: "not-implemented",
     });
-  });
-});
+  },
+);
+
+it.each(releasesSince("e436f6c3"))(
+  "an instance of release $name and a current one check each other's markers",
+  async ({ name }) => {
+    const { older, current } = await startBoth(name);
+
+    for (const [issuer, checker] of [
+      [older, current],
+      [current, older],
+    ] as const) {
+      const loginMarker = await issuer.beginLogin();
+      await issuer.revokeSubject("ada");
+      await issuer.updateSubject("bob", { set: { role: "guest" } });
+
+      for (const [subject, cause] of [
+        ["ada", "revoked"],
+        ["bob", "changed"],
+      ] as const) {
+        await expect(checker.create({ subject, loginMarker })).rejects.toMatchObject({
+          reason: "session-not-live",
+          metadata: new Map([["login_marker", cause]]),
+        });
+      }
+      expect((await checker.create({ subject: "cy", loginMarker })).session.subject).toBe("cy");
+    }
+  },
+);

@@ -41,7 +41,8 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
       expect((await atBoth.revoke({ sessionId }, { subject: "mallory" })).found).toBe(false);
       expect((await atBoth.revoke({ sessionId }, { subject: "ada" })).alreadyRevoked).toBe(false);
     }
-    // The release refuses the write streams. Unary calls and items share their idempotency records.
+    // Releases before e436f6c3 refuse the write streams. Unary calls and items share their
+    // idempotency records.
     const streaming = connect(currentSdk, current.address);
     const { sessionId } = (await streaming.create({ subject: "cy" })).session;
     const change = { set: { theme: "dark" }, requestId: `update-${name}` };

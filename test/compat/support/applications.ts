@@ -3,15 +3,19 @@
 import type { RequestListener } from "node:http";
 
 import type { SessionClient } from "@coatcheck/client";
+import type * as ForConnect from "@coatcheck/client/connect";
 import type * as ForExpress from "@coatcheck/client/express";
 import type * as ForFastify from "@coatcheck/client/fastify";
 import type * as ForFetch from "@coatcheck/client/fetch";
 import type * as ForHttp from "@coatcheck/client/http";
+import type { HandlerContext } from "@connectrpc/connect";
+import { connectNodeAdapter } from "@connectrpc/connect-node";
 import { getRequestListener } from "@hono/node-server";
 import express, { type ErrorRequestHandler } from "express";
 import { fastify } from "fastify";
 import { Hono } from "hono";
 
+import { Account } from "../../adapters/web/frameworks/connect-service.js";
 import type { Build } from "./build.js";
 
 export interface Application {
@@ -96,6 +100,25 @@ export const SITES: Record<string, (application: Application) => Promise<Request
           if (error instanceof SessionRefusal) sendRefusal(error, response);
           else response.writeHead(CAUGHT).end();
         });
+    };
+  },
+
+  async connect({ build, client, options, handle }) {
+    const { coatcheck, coatcheckOf } = await build.loadAdapter<typeof ForConnect>("connect");
+    async function method(_request: unknown, context: HandlerContext) {
+      return { value: await handle(coatcheckOf(context)) };
+    }
+    const listener = connectNodeAdapter({
+      routes: (router) => router.service(Account, { read: method, me: method }),
+      interceptors: [
+        coatcheck(client, { ...options, rules: { "/shop.Account/Read": "optional" } }),
+      ],
+    });
+    // An empty body is the binary form of an empty message.
+    return (request, response) => {
+      request.url = request.url === "/guarded" ? "/shop.Account/Me" : "/shop.Account/Read";
+      request.headers["content-type"] = "application/proto";
+      listener(request, response);
     };
   },
 };

@@ -50,7 +50,7 @@ export async function deploy(owner: Deployment, release: Build, fixture: Fixture
   const { cert, key, certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1,DNS:localhost" });
   const serviceKey = newServiceKey();
   const password = randomBytes(16).toString("hex");
-  writeFiles(release.name, folder, { serviceKey, password });
+  writeFiles(fixture.filesOf ?? release.name, folder, { serviceKey, password });
 
   const tlsPort = await freePort();
   const server = await owner.startRedis({

@@ -12,9 +12,23 @@ export const RELEASES = readFileSync(join(VERSIONS, "releases.txt"), "utf8")
 
 /** The release of this name and all later ones. */
 export function releasesSince(first: string): typeof RELEASES {
-  const index = RELEASES.findIndex(({ name }) => name === first);
-  if (index < 0) throw new Error(`${first} is not in releases.txt`);
-  return RELEASES.slice(index);
+  return RELEASES.slice(indexOf(first));
+}
+
+/** The releases that precede the one of this name. */
+export function releasesBefore(next: string): typeof RELEASES {
+  return RELEASES.slice(0, indexOf(next));
+}
+
+/** Whether `release` is `first` or a later one. */
+export function isSince(release: string, first: string): boolean {
+  return indexOf(release) >= indexOf(first);
+}
+
+function indexOf(release: string): number {
+  const index = RELEASES.findIndex(({ name }) => name === release);
+  if (index < 0) throw new Error(`${release} is not in releases.txt`);
+  return index;
 }
 
 export function fixtureFolder(release: string): string {

@@ -3,6 +3,9 @@ import ts from "typescript";
 import { ROOT } from "../../kit/process/child.js";
 import { CURRENT, type Build } from "./build.js";
 
+/** The parsed files of TypeScript's library and of dependencies, which all programs share. */
+const dependencies = new Map<string, ts.SourceFile | undefined>();
+
 /**
  * Loads `files` with this repository's strict compiler options. The current packages resolve to
  * their built declarations, and those of a release to its sources.
@@ -10,11 +13,20 @@ import { CURRENT, type Build } from "./build.js";
 export function createProgram(build: Build, files: readonly string[]): ts.Program {
   const read = ts.readConfigFile(`${ROOT}tsconfig.json`, (path) => ts.sys.readFile(path));
   const { options } = ts.parseJsonConfigFileContent(read.config, ts.sys, ROOT);
-  return ts.createProgram(files, {
+  const all = {
     ...options,
     ...(build === CURRENT && { customConditions: [] }),
     composite: false,
     noEmit: true,
+  };
+  const host = ts.createCompilerHost(all);
+  return ts.createProgram(files, all, {
+    ...host,
+    getSourceFile: (path, ...rest) => {
+      if (!path.includes("/node_modules/")) return host.getSourceFile(path, ...rest);
+      if (!dependencies.has(path)) dependencies.set(path, host.getSourceFile(path, ...rest));
+      return dependencies.get(path);
+    },
   });
 }
 

@@ -145,7 +145,16 @@ describe.each(AVAILABLE_PROXIES)("strip_token through %s", (name) => {
   });
 });
 
-describe.each(releasesSince("ae8e04c9"))("the files of release $name", (release) => {
+/** The releases that changed a sample file. */
+const SAMPLE_RELEASES = releasesSince("ae8e04c9").filter(({ commit }, index, all) => {
+  const earlier = all[index - 1]?.commit;
+  return (
+    earlier === undefined ||
+    AVAILABLE_PROXIES.some((name) => releasedSample(name, commit) !== releasedSample(name, earlier))
+  );
+});
+
+describe.each(SAMPLE_RELEASES)("the files of release $name", (release) => {
   it.each(AVAILABLE_PROXIES)(
     "for %s keep working with all options on, and let no client claim an address",
     async (name) => {

@@ -44,14 +44,17 @@ interface Visit {
   /** What the handler stores in `req.session`. */
   readonly values?: object;
   readonly store?: original.Store;
+  /** The options that a later release added. */
+  readonly options?: Replacement.SessionOptions;
 }
 
-async function visit({ build, connectSdk }: Instance, given: Visit) {
+export async function visit({ build, connectSdk }: Instance, given: Visit) {
   const { session } = await build.loadAdapter<typeof Replacement>("express-session");
   await using client = await connectSdk();
   await client.ready();
   const cookie = { ...COOKIE, secure: true };
-  return await request(session(client, { ...OPTIONS, cookie, store: given.store }), given);
+  const options = { ...OPTIONS, cookie, store: given.store, ...given.options };
+  return await request(session(client, options), given);
 }
 
 /** Returns the session that the handler saw, and the cookies that the response set. */

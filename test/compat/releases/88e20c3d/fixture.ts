@@ -25,14 +25,19 @@ export const fixture: Fixture = {
   }),
   redisCommands: earlier.redisCommands,
   keyTypes: [...earlier.keyTypes, /^o:[\w-]+$/, /^o:[\w-]+:l$/],
-  write: async (instance) => await write(instance, writeMore),
+  write: writeWith,
 };
+
+/** `writeLater` adds the data of a later release. */
+export async function writeWith(instance: Instance, writeLater?: Fixture["write"]): Promise<Steps> {
+  return await write(instance, () => writeMore(instance, writeLater));
+}
 
 /**
  * The earlier data ends with an incident mode. It is off while SDKs are at work, because they
  * discard a response that takes longer than its staleness bound of 1 s.
  */
-async function writeMore(instance: Instance): Promise<Steps> {
+async function writeMore(instance: Instance, writeLater?: Fixture["write"]): Promise<Steps> {
   await endIncident(instance);
   const steps = {
     "end of the incident": endIncident,
@@ -41,6 +46,7 @@ async function writeMore(instance: Instance): Promise<Steps> {
     ...(await writeExpressSessions(instance)),
     "health routes": async () => await probeHealth(health),
     ...addedCommandSteps(instance.folder),
+    ...(await writeLater?.(instance)),
   };
   const incident = { maxStaleness: { seconds: 1n }, lasts: { seconds: 3_000n } };
   await instance.call("setIncidentMode", incident);
