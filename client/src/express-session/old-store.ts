@@ -3,12 +3,12 @@ import type { Request } from "express";
 import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { unsignedId } from "../web/imported-cookie.js";
+import type { Reporter } from "../web/reporter.js";
 import type { Secret } from "../web/signatures.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
 import { dateAfter } from "./cookie-lifetime.js";
 import { callStore, canTouch, expiryOf, mayHaveExpired, readRecord } from "./old-records.js";
 import type { OldStore, SessionOptions } from "./options.js";
-import type { Reporter } from "./reporter.js";
 import { seal, unseal } from "./sealed-id.js";
 import {
   decodeSettings,
@@ -77,11 +77,15 @@ export class OldSessions {
     await this.follow(state);
     const id = mayMove(state) ? state.readOldCookie() : undefined;
     const record = id === undefined || id === movedId ? undefined : await readRecord(store, id);
-    if (id === undefined || record === undefined || state.reach === "neither") return false;
+    if (id === undefined || record === undefined) return false;
 
     const draft = toDraft(record, id, encodeValues(record));
     const subject = subjectIfKnown(draft.values, this.#options);
     if (state.session !== undefined && subject === "") return false;
+    if (state.reach === "neither") {
+      state.warnIfPlainHttp();
+      return false;
+    }
     if (subject === undefined) this.#reporter.warn(UNKNOWN_USER, "pass a `subject` function");
     const { policy = POLICY, clientId = "" } = this.#options;
     const { deviceId = null, ...device } = state.binding;

@@ -75,7 +75,14 @@ export type LoginDetails = Omit<
 /** The gate's options that this adapter passes on. */
 type SharedOptions = Pick<
   GateOptions<Request>,
-  "rotation" | "guardLogin" | "clientId" | "tenantId" | "binding" | "logger" | "clock"
+  | "rotation"
+  | "alwaysHttps"
+  | "guardLogin"
+  | "clientId"
+  | "tenantId"
+  | "binding"
+  | "logger"
+  | "clock"
 >;
 
 /**
@@ -195,6 +202,7 @@ const OPTIONS: Schema<SessionOptions> = {
   unset: oneOf({ destroy: true, keep: true }),
   csrf: unchecked(),
   rotation: unchecked(),
+  alwaysHttps: unchecked(),
   guardLogin: unchecked(),
   clientId: unchecked(),
   tenantId: unchecked(),

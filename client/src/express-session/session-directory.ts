@@ -4,10 +4,10 @@ import { SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { isSessionId } from "../base/token.js";
 import type { TenantSessions } from "../session-client.js";
+import { Reporter } from "../web/reporter.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
 import type { SessionOptions, SessionStoreOptions } from "./options.js";
-import { Reporter } from "./reporter.js";
 import {
   decodeSettings,
   difference,

@@ -158,8 +158,8 @@ export class SessionLoader {
   }
 
   #isHttps({ native, header, isEncrypted }: GateRequest<Request>): boolean {
-    const { proxy } = this.#options;
-    if (isEncrypted === true) return true;
+    const { proxy, alwaysHttps } = this.#options;
+    if (isEncrypted === true || alwaysHttps === true) return true;
     if (proxy === undefined) return native.secure;
     return proxy && /^\s*https\s*(?:,|$)/i.test(header("x-forwarded-proto") ?? "");
   }
@@ -167,15 +167,16 @@ export class SessionLoader {
   #gateOptions(secure: boolean): GateOptions<Request> {
     const options = this.#options;
     const { rotation, guardLogin, clientId, tenantId, binding, logger, clock } = options;
-    const { csrf = { exempt: () => true } } = options;
+    const { csrf = { exempt: () => true }, alwaysHttps } = options;
     const imported = {
       name: oldCookieName(options),
       idOf: (value: string) => this.#oldSessions.idInCookie(value),
       keep: this.#directory.storeOptions.oldStore !== undefined,
     };
     const shared = { csrf, rotation, guardLogin, clientId, tenantId, binding, logger, clock };
+    const cookie = gateCookie(options, secure);
     // The gate accepts an explicit `undefined` for each of the shared options.
-    return { ...shared, imported, cookie: gateCookie(options, secure) } as GateOptions<Request>;
+    return { ...shared, alwaysHttps, imported, cookie } as GateOptions<Request>;
   }
 }
 

@@ -5,9 +5,6 @@ import type { GateContext } from "./gate-context.js";
 import { SessionRefusal } from "./refusal.js";
 import { NO_TOKEN, type VisitState } from "./visit-state.js";
 
-/** The gates that have already emitted the process warning about a missing role. */
-const warned = new WeakSet<object>();
-
 /**
  * Runs the steps before a handler: origin check, login marker, exchange of an imported cookie,
  * validation, CSRF token check and periodic rotation. Returns a refusal if the request must stop. A
@@ -85,6 +82,7 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
       state.validation = NO_TOKEN;
       if (cookies !== undefined) cookies.hasHiddenSession = reach !== "elsewhere";
       (sessions as { [COUNT_WITHHELD]?: () => void })[COUNT_WITHHELD]?.();
+      state.warnIfPlainHttp();
     } else {
       state.validation = exchanged;
     }
@@ -145,9 +143,9 @@ function report<Native>(
   reason: FailureReason,
 ): void {
   context.options.logger?.warn(message, { reason });
-  if (reason !== "caller-not-allowed" || warned.has(context)) return;
-  warned.add(context);
-  process.emitWarning(
-    `Coatcheck: ${message}, because the authority denied permission. Give this service the "issuer" role`,
+  if (reason !== "caller-not-allowed") return;
+  context.reporter.warnProcess(
+    message,
+    ', because the authority denied permission. Give this service the "issuer" role',
   );
 }

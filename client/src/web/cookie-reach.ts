@@ -13,15 +13,17 @@ import type { GateOptions } from "./gate-options.js";
 export type CookieReach = "both" | "elsewhere" | "response" | "neither";
 
 type RequestHead = Pick<GateRequest<unknown>, "method" | "header" | "isEncrypted">;
-type Scope = Pick<GateOptions<unknown>, "cookie" | "imported">;
+type Scope = Pick<GateOptions<unknown>, "cookie" | "imported" | "alwaysHttps">;
 
 /**
  * Derives the reach from a request's headers. A caller can forge them, so a limited reach must never
  * grant anything.
  */
-export function cookieReach(request: RequestHead, { cookie = {}, imported }: Scope): CookieReach {
+export function cookieReach(request: RequestHead, scope: Scope): CookieReach {
+  const { cookie = {}, imported, alwaysHttps = false } = scope;
+  const ignoresProtocol = alwaysHttps || cookie.secure === false;
   const limits = [
-    cookie.secure === false ? "both" : reachByProtocol(request, imported?.keep === true),
+    ignoresProtocol ? "both" : reachByProtocol(request, imported?.keep === true),
     reachBySite(request, { cookie }),
   ];
   if (limits.includes("neither")) return "neither";

@@ -1,6 +1,7 @@
 import type { Clock } from "../base/clock.js";
 import type { CsrfTokens } from "./csrf.js";
 import type { GateOptions } from "./gate-options.js";
+import type { Reporter } from "./reporter.js";
 import type { RotationSchedule } from "./rotation-schedule.js";
 import type { SessionCookies } from "./session-cookies.js";
 
@@ -63,5 +64,6 @@ export interface GateContext<Native> {
   readonly clock: Clock;
   readonly cookies: SessionCookies;
   readonly csrfTokens: CsrfTokens | undefined;
+  readonly reporter: Reporter;
   readonly schedule: RotationSchedule | undefined;
 }

@@ -42,6 +42,13 @@ export interface GateOptions<Native> {
    */
   readonly imported?: ImportedCookie;
   /**
+   * Declares that every client uses HTTPS, whatever a proxy reports. The adapter then exchanges an
+   * old cookie even if its request seems to have used plain HTTP. Do not set it if a browser can
+   * reach the application over plain HTTP, because its old cookie would look stolen there, which
+   * revokes its session. Defaults to `false`.
+   */
+  readonly alwaysHttps?: boolean;
+  /**
    * Selects the requests that check credentials, such as `POST /login`. The adapter takes a login
    * marker when such a request arrives, so that its login fails with 401 if a password reset revokes
    * the user's sessions meanwhile. A login without a marker then fails with an error. Requires the
@@ -170,6 +177,7 @@ export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions
       keep: flag,
       domain: matching(/^[\d.a-z-]{1,253}$/, "a lower-case domain name"),
     }),
+    alwaysHttps: flag,
     guardLogin: callback(),
     clientId: name,
     tenantId: callback(),

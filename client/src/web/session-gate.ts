@@ -7,6 +7,7 @@ import { CsrfTokens } from "./csrf.js";
 import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.js";
 import { type GateOptions, readGateOptions, type Rule } from "./gate-options.js";
 import { SessionRefusal } from "./refusal.js";
+import { Reporter } from "./reporter.js";
 import type { RequestSession } from "./request-session.js";
 import { RotationSchedule } from "./rotation-schedule.js";
 import { SessionActions } from "./session-actions.js";
@@ -82,6 +83,7 @@ export class SessionGate<Native> {
       clock,
       cookies: new SessionCookies(options.cookie),
       csrfTokens: csrf?.secrets === undefined ? undefined : new CsrfTokens(csrf.secrets),
+      reporter: new Reporter(options.logger),
       schedule: rotation === undefined ? undefined : new RotationSchedule(rotation.everyMs, clock),
     };
   }

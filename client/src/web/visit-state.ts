@@ -10,7 +10,7 @@ import type { Follow } from "../follow/followers.js";
 import type { TenantSessions } from "../session-client.js";
 import type { PresentedBinding } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
-import { type CookieReach, cookieReach } from "./cookie-reach.js";
+import { type CookieReach, cookieReach, reachBySite } from "./cookie-reach.js";
 import { decodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import type { GateContext, GateRequest } from "./gate-context.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
@@ -105,6 +105,16 @@ export class VisitState<Native> {
   get reach(): CookieReach {
     const reach = cookieReach(this.request, this.context.options);
     return reach === "both" && this.request.hasOtherCookie === true ? "elsewhere" : reach;
+  }
+
+  /** Call this if an old session stays unmoved. It warns if only the protocol is in the way. */
+  warnIfPlainHttp(): void {
+    const { options, reporter } = this.context;
+    if (this.reach !== "neither" || reachBySite(this.request, options) === "neither") return;
+    reporter.warnOnce(
+      "ignored an old session cookie, because its request seems to have used plain HTTP",
+      "if every client uses HTTPS, set alwaysHttps: true (always_https at the edge). Otherwise make your proxy report the client's protocol in X-Forwarded-Proto",
+    );
   }
 
   /** The session id in the old store's cookie, if the request has that cookie and no token. */

@@ -12,7 +12,17 @@ export class Reporter {
   /** `message` must be a constant, and `cause` must contain no secret. */
   warn(message: string, cause: string): void {
     this.#logger?.warn(message, { cause });
-    if (!this.#warned.has(message)) process.emitWarning(`Coatcheck: ${message}: ${cause}`);
+    this.warnProcess(message, `: ${cause}`);
+  }
+
+  /** Like `warn`, for a problem of the configuration, which the logger also needs only once. */
+  warnOnce(message: string, cause: string): void {
+    if (!this.#warned.has(message)) this.warn(message, cause);
+  }
+
+  /** Emits a process warning, unless there has been one with this `message`. */
+  warnProcess(message: string, suffix: string): void {
+    if (!this.#warned.has(message)) process.emitWarning(`Coatcheck: ${message}${suffix}`);
     this.#warned.add(message);
   }
 }
