@@ -20,6 +20,7 @@ import {
   toAttributes,
   toDraft,
 } from "./session-data.js";
+import { SubjectCheck } from "./subject-check.js";
 
 /**
  * Moves sessions out of express-session's store, each at its next request. The old cookie and the
@@ -31,6 +32,7 @@ export class OldSessions {
   readonly #store: OldStore | undefined;
   readonly #options: SessionOptions;
   readonly #reporter: Reporter;
+  readonly #subjectCheck: SubjectCheck;
   /** The decrypted ids of cached sessions. It is unused with `parserSecret`, which can change. */
   readonly #ids = new WeakMap<Session, string>();
 
@@ -38,6 +40,7 @@ export class OldSessions {
     this.#store = store;
     this.#options = options;
     this.#reporter = reporter;
+    this.#subjectCheck = new SubjectCheck(options, reporter);
   }
 
   get #secrets(): Secret[] {
@@ -126,7 +129,7 @@ export class OldSessions {
     const { maxAge = null, oldExpiresAtMs = Infinity } = decodeSettings(session.attributes) ?? {};
     if (record === undefined) {
       if (!mayHaveExpired(store, session, context.clock)) await revoke(state, "user-logout");
-    } else if ((subjectIfKnown(encodeValues(record), this.#options) ?? "") !== session.subject) {
+    } else if (this.#subjectCheck.rejectsRecord(session, record)) {
       await revoke(state, "user-logout");
     } else if (canTouch(store)) {
       const expires = maxAge === null ? null : dateAfter(maxAge, context.clock);

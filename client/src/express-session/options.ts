@@ -39,6 +39,8 @@ export interface SessionStoreOptions {
    * `req.sessionID`. `destroy` then succeeds for an unknown id. Defaults to `false`.
    */
   readonly allIndexed?: boolean;
+  /** The application's `keepStoredSubject`. It applies only in a process that has no middleware. */
+  readonly keepStoredSubject?: boolean;
 }
 
 /** express-session's `cookie` option. */
@@ -96,6 +98,12 @@ export interface SessionOptions extends SharedOptions {
    * It receives the session's data after a round trip through JSON. Defaults to Passport's user.
    */
   readonly subject?: (values: SessionValues) => unknown;
+  /**
+   * Keeps a session whose subject differs by design from the result of `subject`, as when another
+   * application has created it. `revokeSubject` finds such a session only by its stored subject. An
+   * anonymous session whose data names a user still ends. Defaults to `false`, which revokes both.
+   */
+  readonly keepStoredSubject?: boolean;
   /** Returns further details for the session of a user who logs in, such as `provider`. */
   readonly login?: (
     values: SessionValues,
@@ -176,6 +184,7 @@ export const anyStore: OptionValidator<OldStore> = withMethods("an express-sessi
 
 const OPTIONS: Schema<SessionOptions> = {
   subject: callback(),
+  keepStoredSubject: flag,
   login: callback(),
   policy: name,
   store: anyStore,

@@ -209,12 +209,3 @@ export function subjectIfKnown(
     return undefined;
   }
 }
-
-/**
- * True if a session's data names a user that is not its subject, as after a change of the `subject`
- * option. A revocation of that user would have missed it, so it counts as ended.
- */
-export function hasWrongSubject({ attributes, subject }: Session, options: SubjectOption): boolean {
-  const named = subjectIfKnown(attributes, options) ?? "";
-  return named !== "" && named !== subject;
-}

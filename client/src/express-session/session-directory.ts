@@ -12,11 +12,11 @@ import {
   decodeSettings,
   difference,
   encodeValues,
-  hasWrongSubject,
   type SessionValues,
   subjectIfKnown,
   valuesOf,
 } from "./session-data.js";
+import { SubjectCheck } from "./subject-check.js";
 
 const RECENT_MAX = 10_000;
 const ATTEMPTS_MAX = 3;
@@ -59,7 +59,8 @@ export class SessionDirectory {
 
   async get(sessions: TenantSessions, id: string): Promise<SessionValues | null> {
     const { live, isKnown, isComplete } = await this.#find(sessions, id);
-    const session = live.findLast((each) => !hasWrongSubject(each, this.options ?? {}));
+    const check = new SubjectCheck(this.options ?? this.storeOptions, this.reporter);
+    const session = live.findLast((each) => !check.rejects(each));
     if (session === undefined) {
       const record = isKnown ? undefined : await this.#readOld(id);
       if (record === undefined && !isComplete)

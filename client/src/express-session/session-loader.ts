@@ -16,9 +16,10 @@ import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import { OldSessions, revoke } from "./old-store.js";
 import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
 import type { SharedValues } from "./request-values.js";
-import { hasWrongSubject, textsOf } from "./session-data.js";
+import { textsOf } from "./session-data.js";
 import type { SessionDirectory } from "./session-directory.js";
 import { SessionObject } from "./session-object.js";
+import { SubjectCheck } from "./subject-check.js";
 
 /** How long requests with a replaced token count as concurrent with the replacement. */
 const CONCURRENT_MS = 10_000;
@@ -44,9 +45,10 @@ export class SessionLoader {
   readonly #plainCookies: SessionCookies | undefined;
   readonly #directory: SessionDirectory;
   readonly #oldSessions: OldSessions;
+  readonly #subjectCheck: SubjectCheck;
   /** When each replaced token was first presented to this process. */
   readonly #replacedAtMs = new BoundedMap<string, number>(REPLACED_MAX, () => undefined);
-  /** The data of the cached sessions whose data agrees with their subject. */
+  /** The data of the cached sessions that have passed the check of their subject. */
   readonly #checked = new WeakMap<Session, SharedValues>();
   readonly #valuesOf = (session: Session): SharedValues =>
     this.#checked.get(session) ?? SessionObject.share(textsOf(session, this.#options));
@@ -56,6 +58,7 @@ export class SessionLoader {
     const { secure = true } = options.cookie ?? {};
     this.#options = options;
     this.#directory = directory;
+    this.#subjectCheck = new SubjectCheck(options, directory.reporter);
     this.#oldSessions = new OldSessions(
       directory.storeOptions.oldStore,
       options,
@@ -126,7 +129,7 @@ export class SessionLoader {
 
   #hasWrongSubject({ session }: VisitState<Request>): boolean {
     if (session === undefined || this.#checked.has(session)) return false;
-    if (hasWrongSubject(session, this.#options)) return true;
+    if (this.#subjectCheck.rejects(session)) return true;
     this.#checked.set(session, this.#valuesOf(session));
     return false;
   }

@@ -36,6 +36,7 @@ export class SessionStore extends EventEmitter {
       oldStore: anyStore,
       clientId: name,
       allIndexed: flag,
+      keepStoredSubject: flag,
     });
     directories.set(this, new SessionDirectory(storeOptions));
   }

@@ -225,7 +225,7 @@ export class SessionTracker implements Operations {
     const id = attributes.get("id") ?? this.#oldSessions.idOf(session) ?? sessionId;
     const values = this.#valuesOf(session);
     const loaded = this.#install(id, this.#loadedMaxAge, values);
-    this.#stored.markSaved(toDraft(loaded, id, values.texts));
+    this.#stored.markSaved(toDraft(loaded, id, values.texts), session.subject);
     if (this.#recent.get(id) !== sessionId) this.#recent.set(id, sessionId);
   }
 

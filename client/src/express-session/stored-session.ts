@@ -54,6 +54,8 @@ export class StoredSession {
   readonly #ending: SessionEnding;
   /** The draft that the authority has, as far as this request knows. */
   #saved: Draft | undefined;
+  /** The subject and data of the user's session that this request has read. */
+  #loaded: { readonly subject: string; readonly values: Draft["values"] } | undefined;
   /** The data that this request knew of the session that it has ended. */
   #endedValues: Draft["values"] | undefined;
   /** True if a concurrent request has made this request's change, and delivers the cookie. */
@@ -74,8 +76,9 @@ export class StoredSession {
   }
 
   /** Records what was read from the authority, so that only changes are written. */
-  markSaved(draft: Draft): void {
+  markSaved(draft: Draft, subject: string): void {
     this.#saved = draft;
+    if (subject !== "") this.#loaded = { subject, values: draft.values };
   }
 
   /** True if the authority already has this draft. */
@@ -109,7 +112,7 @@ export class StoredSession {
       return;
     }
     if (saved?.id !== draft.id || subject !== previousSubject)
-      await this.#start(draft, subject ?? "");
+      await this.#start(draft, this.#subjectFor(subject ?? ""));
     else if (!this.#isRedundant) await this.#update(draft, saved);
     this.#saved = draft;
     this.hasChanged = true;
@@ -122,6 +125,14 @@ export class StoredSession {
     this.#endedValues = saved?.values ?? this.#endedValues;
     this.#saved = undefined;
     this.#isRedundant = false;
+  }
+
+  /** Returns the subject of a new session for `user`. The same user keeps the stored subject. */
+  #subjectFor(user: string): string {
+    const loaded = this.#loaded;
+    if (this.#options.keepStoredSubject !== true || loaded === undefined || user === "")
+      return user;
+    return subjectIfKnown(loaded.values, this.#options) === user ? loaded.subject : user;
   }
 
   async #update(draft: Draft, saved: Draft): Promise<void> {

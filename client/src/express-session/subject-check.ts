@@ -1,0 +1,54 @@
+import type { Session } from "../base/session.js";
+import type { Reporter } from "../web/reporter.js";
+import type { SessionOptions } from "./options.js";
+import { encodeValues, type SessionValues, subjectIfKnown } from "./session-data.js";
+
+type SubjectOptions = Pick<SessionOptions, "subject" | "keepStoredSubject">;
+
+/** Compares a session's subject with the user that its data names, and warns of a mismatch. */
+export class SubjectCheck {
+  readonly #options: SubjectOptions;
+  readonly #reporter: Reporter;
+
+  constructor(options: SubjectOptions, reporter: Reporter) {
+    this.#options = options;
+    this.#reporter = reporter;
+  }
+
+  /**
+   * True if a session's data names a user that is not its subject, as after a change of the `subject`
+   * option. A revocation of that user would have missed it, so it counts as ended.
+   */
+  rejects(session: Session): boolean {
+    const user = this.#userIn(session.attributes);
+    return user !== "" && user !== session.subject && this.#rejectsMismatch(session);
+  }
+
+  /** True if a moved session counts as ended, because its old record has another user or none. */
+  rejectsRecord(session: Session, record: SessionValues): boolean {
+    const user = this.#userIn(encodeValues(record));
+    if (user === session.subject) return false;
+    const hasUserChanged = user !== this.#userIn(session.attributes);
+    return hasUserChanged || this.#rejectsMismatch(session);
+  }
+
+  #userIn(values: ReadonlyMap<string, string>): string {
+    return subjectIfKnown(values, this.#options) ?? "";
+  }
+
+  #rejectsMismatch({ subject }: Session): boolean {
+    if (subject === "") {
+      this.#reporter.warnOnce(
+        "an anonymous session whose data names a user counts as ended",
+        "revokeSubject cannot find it. Set the subject option in every application that logs users in",
+      );
+      return true;
+    }
+    if (this.#options.keepStoredSubject === true) return false;
+    this.#reporter.warnOnce(
+      "a session whose subject is not the user in its data counts as ended",
+      "revokeSubject could miss it. If the two differ by design, set keepStoredSubject: true",
+    );
+    return true;
+  }
+}
