@@ -113,7 +113,7 @@ export class VisitState<Native> {
     if (this.reach !== "neither" || reachBySite(this.request, options) === "neither") return;
     reporter.warnOnce(
       "ignored an old session cookie, because its request seems to have used plain HTTP",
-      "if every client uses HTTPS, set alwaysHttps: true (always_https at the edge). Otherwise make your proxy report the client's protocol in X-Forwarded-Proto",
+      "if every client uses HTTPS, set alwaysHttps: true (express_session.always_https at the edge). Otherwise make your proxy report the client's protocol in X-Forwarded-Proto",
     );
   }
 

@@ -84,6 +84,7 @@ export const edgeSchema = z.strictObject({
       secret_files: textList(16),
       name: text.default("connect.sid"),
       domain: text.optional(),
+      always_https: z.boolean().default(false),
     })
     .optional(),
   assertions: z.strictObject({ issuer: text, key_files: textList(8) }).optional(),

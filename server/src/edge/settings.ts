@@ -175,7 +175,7 @@ function toGateOptions(
       ...(secrets && { secrets }),
     },
     ...(cookie.rotate_every !== undefined && { rotation: { everyMs: cookie.rotate_every } }),
-    ...(imported && { imported }),
+    ...(imported && { imported, alwaysHttps: expressSession.always_https }),
   };
 }
 
