@@ -28,8 +28,9 @@ describe.each([
   it("has its session moved and its changes saved with alwaysHttps", async () => {
     const { visitor, id, home, warnings } = await openMoving({ alwaysHttps: true });
 
-    await visitor.send("/set?theme=dark", { headers });
+    const { status } = await visitor.send("/set?theme=dark", { headers });
 
+    expect(status).toBe(302);
     expect(await home(headers)).toMatchObject({ id, cart: "coat", theme: "dark" });
     expect(warnings).toEqual([]);
   });
