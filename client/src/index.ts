@@ -82,6 +82,7 @@ export {
   type WatchedSession,
 } from "./watch/session-effect.js";
 export type {
+  AnyWatchEvent,
   Checkpointed,
   DisconnectedEvent,
   ExpiredEvent,
@@ -90,7 +91,12 @@ export type {
   ProgressEvent,
   WatchEvent,
 } from "./watch/watch-event.js";
-export type { OnRevokedOptions, WatchExpiriesOptions, WatchOptions } from "./watch/watchers.js";
+export type {
+  OnRevokedOptions,
+  UntypedWatchOptions,
+  WatchExpiriesOptions,
+  WatchOptions,
+} from "./watch/watchers.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";

@@ -57,10 +57,11 @@ import type { ValidateOptions } from "./validation/validate-options.js";
 import { COUNT_WITHHELD } from "./validation/validation-counters.js";
 import type { TenantScope } from "./validation/validation-input.js";
 import type { CompleteValidation, Validation } from "./validation/validation.js";
-import type { ExpiredEvent, WatchEvent } from "./watch/watch-event.js";
+import type { AnyWatchEvent, ExpiredEvent, WatchEvent } from "./watch/watch-event.js";
 import {
   ON_REVOKED,
   type OnRevokedOptions,
+  type UntypedWatchOptions,
   type WatchExpiriesOptions,
   type WatchOptions,
 } from "./watch/watchers.js";
@@ -264,6 +265,8 @@ export interface SessionClient extends AsyncDisposable {
    * For any other failure it keeps waiting.
    */
   ready(options?: ReadyOptions): Promise<void>;
+  /** The signature that options of the type `any` select. */
+  watch(options: UntypedWatchOptions): AsyncIterableIterator<AnyWatchEvent>;
   /**
    * Like `watch` without `expiries`, but also delivers an `expired` event for each session that
    * times out, or a `gap`. The iteration throws `not-implemented` if the authority is too old or

@@ -59,8 +59,18 @@ export interface NodeSessions extends HttpSessions {
 
 /**
  * Creates the adapter for `node:http`. Throws an `InvalidArgumentError` for an unknown or invalid
- * option.
+ * option. Leave `Result` at its default.
  */
+export function coatcheck<Result extends NodeSessions = NodeSessions>(
+  sessions: SessionClient,
+  options?: GateOptions<IncomingMessage>,
+): NoInfer<Result>;
+/** The same signature, which lets a fake of this function omit `check`. */
+// TypeScript checks a fake of an overloaded function with `any` for its type parameters.
+export function coatcheck<Result extends NodeSessions = NodeSessions>(
+  sessions: SessionClient,
+  options?: GateOptions<IncomingMessage>,
+): NoInfer<Result>;
 export function coatcheck(
   sessions: SessionClient,
   options?: GateOptions<IncomingMessage>,

@@ -7,6 +7,7 @@ import { createSessionClient } from "@coatcheck/client";
 import { useAdapters } from "./adapters.js";
 import { useFakes } from "./fakes.js";
 import { useSdk } from "./sdk.js";
+import { useSignatures } from "./signatures.js";
 
 const [target = ""] = process.argv.slice(2);
 
@@ -22,4 +23,5 @@ await client.ready();
 await useSdk(client);
 await useAdapters(client);
 await useFakes(client);
+await useSignatures(client);
 process.stdout.write("done\n");
