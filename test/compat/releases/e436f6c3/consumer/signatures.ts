@@ -47,9 +47,10 @@ async function watchWithUntypedOptions(client: SessionClient): Promise<void> {
       case "connected":
       case "progress":
       case "disconnected":
-        continue;
+        break;
+      default:
+        assert.fail(event satisfies never);
     }
-    assert.fail(event satisfies never);
   }
   assert.fail("The watch did not deliver the expiry");
 }
