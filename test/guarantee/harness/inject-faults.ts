@@ -3,11 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { machineNowMs } from "#server/base/clock.js";
 
 import { print } from "../../kit/process/print.js";
-import { seededRandom, shuffled } from "../../kit/random/seeded-random.js";
+import { seededRandom } from "../../kit/random/seeded-random.js";
 import type { Violation } from "./checks/violation.js";
 import { L_MS, type SystemUnderTest } from "./deployment/deployment.js";
-import type { Episode, Fault } from "./faults/fault.js";
+import type { Episode } from "./faults/fault.js";
 import { OPERATIONS } from "./history.js";
+import { type Plan, scheduleFaults } from "./schedule.js";
 
 /** Generous, so that a busy machine does not cause a violation. */
 const RECOVERY_TIMEOUT_MS = 120_000;
@@ -23,34 +24,19 @@ const REQUIRED_CALLS = [...OPERATIONS, "validate" as const].filter(
 /** Replaces the invariant's label if a fault did not take effect. */
 export const NO_FAULT = "no-fault";
 
-export interface InjectionOptions {
-  readonly faults: readonly Fault[];
-  readonly seconds: number;
-  readonly seed: number;
-}
-
 interface InjectionResult {
   readonly episodes: readonly Episode[];
   readonly violations: readonly Violation[];
 }
 
-/**
- * Injects one fault after another, each kind once before any repeats. Stops early if a process
- * crashes or the system does not recover.
- */
-export async function injectFaults(
-  system: SystemUnderTest,
-  { faults, seconds, seed }: InjectionOptions,
-): Promise<InjectionResult> {
-  const random = seededRandom(seed);
+/** Injects one fault after another. Stops early if a process crashes or recovery fails. */
+export async function injectFaults(system: SystemUnderTest, plan: Plan): Promise<InjectionResult> {
+  const random = seededRandom(plan.seed);
   const episodes: Episode[] = [];
-  let remaining: Fault[] = [];
   let { violation } = await waitForRecovery(system);
   const startMs = machineNowMs();
-  while (violation === undefined && machineNowMs() - startMs < seconds * 1_000) {
-    if (remaining.length === 0) remaining = shuffled(random, faults);
-    const fault = remaining.pop();
-    if (fault === undefined) break;
+  for (const fault of scheduleFaults(plan, () => machineNowMs() - startMs)) {
+    if (violation !== undefined) break;
     const beganMs = machineNowMs();
     const { hits, hasHit, end } = await fault.begin(system, random);
     await sleep(fault.lastsMs ?? 2 * L_MS);

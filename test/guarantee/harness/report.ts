@@ -1,7 +1,8 @@
 import type { Evidence } from "./checks/evidence.js";
 import { findStaleAccepts } from "./checks/staleness.js";
 import type { Violation } from "./checks/violation.js";
-import { episodeAt } from "./faults/fault.js";
+import { type Episode, episodeAt } from "./faults/fault.js";
+import { type Family, filterFaults } from "./faults/faults.js";
 import type { CallCounts, TransportCounts, HistoryRecord } from "./history.js";
 
 const COLUMNS = ["fault", "times", "max staleness", "max recovery", "violations"];
@@ -34,6 +35,28 @@ export function formatTable(evidence: Evidence, violations: readonly Violation[]
   return [COLUMNS, ...rows]
     .map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join("  "))
     .join("\n");
+}
+
+/** Counts the kinds and families of faults that took effect, and names the other families. */
+export function formatReach(
+  families: readonly Family[],
+  episodes: readonly Pick<Episode, "fault" | "hasHit">[],
+): string {
+  const reached = filterFaults(families, (kind) =>
+    episodes.some(({ fault, hasHit }) => hasHit && fault === kind),
+  );
+  const missed = families
+    .map(({ name }) => name)
+    .filter((name) => !reached.some((family) => family.name === name));
+  return (
+    `Reached ${countKinds(reached)} of ${countKinds(families)} kinds of faults, ` +
+    `in ${reached.length} of ${families.length} families` +
+    (missed.length === 0 ? "" : `\nNOT TESTED: faults of the families ${missed.join(", ")}`)
+  );
+}
+
+export function countKinds(families: readonly Family[]): number {
+  return families.flatMap(({ faults }) => faults).length;
 }
 
 export function totalTransportCounts(

@@ -5,16 +5,16 @@ import { parseArgs } from "node:util";
 
 import { print } from "../../kit/process/print.js";
 import { SEED } from "../../kit/random/seed.js";
-import { seededRandom } from "../../kit/random/seeded-random.js";
 import { CHECKS } from "./checks/checks.js";
 import { gatherEvidence } from "./checks/evidence.js";
 import type { CheckResult, Violation } from "./checks/violation.js";
 import { L_MS, MAX_LAG_MS, SystemUnderTest } from "./deployment/deployment.js";
-import { ALL_FAULTS } from "./faults/faults.js";
-import { choosePairs, PAIR_PREFIX } from "./faults/pairs.js";
+import { faultFamilies, filterFaults } from "./faults/faults.js";
+import { PAIR_PREFIX } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
-import { type InjectionOptions, NO_FAULT, injectFaults } from "./inject-faults.js";
-import { outOf, formatTable, totalTransportCounts } from "./report.js";
+import { NO_FAULT, injectFaults } from "./inject-faults.js";
+import { countKinds, outOf, formatReach, formatTable, totalTransportCounts } from "./report.js";
+import type { Plan } from "./schedule.js";
 
 /*
  * Runs the whole system as processes under mixed traffic, injects one fault after another, and then
@@ -22,41 +22,48 @@ import { outOf, formatTable, totalTransportCounts } from "./report.js";
  */
 
 const USAGE =
-  "npm run suite -- faults [--seconds 180] [--seed <whole number>] [<part of a fault's name>…]";
+  "npm run suite -- faults [--seconds 180 | --once] [--seed <whole number>] [<part of a fault's name>…]";
 const BOUNDS = { maxStalenessMs: L_MS, maxLagMs: MAX_LAG_MS };
 const VIOLATIONS_SHOWN = 20;
 /** `inconclusive`: no invariant was violated, but the run did not test what it should. */
 const EXIT = { violated: 1, inconclusive: 2 } as const;
 
-function readOptions(): InjectionOptions {
+function readPlan(): Plan {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { seconds: { type: "string", default: "180" }, seed: { type: "string" } },
+    options: {
+      seconds: { type: "string" },
+      once: { type: "boolean", default: false },
+      seed: { type: "string" },
+    },
   });
-  const seconds = Number(values.seconds);
+  const seconds = Number(values.seconds ?? 180);
   const seed = Number(values.seed ?? SEED);
-  function isSelected(name: string): boolean {
-    return positionals.length === 0 || positionals.some((part) => name.includes(part));
-  }
-  const pairs = isSelected(PAIR_PREFIX) ? choosePairs(seededRandom(seed)) : [];
-  const selected = [...ALL_FAULTS.filter(({ name }) => isSelected(name)), ...pairs];
-  if (!(seconds > 0) || !Number.isInteger(seed) || selected.length === 0)
+  // A pair's name contains the names of its faults, which must not select it.
+  const families = filterFaults(faultFamilies(seed), ({ name }) => {
+    const selector = name.startsWith(PAIR_PREFIX) ? PAIR_PREFIX : name;
+    return positionals.length === 0 || positionals.some((part) => selector.includes(part));
+  });
+  const hasTwoLengths = values.once && values.seconds !== undefined;
+  if (!(seconds > 0) || hasTwoLengths || !Number.isInteger(seed) || families.length === 0)
     throw new RangeError(USAGE);
-  const faults = selected.filter(({ name, skipReason }) => {
+  return { families, seed, seconds: values.once ? undefined : seconds };
+}
+
+async function main(plan: Plan): Promise<void> {
+  const { seconds, seed } = plan;
+  const families = filterFaults(plan.families, ({ name, skipReason }) => {
     const reason = skipReason?.();
     if (reason !== undefined) print(`skipped: ${name}, because ${reason}`);
     return reason === undefined;
   });
-  if (faults.length === 0) throw new Error("None of these faults can be injected on this machine");
-  return { seconds, seed, faults };
-}
-
-async function main(options: InjectionOptions): Promise<void> {
-  const { seconds, seed, faults } = options;
-  print(`seed ${seed}: ${faults.length} kinds of faults, for ${seconds} s, L ${L_MS} ms\n`);
+  if (families.length === 0)
+    throw new Error("None of these faults can be injected on this machine");
+  const length = seconds === undefined ? "once each" : `for ${seconds} s`;
+  print(`seed ${seed}: ${countKinds(families)} kinds of faults, ${length}, L ${L_MS} ms\n`);
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-faults-"));
   const system = await SystemUnderTest.start(folder, seed);
-  const { episodes, violations: runViolations } = await injectFaults(system, options);
+  const { episodes, violations: runViolations } = await injectFaults(system, { ...plan, families });
   await system.stop();
 
   const records = readHistories(folder);
@@ -68,6 +75,7 @@ async function main(options: InjectionOptions): Promise<void> {
     ...results.flatMap((result) => result.violations),
   ];
   print(`\n${formatTable(evidence, violations)}\n`);
+  print(formatReach(plan.families, episodes));
   print(formatCases(results));
   const unstreamed = (["validations", "writes", "syncs"] as const).filter((kind) => {
     const { streamed, late, cut, unary } = totalTransportCounts(records, kind);
@@ -82,7 +90,11 @@ async function main(options: InjectionOptions): Promise<void> {
     print(`Violations per invalidated token: ${outOf(0, evidence.trials.length)}`);
     rmSync(folder, { recursive: true });
     for (const kind of unstreamed) print(`NOT TESTED: streams of ${kind}`);
-    if (evidence.trials.length === 0 || unstreamed.length > 0) process.exitCode = EXIT.inconclusive;
+    const isIncomplete = seconds === undefined && episodes.length < countKinds(plan.families);
+    if (isIncomplete) print("NOT TESTED: the skipped kinds of faults");
+    if (evidence.trials.length === 0 || unstreamed.length > 0 || isIncomplete) {
+      process.exitCode = EXIT.inconclusive;
+    }
     return;
   }
   print(formatViolations(violations));
@@ -113,4 +125,4 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
   // Exiting runs the handlers that kill the child processes.
   process.once(signal, () => process.exit(1));
 }
-await main(readOptions());
+await main(readPlan());

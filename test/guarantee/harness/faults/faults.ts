@@ -1,20 +1,42 @@
+import { seededRandom } from "../../../kit/random/seeded-random.js";
 import { CLOCK_FAULTS } from "./clocks.js";
 import { DISK_FAULTS } from "./disk.js";
 import type { Fault } from "./fault.js";
 import { INCIDENT_FAULTS } from "./incident.js";
 import { ITEM_STREAM_FAULTS } from "./item-streams.js";
 import { NETWORK_FAULTS } from "./network.js";
+import { choosePairs } from "./pairs.js";
 import { PROCESS_FAULTS } from "./processes.js";
 import { REDIS_FAULTS } from "./redis.js";
 import { RESOURCE_FAULTS } from "./resources.js";
 
-export const ALL_FAULTS: readonly Fault[] = [
-  ...PROCESS_FAULTS,
-  ...NETWORK_FAULTS,
-  ...ITEM_STREAM_FAULTS,
-  ...REDIS_FAULTS,
-  ...DISK_FAULTS,
-  ...CLOCK_FAULTS,
-  ...INCIDENT_FAULTS,
-  ...RESOURCE_FAULTS,
-];
+/** Kinds of faults that disturb the same part of the system. */
+export interface Family {
+  readonly name: string;
+  readonly faults: readonly Fault[];
+}
+
+/** Returns every kind of fault. The seed chooses the pairs. */
+export function faultFamilies(seed: number): readonly Family[] {
+  return [
+    { name: "processes", faults: PROCESS_FAULTS },
+    { name: "network", faults: NETWORK_FAULTS },
+    { name: "item streams", faults: ITEM_STREAM_FAULTS },
+    { name: "Redis", faults: REDIS_FAULTS },
+    { name: "disk", faults: DISK_FAULTS },
+    { name: "clocks", faults: CLOCK_FAULTS },
+    { name: "incident mode", faults: INCIDENT_FAULTS },
+    { name: "resources", faults: RESOURCE_FAULTS },
+    { name: "pairs", faults: choosePairs(seededRandom(seed)) },
+  ];
+}
+
+/** Keeps the faults that pass `test`, and the families that have any. */
+export function filterFaults(
+  families: readonly Family[],
+  test: (fault: Fault) => boolean,
+): readonly Family[] {
+  return families
+    .map(({ name, faults }) => ({ name, faults: faults.filter(test) }))
+    .filter(({ faults }) => faults.length > 0);
+}

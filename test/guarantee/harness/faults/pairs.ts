@@ -1,4 +1,4 @@
-import { pick } from "../../../kit/random/seeded-random.js";
+import { pick, shuffled } from "../../../kit/random/seeded-random.js";
 import { L_MS, type SystemUnderTest } from "../deployment/deployment.js";
 import type { Fault } from "./fault.js";
 import { NETWORK_FAULTS } from "./network.js";
@@ -18,9 +18,9 @@ const PAIRABLE_REDIS_FAULTS: readonly Fault[] = REDIS_FAULTS.filter(
 );
 
 export function choosePairs(random: () => number): Fault[] {
-  return Array.from({ length: PAIRS }, () =>
-    pair(pick(random, NON_REDIS_FAULTS), pick(random, PAIRABLE_REDIS_FAULTS)),
-  );
+  return shuffled(random, NON_REDIS_FAULTS)
+    .slice(0, PAIRS)
+    .map((first) => pair(first, pick(random, PAIRABLE_REDIS_FAULTS)));
 }
 
 /** Begins two faults in order, and ends them in reverse order. */
