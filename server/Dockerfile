@@ -9,6 +9,9 @@ COPY package.json package-lock.json ./
 COPY proto/package.json proto/
 COPY client/package.json client/
 COPY server/package.json server/
+# COPY keeps the modes that the umask gave the clone, but the image's user must read every file. The
+# last stage therefore copies only from stages that have set the modes.
+RUN chmod -R go=rX .
 
 FROM base AS build
 # Of the development dependencies, install only the compiler. The lock file still decides versions.
@@ -21,7 +24,7 @@ COPY tsconfig.json ./
 COPY proto proto
 COPY client client
 COPY server server
-RUN node_modules/.bin/tsc --build --noCheck server
+RUN node_modules/.bin/tsc --build --noCheck server && chmod -R go=rX proto client server
 
 FROM base AS runtime-modules
 # Express and Fastify are optional peers of the SDK as well as development dependencies, so npm
@@ -41,10 +44,10 @@ COPY --from=build /coatcheck/proto/descriptors.binpb proto/descriptors.binpb
 # The SDK is needed by `coatcheck probe` and `coatcheck edge`.
 COPY --from=build /coatcheck/client/dist client/dist
 COPY --from=build /coatcheck/server/dist server/dist
-COPY server/edge server/edge
-COPY server/lua server/lua
-COPY server/redis server/redis
-COPY server/LICENSE ./
+COPY --from=build /coatcheck/server/edge server/edge
+COPY --from=build /coatcheck/server/lua server/lua
+COPY --from=build /coatcheck/server/redis server/redis
+COPY --from=build /coatcheck/server/LICENSE ./
 
 WORKDIR /coatcheck/server
 # The flag stops SIGUSR1 from opening a debugger before the server has installed its own handler.

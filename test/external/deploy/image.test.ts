@@ -44,6 +44,14 @@ it("has the licence and no web framework", () => {
   expect(modules.filter((name) => /express|fastify|hono|nestjs|typescript/.test(name))).toEqual([]);
 });
 
+it("has files that every user can read and only root can write, from a private clone", () => {
+  const wrong = ["!", "-type", "l", "(", "!", "-perm", "-444", "-o", "-perm", "/022", ")"];
+  const closed = ["-type", "d", "!", "-perm", "-111"];
+  const search = ["coatcheck", ...wrong, "-o", ...closed, "-o", "!", "-uid", "0"];
+
+  expect(execFileSync("find", search, { cwd: image.root, encoding: "utf8" })).toBe("");
+});
+
 it("has coatcheck on the path", async () => {
   expect(await outputOf(image.run(["coatcheck", "--version"]))).toContain(SERVER_VERSION);
 });

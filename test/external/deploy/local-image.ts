@@ -1,9 +1,17 @@
 import { execFileSync } from "node:child_process";
-import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
-import { type Child, startProcess } from "../../kit/process/child.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 import { outputOf } from "./output.js";
 import { buildah, nodePrefix } from "./programs.js";
 
@@ -35,13 +43,14 @@ export class LocalImage {
     // A container's user must be able to reach its root directory.
     chmodSync(this.folder, 0o755);
     await this.#buildBase();
+    const context = this.#copyContext();
     const cache = execFileSync("npm", ["config", "get", "cache"], { encoding: "utf8" }).trim();
     const files = execFileSync("sh", ["-c", "ulimit -Hn"], { encoding: "utf8" }).trim();
     await this.#call(
-      ...["build", "--file=server/Dockerfile", "--format=docker", "--tag=coatcheck"],
+      ...["build", `--file=${context}/server/Dockerfile`, "--format=docker", "--tag=coatcheck"],
       ...["--build-arg=BASE_IMAGE=localhost/base", "--pull-never", `--volume=${cache}:/npm`],
       // npm opens more files at once than buildah allows by default.
-      ...[`--ulimit=nofile=${files}:${files}`, "."],
+      ...[`--ulimit=nofile=${files}:${files}`, context],
     );
     await this.#call("from", "--name=container", "--pull-never", "localhost/coatcheck");
     this.root = await this.#call("mount", "container");
@@ -56,6 +65,18 @@ export class LocalImage {
 
   remove(): void {
     rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  /** Copies the working tree with the modes that a clone has under umask 077. */
+  #copyContext(): string {
+    const context = join(this.folder, "context");
+    const list = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
+    const paths = execFileSync("git", list, { cwd: ROOT, encoding: "utf8" }).split("\0");
+    for (const path of paths.filter((each) => each !== "" && existsSync(ROOT + each))) {
+      cpSync(ROOT + path, join(context, path));
+    }
+    execFileSync("chmod", ["-R", "go=", context]);
+    return context;
   }
 
   async #buildBase(): Promise<void> {
@@ -73,6 +94,7 @@ export class LocalImage {
     mkdirSync(`${root}/usr/local`);
     execFileSync("install", ["-d", "-m", "1777", `${root}/tmp`]);
     execFileSync("cp", ["-a", `${node}/bin`, `${node}/lib`, `${root}/usr/local`]);
+    execFileSync("chmod", ["-R", "a+rX", root]);
     const variables = [
       "PATH=/usr/local/bin:/usr/bin:/bin",
       "LD_LIBRARY_PATH=/usr/local/lib",
