@@ -48,13 +48,13 @@ export async function pack(destination: string, repository?: string): Promise<vo
       }
       pointToRepository(tree, workspace, repository);
     }
+    // npm packs each file with its mode, so the umask must affect neither the copy nor the build.
+    await run(["chmod", "-R", "go=rX", "."], tree);
     linkDependencies(tree);
     mkdirSync(destination, { recursive: true });
     // A user's own `ignore-scripts` would turn `prepack` off, and npm would pack no code.
-    await run(
-      ["npm", "pack", "--workspaces", "--ignore-scripts=false", "--pack-destination", destination],
-      tree,
-    );
+    const npmPack = 'npm pack --workspaces --ignore-scripts=false --pack-destination "$0"';
+    await run(["sh", "-c", `umask 022 && exec ${npmPack}`, destination], tree);
   } finally {
     rmSync(tree, { recursive: true });
   }

@@ -23,6 +23,7 @@ const SERVER = documentedLines("install the server");
 /** These check the installed files and dependencies. */
 export const INSTALL_CELLS: readonly Cell[] = [
   { name: "install: files and links", isCore: true, run: filesAndLinks },
+  { name: "install: file modes", isCore: true, run: fileModes },
   { name: "install: the SDK alone", isCore: true, run: sdkAlone },
   { name: "install: beside older frameworks", isCore: true, run: besideOlderFrameworks },
   { name: "install: the SDK's lowest peers", run: lowestOfSdk },
@@ -52,6 +53,13 @@ async function filesAndLinks(sandbox: Sandbox): Promise<void> {
     ].filter((name) => name.startsWith("..") || !existsSync(join(folder, name)));
     assert.deepEqual(missing, [], `Missing in ${workspace}: ${missing.join(", ")}`);
   }
+}
+
+/** Some installers keep a tarball's modes, and the service may run as another user. */
+async function fileModes(sandbox: Sandbox): Promise<void> {
+  const listing = await shell('for file in *.tgz; do tar -tvzf "$file"; done', sandbox.tarballs);
+  const lines = listing.trim().split("\n");
+  assert.deepEqual(lines.filter((line) => !/^-rw.r-.r-. /.test(line)).slice(0, 5), []);
 }
 
 function filesIn(folder: string): string[] {

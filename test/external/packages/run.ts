@@ -61,8 +61,11 @@ const registry = (await shell("npm config get registry", folder)).trim();
 if (values.core) await useLockedRegistry(registry);
 
 const sandbox = new Sandbox(folder, registry);
+// The tarballs must not depend on the umask of whoever packs them.
+const umask = process.umask(0o077);
 if (values.tarballs === undefined) await pack(sandbox.tarballs);
 else cpSync(values.tarballs, sandbox.tarballs, { recursive: true });
+process.umask(umask);
 
 const counts = { ok: 0, cannot: 0, "not run": 0, FAIL: 0 };
 const width = Math.max(...cells.map(({ name }) => name.length));
