@@ -11,11 +11,13 @@
 #
 #   OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=http://jaeger:4318/v1/traces \
 #     docker compose --profile observability up --build
+#
+# Prometheus and Grafana read files of this clone as their own users. If your umask hides files from
+# other users, first run:
+#
+#   chmod -R a+rX server/observability
 
 x-authority: &authority
-  build:
-    context: .
-    dockerfile: server/Dockerfile
   image: coatcheck
   environment:
     COATCHECK_REDIS_URL: "redis://:${REDIS_PASSWORD:-for-trying-out}@redis:6379"
@@ -54,7 +56,9 @@ x-observability: &observability
 
 services:
   redis:
-    image: redis:7-alpine
+    # Compose uses a cached image of any age, and the authority refuses vulnerable Redis releases.
+    # The tag therefore names a patch release.
+    image: redis:7.4.12-alpine
     user: redis
     environment:
       # redis-cli reads the password from this variable.
@@ -98,6 +102,11 @@ services:
 
   authority-a:
     <<: *authority
+    # Only this service builds the image. Compose builds in parallel, and two builds of one tag can
+    # fail with "already exists".
+    build:
+      context: .
+      dockerfile: server/Dockerfile
     ports:
       - "127.0.0.1:7443:7443"
     volumes:
@@ -105,6 +114,8 @@ services:
 
   authority-b:
     <<: *authority
+    # No registry has the image.
+    pull_policy: never
     ports:
       - "127.0.0.1:7444:7443"
     volumes:
