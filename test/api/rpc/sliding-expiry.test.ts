@@ -10,6 +10,7 @@ import { beforeEach, expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
 import type { SessionApi } from "../../kit/clients/session-api.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
@@ -25,6 +26,8 @@ let api: SessionApi;
 beforeEach(async () => {
   clock = new ManualClock(TEN_O_CLOCK);
   authority = await deployment.startAuthority({
+    // After each jump of the clock, the SDK needs a Sync to renew its lease.
+    ...PRODUCTION_TIMING.authority,
     createStore: (options) => createMemoryStore({ ...options, clock, reapIntervalMs: 0 }),
   });
   api = deployment.api(authority);

@@ -15,6 +15,7 @@ import { expect, it } from "vitest";
 import { warmCache } from "../../kit/clients/sdk.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import type { InstanceOptions } from "../../kit/deployment/deployment.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -70,7 +71,11 @@ it("resumes from the checkpoint that it gave before any event", async () => {
 });
 
 it("moves a quiet tenant's checkpoint past events that are trimmed later", async () => {
-  const { address } = await start({ limits: { logEvents: 1_000, watchRingEvents: 1_024 } });
+  const { address } = await start({
+    // The authority sends progress at a quarter of the staleness bound.
+    ...PRODUCTION_TIMING.authority,
+    limits: { logEvents: 1_000, watchRingEvents: 1_024 },
+  });
   const client = connect(address, { tenantIds: "*" });
   const watch = client.tenant("quiet").watch();
   const { checkpoint: old } = await next(watch);
