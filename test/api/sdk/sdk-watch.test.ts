@@ -170,7 +170,7 @@ it("leaves a dead connection together with the cache's stream", async () => {
 });
 
 it("ends when its signal aborts or the client closes, and closes its stream", async () => {
-  const authority = await start();
+  const authority = await start(PRODUCTION_TIMING.authority);
   const client = connect(authority.address);
   const stop = new AbortController();
   const [aborted, closed] = [client.watch({ signal: stop.signal }), client.watch()];
