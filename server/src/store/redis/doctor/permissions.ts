@@ -205,14 +205,18 @@ async function isChannelDenied(node: Redis, channel: string): Promise<boolean> {
   );
 }
 
+/** The commands in the scripts. Searching them takes milliseconds, so it happens once. */
+let calledCommands: readonly string[] | undefined;
+
 /**
  * Lists the permissions that the store uses: the commands in its scripts, and those for loading
  * scripts, WAIT and Pub/Sub.
  */
 function requiredPermissions(keys: KeySpace): readonly RequiredPermission[] {
-  const sources = SCRIPT_NAMES.map(loadScript).join("\n");
-  const calledCommands = [...sources.matchAll(/redis\.p?call\(\s*'([A-Z]+)'/g)].flatMap(
-    ([, name]) => name ?? [],
+  calledCommands ??= SCRIPT_NAMES.flatMap((script) =>
+    [...loadScript(script).matchAll(/redis\.p?call\(\s*'([A-Z]+)'/g)].flatMap(
+      ([, name]) => name ?? [],
+    ),
   );
   const onKeys = [...new Set(calledCommands)].filter((name) => !KEYLESS.has(name)).sort();
   const head = keys.head(0);

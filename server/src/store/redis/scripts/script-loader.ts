@@ -76,6 +76,8 @@ export interface ScriptCall {
 }
 
 const SOURCES = new Map<ScriptName, string>();
+/** Every new connection sends all scripts, so they are encoded once. */
+let encodedSources: readonly Buffer[] | undefined;
 
 /**
  * Returns the source of a script. It is read once: a reconnect does not wait for the disk, and does
@@ -173,7 +175,7 @@ export function primariesOf(client: ScriptClient): readonly Redis[] {
  * fallback.
  */
 export async function preloadScripts(client: ScriptClient): Promise<void> {
-  const sources = SCRIPT_NAMES.map(loadScript);
+  const sources = (encodedSources ??= SCRIPT_NAMES.map((name) => Buffer.from(loadScript(name))));
   await Promise.all(
     primariesOf(client).flatMap((node) =>
       sources.map(async (source) => await node.script("LOAD", source)),
