@@ -114,8 +114,13 @@ services:
 
   authority-b:
     <<: *authority
-    # No registry has the image.
+    # No registry has the image. The dependency builds it if a command names only this service.
     pull_policy: never
+    depends_on:
+      redis:
+        condition: service_healthy
+      authority-a:
+        condition: service_started
     ports:
       - "127.0.0.1:7444:7443"
     volumes:

@@ -12,6 +12,7 @@ import { ROOT } from "../kit/process/child.js";
 interface Service {
   readonly image: string;
   readonly build?: object;
+  readonly depends_on?: object;
   readonly pull_policy?: string;
   readonly volumes?: readonly string[];
 }
@@ -31,6 +32,7 @@ it("builds the authority's image once, and does not pull it for the other instan
     ["authority-a", { context: ".", dockerfile: "server/Dockerfile" }],
     ["authority-b", "never"],
   ]);
+  expect(Object.keys(services["authority-b"]?.depends_on ?? {})).toEqual(["redis", "authority-a"]);
 });
 
 it("names only Redis images of an exact release that the authority accepts", () => {
