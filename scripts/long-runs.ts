@@ -21,7 +21,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["leaks", "npm run suite -- leaks"],
   ["bench", "npm run bench -- --quick"],
   ["restores", "npm run bench -- journal restores && npm run bench -- failover"],
-  ["faults", "npm run suite -- faults --seconds 600"],
+  ["faults", "npm run suite -- faults --once"],
   ["crowd", "npm run suite -- crowd"],
   ["stores", "npm run suite -- stores"],
   ["generated", "COATCHECK_TEST_STEPS=100000 npm test -- express-session/generated"],

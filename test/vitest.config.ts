@@ -1,9 +1,9 @@
 import { readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { dirname } from "node:path";
+import { dirname, relative } from "node:path";
 
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
-import { parseCLI } from "vitest/node";
+import { BaseSequencer, parseCLI, type TestSpecification } from "vitest/node";
 
 // These reject an invalid seed or scale before anything else is printed.
 import "./kit/random/scale.js";
@@ -22,13 +22,19 @@ const SLOW = [
   ...within("store/redis/", "express-session certificate-renewal single-node provider-logout"),
   ...within("store/redis/", "rights limits restore lost-imports credentials readiness database"),
   ...within("store/redis/", "connection-pair connect-redis replica-proofs audit-age journal"),
+  ...within("store/redis/", "settling replication find-sessions ageing outage legacy-audit clock"),
+  ...within("store/redis/", "migration expiry-feed metrics analytics sparing"),
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
   ...within("api/rpc/", "otlp-start changed-grpc limits health archive error-canary environment"),
-  ...within("api/", "cli/ console/ sdk/commonjs edge/configuration edge/health"),
-  ...within("adapters/", "web/tabs oidc/refresh-processes rpc/recipes"),
-  ...within("unit/", "bench/report server/configuration/yaml-input server/rpc/validation/rules-of"),
-  ...within("repo/", "readme snippets interrupted-run"),
-  ...["guarantee/fault/", ...MODELS],
+  ...within("api/rpc/", "admin callers backpressure watch-backpressure privacy provider-logout"),
+  ...within("api/rpc/", "connection-failure connection-age analytics"),
+  ...within("api/", "cli/ console/ sdk/commonjs sdk/sdk-context edge/configuration edge/health"),
+  ...within("adapters/", "web/tabs oidc/refresh-processes oidc/provider-logout rpc/recipes"),
+  ...within("unit/", "bench/report client/unexpected-input"),
+  ...within("unit/server/", "overload/limits/rate-limits rpc/validation/rules-of"),
+  ...within("unit/server/configuration/", "yaml-input live-file"),
+  ...within("repo/", "readme snippets documents interrupted-run"),
+  ...["guarantee/fault/", "kit/redis/", ...MODELS],
 ];
 
 /** Tests that wait for Redis failovers and frozen processes, which is too slow for CI. */
@@ -36,6 +42,13 @@ const TOPOLOGIES = ["store/redis/topologies/"];
 
 /** Tests that need more than Node and Redis: apt, Chromium, Python, Go, proxies, Helm, git. */
 const EXTERNAL = ["compat/", "external/"];
+
+/** Short files with long tests. Vitest starts large files first, so these would run alone at the end. */
+const FIRST = [
+  ...["store/contract/", "store/redis/rpc", "store/redis/operator", "api/cli/demo"],
+  ...["unit/client/cache/guarantee.property", "adapters/express-session/generated/"],
+  ...["store/redis/certificate-renewal", "adapters/oidc/refresh-processes", "adapters/web/tabs"],
+];
 
 /** The files of each suite that Vitest runs. scripts/launch/suites.mjs passes its name as the mode. */
 const MODES: Readonly<Record<string, readonly string[]>> = {
@@ -87,6 +100,17 @@ function isIn(prefixes: readonly string[], path: string): boolean {
   return prefixes.some((prefix) => path.startsWith(prefix));
 }
 
+class LongFirstSequencer extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    // The order of the projects stays, because a worker is reused only within a project.
+    function rank({ project, moduleId }: TestSpecification): number {
+      if (project.name === "models") return 0;
+      return isIn(FIRST, relative(import.meta.dirname, moduleId)) ? 1 : 2;
+    }
+    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
+  }
+}
+
 /** Each project transforms and loads every module again, so only the models have their own. */
 function projects(mode: string): TestProjectInlineConfiguration[] {
   const files = testFiles(mode);
@@ -126,6 +150,7 @@ export default defineConfig(({ mode }) => ({
     reporters: ["default"],
     // The default leaves a core to Vitest itself, but most tests wait for processes of their own.
     maxWorkers: availableParallelism() + 1,
+    sequence: { sequencer: LongFirstSequencer },
     projects: projects(mode),
     coverage: {
       include: ["{client,server}/src/**/*.ts"],

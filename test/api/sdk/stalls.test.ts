@@ -4,18 +4,20 @@
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 
 import { systemRandomness } from "#client/base/random.js";
+import { partitionOf } from "#server/session/partition.js";
 import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
 import type { SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
 import { validationOutcome } from "../../kit/clients/sdk.js";
 import { Deployment } from "../../kit/deployment/deployment.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { SEED } from "../../kit/random/seed.js";
 import { seededRandom } from "../../kit/random/seeded-random.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /** How often each scenario runs, each time with other stalls. */
-const ROUNDS = 1;
+const ROUNDS = repetitions(12);
 
 /** The shortest staleness bound. A Sync's deadline is then 200 ms. */
 const L_MS = 500;
@@ -39,6 +41,8 @@ type Moment = "start-up" | "a reset" | "a reconnection";
 
 interface Login {
   readonly token: string;
+  /** All sessions have one subject, and therefore share a partition. */
+  readonly partition: number;
   readonly willBeRevoked: boolean;
   /** When the authority had acknowledged the revocation. */
   revokedAtMs: number;
@@ -73,14 +77,15 @@ it.concurrent.for(SCENARIOS)(
     if (hasOutage) calls.stall("server-to-client", INSTANCE_ID);
     const early = await logIn();
     const followers = early.map((login) => ({ login, signal: client.follow(login.token).signal }));
-    const hasPassed = begin(moment, system);
+    const partition = early[0]?.partition ?? 0;
+    const hasPassed = begin(moment, system, partition);
     await Promise.all([revoke(early), stall(random)]);
     await eventually(hasPassed);
 
     const late = await logIn();
     for (const login of late) followers.push({ login, signal: await followCached(client, login) });
     if (hasOutage && moment !== "a reconnection") {
-      expect(client.status().partitions.flatMap(({ leaseAgeMs }) => leaseAgeMs ?? [])).toEqual([]);
+      expect(client.status().partitions[partition]).toMatchObject({ leaseAgeMs: undefined });
     }
     if (hasOutage) for (const link of [calls, stream]) link.cut();
     await revoke(late);
@@ -146,8 +151,9 @@ async function start(deployment: Deployment, random: () => number) {
   async function logIn(): Promise<Login[]> {
     const created = await Promise.all(
       [false, true].map(async (willBeRevoked) => {
-        const { token } = await authority.api.create();
-        return { token, willBeRevoked, revokedAtMs: Infinity };
+        const { token, session } = await authority.api.create();
+        const partition = partitionOf(session?.sessionId ?? "");
+        return { token, partition, willBeRevoked, revokedAtMs: Infinity };
       }),
     );
     logins.push(...created);
@@ -168,6 +174,7 @@ async function start(deployment: Deployment, random: () => number) {
 function begin(
   moment: Moment,
   { client, calls, stream, stores }: Awaited<ReturnType<typeof start>>,
+  partition: number,
 ): () => boolean {
   const { partitions, counters } = client.status();
   const { streamsOpened } = counters;
@@ -176,13 +183,11 @@ function begin(
       // The first `follow` has started the client.
       return () => client.status().partitions.every(({ applied }) => applied !== undefined);
     case "a reset":
-      for (const { partition } of partitions) {
-        for (const { control } of stores) control.openGeneration(partition, { lostEvents: 0 });
-      }
+      // The stream reports the new generation with its first event, which is the next revocation.
+      for (const { control } of stores) control.openGeneration(partition, { lostEvents: 0 });
       return () =>
-        client.status().partitions.every(({ applied, partition }) => {
-          return applied?.generation !== partitions[partition]?.applied?.generation;
-        });
+        client.status().partitions[partition]?.applied?.generation !==
+        partitions[partition]?.applied?.generation;
     case "a reconnection":
       for (const link of [calls, stream]) link.resetAll();
       return () => client.status().counters.streamsOpened > streamsOpened;

@@ -121,8 +121,4 @@ function formatViolations(violations: readonly Violation[]): string {
   return [`VIOLATIONS: ${violations.length}`, ...lines].join("\n");
 }
 
-for (const signal of ["SIGINT", "SIGTERM"] as const) {
-  // Exiting runs the handlers that kill the child processes.
-  process.once(signal, () => process.exit(1));
-}
 await main(readPlan());

@@ -92,12 +92,6 @@ async function removeNamespace(redis: Redis, namespace: string): Promise<void> {
 
 /** Returns every key of a namespace. */
 export async function scanKeys(redis: Redis, namespace: string): Promise<readonly string[]> {
-  const found: string[] = [];
-  let cursor = "0";
-  do {
-    const [next, keys] = await redis.scan(cursor, "MATCH", `${namespace}*`, "COUNT", 1_000);
-    found.push(...keys);
-    cursor = next;
-  } while (cursor !== "0");
-  return found;
+  // SCAN would take many times as long, and every test store calls this when it closes.
+  return await redis.keys(`${namespace}*`);
 }

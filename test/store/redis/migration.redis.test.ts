@@ -1,6 +1,6 @@
-import { importApiTests, useRedisStore } from "./use-store.js";
+import { describeApiTests, useRedisStore } from "./use-store.js";
 
 // These tests advance their store's time, so each authority needs its own namespace.
 useRedisStore();
 
-await importApiTests("rpc/migration");
+describeApiTests("rpc/migration");

@@ -1,11 +1,11 @@
 // The admin service, the audit trail and the operator's command on Redis.
 
-import { importApiTests, useRedisStore } from "./use-store.js";
+import { describeApiTests, useRedisStore } from "./use-store.js";
 
 // Each authority needs its own namespace, because an audit trail covers a whole deployment.
 useRedisStore();
 
-await importApiTests(
+describeApiTests(
   "rpc/admin",
   "rpc/audit",
   "rpc/denied-calls",

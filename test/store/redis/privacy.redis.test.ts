@@ -15,11 +15,11 @@ import { runCli } from "../../kit/process/run-cli.js";
 import { startRestrictedRedis } from "../../kit/redis/acl.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { subjectOf } from "../contract/world.js";
-import { importApiTests, useRedisStore } from "./use-store.js";
+import { describeApiTests, useRedisStore } from "./use-store.js";
 
 useRedisStore();
 
-await importApiTests("rpc/privacy");
+describeApiTests("rpc/privacy");
 
 const subject = "canary-name@example.com";
 const device = Device.create({ id: "canary-id", ipAddress: "192.0.2.77", userAgent: "canary-ua" });

@@ -11,12 +11,12 @@ import { freshNamespace } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { importApiTests, useRedisStore } from "./use-store.js";
+import { describeApiTests, useRedisStore } from "./use-store.js";
 
 const COMMON = { namespace: freshNamespace() };
 useRedisStore(COMMON);
 
-await importApiTests("rpc/provider-logout");
+describeApiTests("rpc/provider-logout");
 
 async function start(url: string): Promise<SessionApi> {
   const authority = await deployment.startAuthority({

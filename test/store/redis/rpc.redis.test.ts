@@ -9,14 +9,14 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { startHarness } from "./fixtures.js";
-import { importApiTests, useRedisStore } from "./use-store.js";
+import { describeApiTests, useRedisStore } from "./use-store.js";
 
 // The handlers' tests do not depend on the store, so they must also pass on Redis. All their
 // authorities share one namespace.
 const url = inject("redisUrl");
 useRedisStore({ namespace: freshNamespace() });
 
-await importApiTests(
+describeApiTests(
   "rpc/create-session",
   "rpc/validate-session",
   "rpc/read-sessions",

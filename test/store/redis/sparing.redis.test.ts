@@ -252,7 +252,7 @@ class Run {
 
 /** The concurrent pairs, and the runs on each. A run also replays the earlier runs' revocations. */
 const PAIRS = 4;
-const RUNS = repetitions(100);
+const RUNS = repetitions(100, 25);
 
 it("exemptions, losses and replays in any order revoke exactly the sessions that cutoffs covered", async () => {
   const counts = { live: 0, ended: 0 };

@@ -1,5 +1,5 @@
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { afterAll, inject } from "vitest";
+import { afterAll, describe, inject } from "vitest";
 
 import { freshNamespace } from "../../kit/deployment/deployment.js";
 import { ROOT } from "../../kit/process/child.js";
@@ -24,8 +24,13 @@ export function useRedisStore(overrides: Partial<RedisStoreOptions> = {}): void 
   });
 }
 
-/** Adds the tests of these files of test/api to the current file. */
-export async function importApiTests(...names: readonly string[]): Promise<void> {
-  // The query makes it another module. A worker that has run the file would not evaluate it again.
-  for (const name of names) await import(`${ROOT}test/api/${name}.test.ts?redis`);
+/**
+ * Adds the tests of these files of test/api to the current file. Each file gets its own suite, so
+ * that its hooks and authority instances do not burden the other files' tests.
+ */
+export function describeApiTests(...names: readonly string[]): void {
+  describe.each(names)("api/%s", async (name) => {
+    // The query makes it another module. A worker that has run the file would not evaluate it again.
+    await import(`${ROOT}test/api/${name}.test.ts?redis`);
+  });
 }

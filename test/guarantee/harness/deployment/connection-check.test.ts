@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
+import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
 import { eventually } from "../../../kit/time/eventually.js";
 import { detectSharedConnection } from "./connection-check.js";
 
