@@ -243,7 +243,8 @@ function row(mutant: Mutant, verdict: Verdict): string {
     case "killed": {
       const [first = "", ...more] = verdict.by;
       const others = more.length === 0 ? "" : ` (and ${more.length} more)`;
-      return `${styleText("green", "killed  ")}  ${columns}  ${first}${others}`;
+      const timeout = verdict.onlyTimedOut === true ? " (by a timeout)" : "";
+      return `${styleText("green", "killed  ")}  ${columns}  ${first}${others}${timeout}`;
     }
     case "survived":
       return `${styleText("red", "SURVIVED")}  ${columns}`;

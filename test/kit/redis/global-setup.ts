@@ -1,3 +1,4 @@
+import type { Selection } from "../global-setup.js";
 import { acquireRedis, TestRedisMissing } from "./acquire.js";
 
 declare module "vitest" {
@@ -8,8 +9,7 @@ declare module "vitest" {
   }
 }
 
-interface RootProject {
-  readonly vitest: { readonly state: { getPaths(): string[] } };
+interface RootProject extends Selection {
   provide(key: "redisUrl", value: string): void;
 }
 
