@@ -22,7 +22,7 @@ const redis = new Redis(url);
 suite.defer(redis.disconnect.bind(redis));
 
 async function connect(instance: AuthorityProcess): Promise<SessionClient> {
-  const client = deployment.sdk(instance, { deadlineMs: 60_000 });
+  const client = deployment.sdk(instance);
   await client.ready({ signal: AbortSignal.timeout(60_000) });
   return client;
 }

@@ -34,7 +34,7 @@ it.each(RELEASES)(
   async ({ name }) => {
     await new Build(name).serveRedis(deployment, url);
     const current = await deployment.startAuthority({ redis: { url, reapIntervalMs: 0 } });
-    const client = deployment.sdk(current, { deadlineMs: 60_000 });
+    const client = deployment.sdk(current);
     const start = await firstOf(client.watch({ expiries: true }), "connected");
 
     const { sessionId } = (await client.create({ absoluteTimeoutMs: 1_000 })).session;

@@ -9,8 +9,8 @@ import { Build } from "./support/build.js";
 
 const suite = suiteDeployment();
 const { url } = await suite.startRedis({ config: { appendonly: "yes" } });
-const older = suite.sdk(await new Build("88e20c3d").serveRedis(suite, url), { deadlineMs: 30_000 });
-const current = suite.sdk(await suite.startAuthority({ redis: { url } }), { deadlineMs: 30_000 });
+const older = suite.sdk(await new Build("88e20c3d").serveRedis(suite, url));
+const current = suite.sdk(await suite.startAuthority({ redis: { url } }));
 await eventually(() => Promise.all([older.list("nobody"), current.list("nobody")]));
 
 it("ignores a change of the idle timeout, and does not confirm it", async () => {

@@ -15,7 +15,6 @@ import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
 import { isSince, releasesSince } from "./support/releases.js";
 
-const OPTIONS = { deadlineMs: 60_000 };
 const OLD_ID = "an-id-from-the-old-store";
 
 describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name }) => {
@@ -31,7 +30,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     server = await suite.startRedis();
     const env = { COATCHECK_REDIS_URL: server.url, COATCHECK_JOURNAL_DIR: join(folder, "written") };
     const { child, address } = await release.serve(suite, env);
-    await using client = suite.sdk(address, OPTIONS);
+    await using client = suite.sdk(address);
     await client.ready();
     for (const subject of ["session", "rotation", "subject", "client", "untouched"]) {
       tokens.set(subject, (await client.create({ subject, clientId: subject })).token.reveal());
@@ -57,7 +56,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
 
   async function expectReplayed(env: Record<string, string>): Promise<void> {
     const { address } = await CURRENT.serve(deployment, env);
-    await using client = deployment.sdk(address, OPTIONS);
+    await using client = deployment.sdk(address);
     await client.ready();
 
     for (const [subject, token] of tokens) {
@@ -92,7 +91,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   async function journalRevokedImport(build: Build) {
     const env = await goBack();
     const { child, address } = await build.serve(deployment, env);
-    await using client = deployment.sdk(address, OPTIONS);
+    await using client = deployment.sdk(address);
     await client.ready();
     await outputOf(build.start(["--target", address, "incident", "end"]));
     // An instance learns of the end from each partition's log, shortly after the command.
@@ -106,7 +105,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   async function importAgain(build: Build, env: Record<string, string>): Promise<string> {
     const { child, address } = await build.serve(deployment, env);
     try {
-      await using client = deployment.sdk(address, OPTIONS);
+      await using client = deployment.sdk(address);
       await client.ready();
       return await client.importSession(OLD_ID, { subject: "ada" });
     } finally {

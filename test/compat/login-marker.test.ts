@@ -12,9 +12,8 @@ const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes"
 
 /** Starts an instance of the release and a current one, and returns a client of each. */
 async function startBoth(release: string) {
-  const options = { deadlineMs: 30_000 };
-  const older = deployment.sdk(await new Build(release).serveRedis(deployment, url), options);
-  const current = deployment.sdk(await deployment.startAuthority({ redis: { url } }), options);
+  const older = deployment.sdk(await new Build(release).serveRedis(deployment, url));
+  const current = deployment.sdk(await deployment.startAuthority({ redis: { url } }));
   await eventually(() => Promise.all([older.list("ada"), current.list("ada")]));
   return { older, current };
 }

@@ -150,7 +150,7 @@ describe("an authority of release 12c9e9ef, which has no encryption (S-58)", () 
   it("neither shows nor changes an encrypted session, and revokes it", async () => {
     const { api } = await deployment.startAuthority({
       configuration: keyedConfiguration(deployment, { ids: ["a"], write: "a" }),
-      redis: { url: redis.url, commandTimeoutMs: 10_000 },
+      redis: { url: redis.url },
     });
     const set = new Map([["restricted", "yes"]]);
     const [created, updated, bare] = [

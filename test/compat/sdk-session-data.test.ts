@@ -12,9 +12,7 @@ const provider = { issuer: "i", clientId: "c", subject: "s", issuedAtMs: Date.no
 
 const suite = suiteDeployment();
 const { url } = await suite.startRedis({ config: { appendonly: "yes" } });
-const sessions = suite.sdk(await new Build("ae8e04c9").serveRedis(suite, url), {
-  deadlineMs: 30_000,
-});
+const sessions = suite.sdk(await new Build("ae8e04c9").serveRedis(suite, url));
 await eventually(() => sessions.list("nobody"));
 
 it.for(Object.entries({ provider, privateAttributes }))(
