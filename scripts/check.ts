@@ -19,7 +19,7 @@ interface Step {
 
 const TYPES = tool("types", "tsc", "--build");
 const PRETTIER = tool("prettier", "prettier", "--check", "--log-level=warn", ".");
-/** The longest steps come first. One ESLint process for all files would exhaust Node's heap. */
+/** The longest steps come first. One ESLint process for all files nearly fills Node's heap, and is slow. */
 const OTHERS: readonly Step[] = [
   tool("eslint on the tests", "eslint", "--max-warnings=0", "test"),
   tool("eslint on the rest", "eslint", "--max-warnings=0", "--ignore-pattern=test/", "."),

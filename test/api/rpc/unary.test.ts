@@ -146,7 +146,7 @@ describe("a malformed token", () => {
     expect(calls).toEqual([]);
   });
 
-  it("is refused in 10,000 random shapes, and changes nothing", async () => {
+  it("is refused in random shapes, and changes nothing", async () => {
     const { token, session } = await api.create();
     calls = [];
 
@@ -169,7 +169,7 @@ describe("a malformed or oversized request", () => {
   it("is refused in random shapes, and the server keeps serving", async () => {
     const raw = new Client(authority.address, credentials.createInsecure());
     const codes = new Set<number>();
-    for (let round = 0; round < 40; round += 1) {
+    for (let round = 0; round < repetitions(160); round += 1) {
       const sent = Array.from({ length: 50 }, (_, size) =>
         send(raw, drawBytes(random, size + round)),
       );

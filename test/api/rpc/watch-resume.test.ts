@@ -19,7 +19,7 @@ beforeEach(async () => {
   deploymentId = await server.store.deploymentId();
 });
 
-const RANDOM_REQUESTS = 100 * repetitions(100);
+const RANDOM_REQUESTS = 100 * repetitions(100, 5);
 
 async function headOf(partition: number): Promise<Revision> {
   const { heads } = await server.sync();

@@ -121,7 +121,7 @@ async function race(count: number, isGuarded: boolean) {
 
 describe("a slow Passport login that races a reset on two instances", () => {
   it("never survives a race, and no later login is refused", async () => {
-    const races = repetitions(1_000);
+    const races = repetitions(1_000, 30);
     const totals = await race(races, true);
 
     expect(totals).toMatchObject({ survivors: 0, refusedAfterReset: 0 });

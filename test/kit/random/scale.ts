@@ -1,6 +1,6 @@
 /** The factors of `npm test`, of `.ci/run` and the mutation tests, and of the long runs. */
 const FACTORS = new Map([
-  ["small", 0.05],
+  ["small", 0.025],
   ["ci", 0.25],
   ["full", 1],
 ]);

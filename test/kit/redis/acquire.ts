@@ -21,7 +21,7 @@ import {
 import { startRedis } from "./start-redis.js";
 
 /** A running Redis, and the function that releases it. */
-export interface AcquiredRedis {
+interface AcquiredRedis {
   readonly url: string;
   readonly product: RedisProduct;
   /** A description of the source, for the log. */

@@ -139,7 +139,7 @@ async function run(
 
 describe("the fast path of a validation", () => {
   it("returns and writes the same as the general path, on random records", async () => {
-    const numRuns = repetitions(12_000);
+    const numRuns = repetitions(12_000, 600);
     let taken = 0;
     for (const drawn of fc.sample(cases, { numRuns, unbiased: true })) {
       const [fast, slow, { reply }] = await Promise.all([

@@ -13,14 +13,14 @@ import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { describeApiTests, useRedisStore } from "./use-store.js";
 
-const COMMON = { namespace: freshNamespace() };
-useRedisStore(COMMON);
+const namespace = freshNamespace();
+useRedisStore({ namespace });
 
 describeApiTests("rpc/provider-logout");
 
 async function start(url: string): Promise<SessionApi> {
   const authority = await deployment.startAuthority({
-    redis: { ...COMMON, url },
+    redis: { namespace, url },
     limits: { createsPerTenantMax: 0, createsPerCallerMax: 0, emptyRevocationsPerCallerMax: 0 },
   });
   await eventually(() => authority.isReady);

@@ -6,7 +6,7 @@ import { openSharedContext } from "./context.js";
 import { HOUR, programs } from "./program.js";
 import { search } from "./search.js";
 
-const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(4_000));
+const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(8_000));
 
 it.for([
   ["express-session", "sequential", 0.3],
