@@ -179,14 +179,11 @@ describe("a connection with few slots whose call has waited in the queue", () =>
 });
 
 describe("a client that cancels a call on a full connection", () => {
-  /** Fills a connection, queues `waiting` more calls in its client, and cancels the first call. */
-  async function cancelOne(waiting) {
+  /** Fills a connection, and cancels the first call. */
+  async function cancelOne() {
     const client = await open();
     const expired = client.request({ ":path": "/validate" }).on("error", () => undefined);
     send(client, 255);
-    for (let index = 1; index <= waiting; index += 1) {
-      send(client, 1, { "grpc-timeout": `${index}H` });
-    }
     await eventually(() => started.length === 256);
     const closed = once(started[0].stream, "close");
     expired.close(constants.NGHTTP2_CANCEL);
@@ -195,7 +192,11 @@ describe("a client that cancels a call on a full connection", () => {
   }
 
   it("has the eight oldest calls of its own queue refused, and the next one started", async () => {
-    await cancelOne(9);
+    const client = await cancelOne();
+    // These queue for the one free stream. Node 26 itself refuses a call that arrives with the reset.
+    for (let index = 1; index <= 9; index += 1) {
+      send(client, 1, { "grpc-timeout": `${index}H` });
+    }
 
     await eventually(() => started.length === 257);
     expect(refused).toEqual(["1H", "2H", "3H", "4H", "5H", "6H", "7H", "8H"]);
@@ -203,7 +204,7 @@ describe("a client that cancels a call on a full connection", () => {
   });
 
   it("has no call refused once most of its streams are free", async () => {
-    const client = await cancelOne(0);
+    const client = await cancelOne();
     await Promise.all(
       started.slice(1).map(async ({ stream }) => {
         stream.respond({}, { endStream: true });
@@ -217,7 +218,7 @@ describe("a client that cancels a call on a full connection", () => {
   });
 
   it("has no call refused a second later", async () => {
-    const client = await cancelOne(0);
+    const client = await cancelOne();
 
     clock.advance(1000);
     send(client, 1);
