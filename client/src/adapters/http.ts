@@ -67,6 +67,7 @@ export function coatcheck<Result extends NodeSessions = NodeSessions>(
 ): NoInfer<Result>;
 /** The same signature, which lets a fake of this function omit `check`. */
 // TypeScript checks a fake of an overloaded function with `any` for its type parameters.
+// eslint-disable-next-line @typescript-eslint/unified-signatures -- See the comment above
 export function coatcheck<Result extends NodeSessions = NodeSessions>(
   sessions: SessionClient,
   options?: GateOptions<IncomingMessage>,

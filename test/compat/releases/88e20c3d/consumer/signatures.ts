@@ -69,6 +69,7 @@ async function deriveParameters(client: SessionClient): Promise<void> {
   }
   const { sessionId } = (await client.create({ subject: "ada" })).session;
   for (const method of ["get", "history"] as const) {
-    assert.ok(await client[method](...normalize(sessionId, { subject: " ada " })));
+    const result = await client[method](...normalize(sessionId, { subject: " ada " }));
+    assert.equal(typeof result, "object");
   }
 }
