@@ -40,14 +40,14 @@ export class SubjectCheck {
     if (subject === "") {
       this.#reporter.warnOnce(
         "an anonymous session whose data names a user counts as ended",
-        "revokeSubject cannot find it. Set the subject option in every application that logs users in",
+        "revokeSubject cannot find it. Every login must give its session a subject, and every logout must remove the user keys of all applications",
       );
       return true;
     }
     if (this.#options.keepStoredSubject === true) return false;
     this.#reporter.warnOnce(
       "a session whose subject is not the user in its data counts as ended",
-      "revokeSubject could miss it. If the two differ by design, set keepStoredSubject: true",
+      "revokeSubject could miss it. If the two differ by design and every login calls regenerate, set keepStoredSubject: true",
     );
     return true;
   }
