@@ -130,6 +130,11 @@ export class HeldOutput {
     // `compression` adds this method, which has no effect before it has seen the writes.
     const { flush } = response as { flush?: Method };
     if (flush) this.#replace(response, "flush", this.#enqueue.bind(this, flush, []));
+    // On Node 22 and 24, a write that is replayed after a later `cork` would follow the final chunk.
+    for (const name of ["cork", "uncork"]) {
+      const method = Reflect.get(response, name) as Method;
+      this.#replace(response, name, () => void this.#queue.push({ method, args: [] }));
+    }
   }
 
   #showEnd(surrogate: ServerResponse): void {

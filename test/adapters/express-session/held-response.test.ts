@@ -86,6 +86,8 @@ async function open(server: Server, method = "GET"): Promise<IncomingMessage> {
   const { port } = server.address() as AddressInfo;
   const headers = { "accept-encoding": "gzip" };
   const request = httpRequest({ host: "127.0.0.1", port, method, headers, agent: false }).end();
+  // Node 22 and 24 send the chunks of a corked response after its end. The bodies show the loss.
+  request.on("error", () => undefined);
   return ((await once(request, "response")) as [IncomingMessage])[0];
 }
 
@@ -171,7 +173,11 @@ it("behaves like a real response for generated calls", async () => {
     },
   );
 
-  await fc.assert(property, { seed: 39, numRuns: repetitions(300, 50) });
+  await fc.assert(property, {
+    seed: 39,
+    numRuns: repetitions(1_200, 50),
+    examples: [["GET", ["write", "write hex", "cork"], [1, 0]]],
+  });
 });
 
 const ORDERS = ["none", "before", "after"] as const;
