@@ -224,5 +224,5 @@ it("decodes a text as JSON, unless it is not JSON or a number that would change"
     expect(decode(text)).toEqual(reference(text));
   });
 
-  fc.assert(property, { seed: 1, numRuns: repetitions(3_000) });
+  fc.assert(property, { seed: 1, numRuns: repetitions(12_000) });
 });

@@ -13,6 +13,7 @@ import { resolveLimits } from "#server/configuration/limits.js";
 import { Backpressure } from "#server/overload/queues/backpressure.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { freePort } from "../../../../kit/process/free-port.js";
 import { eventually } from "../../../../kit/time/eventually.js";
 import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
@@ -55,7 +56,8 @@ beforeEach(async () => {
     });
     onArrival(stream);
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  // The tests count connections, and another test's client may redial an ephemeral port.
+  await once(server.listen(await freePort(), "127.0.0.1"), "listening");
 });
 
 afterEach(async () => {
