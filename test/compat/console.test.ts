@@ -6,7 +6,7 @@ import { open } from "../api/console/http.js";
 import { deployment } from "../kit/deployment/vitest.js";
 import { runCli } from "../kit/process/run-cli.js";
 import { Build } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { isSince, RELEASES } from "./support/releases.js";
 
 it.each(RELEASES.map(({ name }) => name))(
   "searches and revokes on an authority of release %s",
@@ -23,7 +23,9 @@ it.each(RELEASES.map(({ name }) => name))(
     const canFind = release !== "12c9e9ef";
     const row = { subject: "ada", record: { deviceName: "Phone" } };
 
-    expect(await call("status")).toMatchObject({ caller: "" });
+    expect(await call("status")).toMatchObject({
+      caller: isSince(release, "e436f6c3") ? "local" : "",
+    });
     expect((await call("recent", { tenant: "acme" }))["rows"]).toContainEqual(
       expect.objectContaining({ subject: "bob" }),
     );
