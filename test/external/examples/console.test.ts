@@ -11,6 +11,7 @@ import {
   startConsoleAuthority,
   SUPPORT_URI,
 } from "../../api/console/deployment.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
@@ -58,7 +59,7 @@ describe("the console", () => {
     const ca = deployment.certificateAuthority();
     const own = ca.issue({ names: `URI:${SUPPORT_URI}` });
     const tls = { ...ca.issue({ names: "IP:127.0.0.1" }), clientCaPath: ca.path };
-    const backend = await startConsoleAuthority({ tls });
+    const backend = await startConsoleAuthority({ tls, ...PRODUCTION_TIMING.authority });
     const { cert: certificateChain, key: privateKey } = ca.issue({ names: "DNS:shop.example" });
     const credentials = { rootCertificates: ca.cert, certificateChain, privateKey };
     const shop = backend.service("shop", { credentials });
