@@ -1,7 +1,7 @@
 // What this release stores beyond the earlier one: labels, ceilings of the idle timeout, changes of
 // all of a subject's sessions, and the login markers that applications keep.
 
-import type { SessionClient } from "@coatcheck/client";
+import type { Session, SessionClient } from "@coatcheck/client";
 import { expect } from "vitest";
 
 import type { Instance } from "../../support/deployment.js";
@@ -20,6 +20,11 @@ export async function writeAdditions({ connectSdk }: Instance): Promise<Steps> {
   };
 }
 
+/** Each build has its own class for the attributes, and instances of two classes are never equal. */
+function comparable(session: Session): object {
+  return { ...session, attributes: [...session.attributes] };
+}
+
 async function writeLabels(client: SessionClient): Promise<Steps> {
   const label = "Zoë’s label";
   const created = await client.create({ subject: "vera", policy, clientId: "web", label });
@@ -34,7 +39,7 @@ async function writeLabels(client: SessionClient): Promise<Steps> {
       const found = await client.lookup(label, { clientId: "web" });
       const states = found.sessions.map(({ subject, state }) => `${subject} ${state}`);
       expect(states.sort()).toEqual(["vera revoked", "walt active"]);
-      return found;
+      return { ...found, sessions: found.sessions.map(comparable) };
     },
   };
 }
@@ -62,7 +67,7 @@ async function writeIdleTimeouts(client: SessionClient): Promise<Steps> {
       );
       // Only the policy limits a session without a ceiling.
       expect(raised.map((each) => each.idleTimeoutMs)).toEqual([25 * MINUTE_MS, 30 * MINUTE_MS]);
-      return stored;
+      return stored.map(comparable);
     },
   };
 }
@@ -76,8 +81,8 @@ async function writeSubjectUpdate(client: SessionClient): Promise<Steps> {
     "update of a subject": async ({ connectSdk }) => {
       await using client = await connectSdk();
       const session = await client.get(sessionId);
-      expect(session.attributes).toEqual(new Map([["role", "guest"]]));
-      return session;
+      expect([...session.attributes]).toEqual([["role", "guest"]]);
+      return comparable(session);
     },
   };
 }
