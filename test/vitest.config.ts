@@ -48,6 +48,7 @@ const FIRST = [
   ...["store/contract/", "store/redis/rpc", "store/redis/operator", "api/cli/demo"],
   ...["unit/client/cache/guarantee.property", "adapters/express-session/generated/"],
   ...["store/redis/certificate-renewal", "adapters/oidc/refresh-processes", "adapters/web/tabs"],
+  ...["compat/stored-data", "compat/consumers"],
 ];
 
 /** The files of each suite that Vitest runs. scripts/launch/suites.mjs passes its name as the mode. */

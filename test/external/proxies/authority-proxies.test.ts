@@ -126,8 +126,8 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
   async function startLoad() {
     const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
-    const options = { cacheEntriesMax: 0 };
-    const service = deployment.sdk(await startProxy(name, instances), options);
+    const service = deployment.sdk(await startProxy(name, instances), { cacheEntriesMax: 0 });
+    await service.ready();
     const sessions = await Promise.all(
       Array.from({ length: CONCURRENCY }, (_, user) => service.create({ subject: `user-${user}` })),
     );

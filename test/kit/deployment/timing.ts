@@ -5,7 +5,10 @@ export interface Timing {
   readonly authority: { readonly maxStalenessMs: number };
 }
 
-/** The default of tests. A stall of a few seconds fails no call and expires no lease. */
+/**
+ * The default of tests. A stall of a few seconds fails no call and expires no lease. A client learns
+ * the bound from its first Sync, so a validation before `ready()` still has a deadline of 1.5 s.
+ */
 export const LONG_TIMING: Timing = {
   client: { deadlineMs: 30_000 },
   authority: { maxStalenessMs: 30_000 },

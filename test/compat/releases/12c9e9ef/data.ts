@@ -6,6 +6,7 @@ import {
   InitiatingEntity,
   RevocationReason,
   RotationTrigger,
+  type SyncRevocationsRequest,
   TouchMode,
   ValidationOutcome,
 } from "@coatcheck/proto";
@@ -18,6 +19,7 @@ import { without, type Steps } from "../../support/fixture.js";
 import type { Call } from "../../support/wire.js";
 
 const { VALID, REVOKED, ROTATED, EXPIRED_IDLE } = ValidationOutcome;
+const PARTITIONS = 16;
 const tenantId = "acme";
 const device = { id: "phone", name: "Ada’s phone", ipAddress: "203.0.113.7", userAgent: "Firefox" };
 
@@ -57,6 +59,14 @@ export function idOf(token: string): string {
   return token.slice(4, 28);
 }
 
+/** A Sync response omits any partition that takes longer than a sixth of the staleness bound. */
+async function syncAllPartitions(call: Call, request: Partial<SyncRevocationsRequest>) {
+  return await eventually(async () => {
+    const response = await call("syncRevocations", request);
+    return response.heads.length === PARTITIONS && response;
+  });
+}
+
 /** `writeMore` adds the data of a later release. */
 export async function writeSessions(
   instance: Instance,
@@ -64,7 +74,7 @@ export async function writeSessions(
 ) {
   const { call } = instance;
   const follower = { tenantIds: [tenantId], clientName: "shop", instanceId: "shop-1" };
-  const { heads: position, deploymentId } = await call("syncRevocations", follower);
+  const { heads: position, deploymentId } = await syncAllPartitions(call, follower);
   const beforeAll = await call("createSession", login("before-all"));
   await call("revokeAllSessions", { confirm: "revoke all sessions", ...WHY });
   const live = await writeLive(call);
@@ -84,7 +94,7 @@ export async function writeSessions(
       return events;
     },
     "revocation log": async ({ call }) => {
-      const log = await call("syncRevocations", { ...follower, position, deploymentId });
+      const log = await syncAllPartitions(call, { ...follower, position, deploymentId });
       expect(log.events.length).toBeGreaterThan(16);
       // An instance that starts alone opens a new generation, so the heads differ.
       return without(["heads", "through"], log);
