@@ -125,6 +125,8 @@ export class HeldResponse {
       response.destroy();
     } else {
       for (const source of this.#sources) (source as Partial<Readable>).unpipe?.(response);
+      // The discarded calls may include the `uncork` of a `cork` that preceded the hold.
+      for (let corks = response.writableCorked; corks > 0; corks -= 1) response.uncork();
       // Bypass later middleware such as `compression`, which regards the response as finished.
       Object.assign(response, this.#original, { statusCode: 500, statusMessage: "" });
       for (const name of response.getHeaderNames()) {

@@ -363,6 +363,21 @@ describe("a held response", () => {
     expect([...codes, saves]).toEqual(["ERR_STREAM_DESTROYED", "ERR_STREAM_DESTROYED", 2]);
   });
 
+  it("is uncorked for the error page, although its `uncork` is discarded", async () => {
+    const server = await listen((_, response) => {
+      function sendErrorPage(): void {
+        response.write(`corked: ${response.writableCorked}`);
+        response.end();
+      }
+      wrap(response, sendErrorPage, () => Promise.reject(new Error("The save failed")));
+      response.cork();
+      response.write("secret");
+      response.uncork();
+    });
+
+    expect(await receive(server)).toMatchObject({ statusCode: 500, body: "corked: 0" });
+  });
+
   it("passes a failed save to the callback of a discarded write", async () => {
     const failure = new Error("The save failed");
     let written: Promise<unknown> | undefined;
