@@ -17,7 +17,8 @@ beforeEach(async () => {
 
 describe("a burst", () => {
   it("of events reaches a reading watcher whole and in order (F-12)", async () => {
-    // Each partition gets more events than one pull returns.
+    // Each partition gets more events than one pull returns, and than its ring buffer holds.
+    server = await startWatchAuthority({ limits: { watchRingEvents: 1_024 } });
     const count = repetitions(100_000, 20_000);
     const watch = server.watch();
     await eventually(() => watch.messages.length > 0);

@@ -21,7 +21,7 @@ const ROUNDS = repetitions(12);
 
 /** The shortest staleness bound. A Sync's deadline is then 200 ms. */
 const L_MS = 500;
-const TIMING = { maxStalenessMs: L_MS, deadlineMs: L_MS / 2, followUnprovenMaxMs: 1_000 };
+const TIMING = { maxStalenessMs: L_MS, deadlineMs: L_MS / 2 };
 
 /** A stall outlasts a Sync's deadline, and sometimes a lease. */
 const STALL_MS = { min: 200, max: 600 };
@@ -65,9 +65,10 @@ it.concurrent.for(SCENARIOS)(
     const deployment = new Deployment();
     onTestFinished(() => deployment.stop());
     const random = seededRandom(seed);
-    const system = await start(deployment, seededRandom(~seed));
-    const { client, calls, stream, logIn, revoke, wrongResults } = system;
     const hasOutage = sequel === "an outage";
+    // Without an outage no follower may give up, however busy the machine is.
+    const system = await start(deployment, seededRandom(~seed), hasOutage ? 1_000 : 120_000);
+    const { client, calls, stream, logIn, revoke, wrongResults } = system;
 
     if (moment !== "start-up") {
       await client.ready();
@@ -102,15 +103,14 @@ it.concurrent.for(SCENARIOS)(
         return result !== "unavailable" && result;
       });
       expect(outcome).toBe(expected);
-      // Any follower may give up on a machine that is busy for long enough.
-      expect([expected, "unavailable"]).toContain(stateOf(signal));
+      expect(hasOutage ? [expected, "unavailable"] : [expected]).toContain(stateOf(signal));
     }
     expect(wrongResults).toEqual([]);
   },
 );
 
 /** Starts an authority, and a client that validates every session throughout the test. */
-async function start(deployment: Deployment, random: () => number) {
+async function start(deployment: Deployment, random: () => number, followUnprovenMaxMs: number) {
   const stores: MemoryStore[] = [];
   const authority = await deployment.startAuthority({
     maxStalenessMs: L_MS,
@@ -124,6 +124,7 @@ async function start(deployment: Deployment, random: () => number) {
   const stream = await deployment.startProxy(authority);
   const client = deployment.sdk(calls, {
     ...TIMING,
+    followUnprovenMaxMs,
     watchTarget: stream.address,
     instanceId: INSTANCE_ID,
     // Limits the backoff to 500 ms.
