@@ -10,9 +10,9 @@ import { ROOT } from "./run-tool.js";
 /** The shell command of each part, in the order of a full run. */
 const PARTS: ReadonlyMap<string, string> = new Map([
   ["seeds", "npm test && npm run suite -- slow"],
-  ["node22", ".ci/with-node 22.22.3 npm test"],
-  ["node24", ".ci/with-node 24.16.0 npm test"],
-  ["node26", ".ci/with-node 26.10.0 npm run suite -- slow"],
+  ["node22", ".ci/with-node 22 npm test"],
+  ["node24", ".ci/with-node 24 npm test"],
+  ["node26", ".ci/with-node 26 npm run suite -- slow"],
   ["servers", "npm run suite -- servers"],
   ["topologies", "npm run suite -- topologies"],
   ["packages", "npm run suite -- packages"],
