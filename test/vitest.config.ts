@@ -129,7 +129,7 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
       globalSetup: (name === "tests" ? MODE_SETUP[mode] : undefined) ?? [],
       setupFiles: ["kit/random/property-setup.ts", "kit/process/worker-setup.ts"],
       provide: { isModelDeep: mode === "model" },
-      env: mode === "stores" ? { COATCHECK_TEST_SCALE: "12.5" } : {},
+      env: mode === "stores" ? { COATCHECK_TEST_STEPS: "100000" } : {},
       // A larger young generation means fewer garbage collections.
       execArgv: ["--max-semi-space-size=64"],
       // The files of a project share their modules, which saves loading them for each file. So a

@@ -14,6 +14,7 @@ import * as grpc from "@grpc/grpc-js";
 import express, { type Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { listenDuringTest } from "../kit/network/listen.js";
 import { type Application, SITES } from "./support/applications.js";
@@ -250,7 +251,8 @@ function withReturnAndThrow<Target>(actions: Record<string, (target: Target) => 
 async function connect(build: Build): Promise<SessionClient> {
   const client = (await build.loadSdk()).createSessionClient({
     ...{ target: authority.address, credentials: "plaintext", clientName: "shop" },
-    ...{ tenantId: "acme", deadlineMs: 60_000 },
+    tenantId: "acme",
+    ...LONG_TIMING.client,
   });
   onTestFinished(() => client.close());
   await client.ready();

@@ -3,6 +3,7 @@
 import type { ExpiredEvent, WatchEvent } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { Build, CURRENT } from "./support/build.js";
 import { RELEASES, releasesBefore, releasesSince } from "./support/releases.js";
@@ -52,7 +53,7 @@ it.each(releasesSince("e436f6c3"))(
   async ({ name }) => {
     async function connect(build: Build) {
       const { address: target } = await build.serveRedis(deployment, url);
-      const names = { tenantId: "acme", clientName: "shop", deadlineMs: 60_000 };
+      const names = { tenantId: "acme", clientName: "shop", ...LONG_TIMING.client };
       const { createSessionClient } = await build.loadSdk();
       const client = deployment.use(
         createSessionClient({ target, credentials: "plaintext", ...names }),

@@ -7,6 +7,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { startApplication } from "../adapters/express-session/application.js";
 import { changing, collectWarnings } from "../adapters/express-session/shop.js";
 import { Visitor } from "../adapters/express-session/visitor.js";
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment } from "../kit/deployment/vitest.js";
 import { Build, CURRENT } from "./support/build.js";
 
@@ -17,7 +18,7 @@ async function deploy(authority: Build, options: Replacement.SessionOptions = {}
   const { address: target } = await authority.serve(deployment);
   return async (build: Build) => {
     const { createSessionClient } = await build.loadSdk();
-    const names = { tenantId: "acme", clientName: "shop", deadlineMs: 30_000 };
+    const names = { tenantId: "acme", clientName: "shop", ...LONG_TIMING.client };
     const sessions = createSessionClient({ target, credentials: "plaintext", ...names });
     onTestFinished(() => sessions.close());
     const adapter = await build.loadAdapter<typeof Replacement>("express-session");

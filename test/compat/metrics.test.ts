@@ -10,6 +10,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 
 import { warmCache } from "../kit/clients/sdk.js";
 import { Deployment } from "../kit/deployment/deployment.js";
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { ROOT } from "../kit/process/child.js";
 import { freePort } from "../kit/process/free-port.js";
 import { declaredMetrics, parseSeries, scrape } from "../kit/telemetry/prometheus.js";
@@ -123,7 +124,7 @@ async function useSdk(build: Build, target: string): Promise<string> {
   const reader = new PrometheusExporter({ preventServerStart: true });
   const client = (await build.loadSdk()).createSessionClient({
     ...{ target, credentials: "plaintext", tenantId: "acme", clientName: "shop" },
-    deadlineMs: 60_000,
+    ...LONG_TIMING.client,
     meterProvider: new MeterProvider({ readers: [reader] }),
   });
   try {

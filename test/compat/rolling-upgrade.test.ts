@@ -8,6 +8,7 @@ import { describe, expect, it } from "vitest";
 import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
 import { failure } from "../kit/clients/session-api.js";
 import { keyedConfiguration } from "../kit/deployment/encryption-keys.js";
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
@@ -19,7 +20,7 @@ const redis = await suiteDeployment().startRedis({ config: { appendonly: "yes" }
 
 function connect(sdk: typeof currentSdk, target: string, tenantId = "acme"): SessionClient {
   const options = { target, tenantId, clientName: "test", credentials: "plaintext" } as const;
-  return deployment.use(sdk.createSessionClient({ ...options, deadlineMs: 60_000 }));
+  return deployment.use(sdk.createSessionClient({ ...options, ...LONG_TIMING.client }));
 }
 
 describe.each(RELEASES)("release $name beside the current build on one Redis", ({ name }) => {

@@ -134,8 +134,8 @@ async function rotate<Native>(state: VisitState<Native>): Promise<void> {
 }
 
 /**
- * Logs a failure that no handler sees. A missing role is permanent, so it also emits one process
- * warning.
+ * Logs a failure that no handler sees. A missing role is permanent, so each `message` is also
+ * emitted once as a process warning.
  */
 function report<Native>(
   context: GateContext<Native>,

@@ -10,6 +10,7 @@ import { parseDocument } from "yaml";
 import { HealthClient } from "../../kit/clients/health.js";
 import { bearer, hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
 import type { Deployment } from "../../kit/deployment/deployment.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -116,7 +117,7 @@ export async function deploy(owner: Deployment, release: Build, fixture: Fixture
         serviceKey,
         tenantId: "acme",
         clientName: "shop",
-        deadlineMs: 60_000,
+        ...LONG_TIMING.client,
       });
     try {
       await eventually(async () => (await health.check("")) === "SERVING");

@@ -11,7 +11,7 @@ const EXTERNAL = ["@grpc/*", "grpc-health-check", "@opentelemetry/*", "pino", "e
 
 /**
  * Replaces the programs of a compiled tree with bundles, which start in half the time because they
- * load fewer files. The package, compatibility and deployment tests run the shipped layout.
+ * load fewer files. The package and deployment tests run the shipped layout.
  */
 export async function bundlePrograms(root: string): Promise<void> {
   const outdir = join(root, "server/dist");

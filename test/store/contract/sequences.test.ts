@@ -49,7 +49,7 @@ describe("the memory store and the Redis store", () => {
     "both stores return identical results for random sequences of operations",
     { timeout: 3_600_000 },
     async () => {
-      const wanted = repetitions(8_000);
+      const wanted = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(8_000));
       const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
         stepCount += await runOnBoth(steps);
       });

@@ -27,7 +27,7 @@ import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const DAY_MS = 86_400_000;
-const OPTIONS = { namespace: "t:", maxStalenessMs: 60_000, commandTimeoutMs: 30_000 };
+const OPTIONS = { namespace: "t:", ...LONG_TIMING.authority, commandTimeoutMs: 10_000 };
 const OLD_ID = "an-id-from-the-old-store";
 const ADA = { subject: "ada", clientId: "web", device: { id: "phone" } };
 
@@ -96,7 +96,6 @@ async function start(journal?: string): Promise<Instance> {
   const owner = new Deployment(LONG_TIMING);
   onTestFinished(() => owner.stop());
   const authority = await owner.startAuthority({
-    maxStalenessMs: OPTIONS.maxStalenessMs,
     createStore: (options) =>
       (store = createRedisStore({
         ...options,

@@ -4,6 +4,7 @@ import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
+import { repetitions } from "../../kit/random/scale.js";
 import { ADDRESS_ROWS } from "../../store/contract/rules/address.js";
 
 describe("the addresses of a binding", () => {
@@ -24,7 +25,7 @@ describe("the addresses of a binding", () => {
         const isAddress = isSameAddress(input, `${input}%zone`, { v4: 0, v6: 0 });
         expect(isAddress).toBe(isIP(input) === 6);
       }),
-      { numRuns: 2_000 },
+      { numRuns: repetitions(8_000) },
     );
   });
 });

@@ -226,7 +226,7 @@ describe("the pull queue", () => {
         expect(model.queue).toEqual({ kind: "stopped" });
         expect(servingPull(model.queue)).toBeUndefined();
       }),
-      { numRuns: 200 },
+      { numRuns: repetitions(800) },
     );
   });
 

@@ -2,6 +2,7 @@ import { compareRevisions, type Revision } from "#server/session/revision.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
+import { repetitions } from "../../../../kit/random/scale.js";
 import { byPartition, FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
 import { WatchBench } from "../watch-bench.js";
 
@@ -154,7 +155,7 @@ describe("the transition from Opened through the backlog to live events", () => 
           expect(bench.clock.timerCount).toBe(0);
         },
       ),
-      { numRuns: 150, examples: [[BUSY_LOOP_REGRESSION]] },
+      { numRuns: repetitions(600), examples: [[BUSY_LOOP_REGRESSION]] },
     );
   });
 
@@ -184,7 +185,7 @@ describe("the transition from Opened through the backlog to live events", () => 
           bench.hub.stop();
         },
       ),
-      { numRuns: 150 },
+      { numRuns: repetitions(600) },
     );
   });
 

@@ -101,7 +101,7 @@ describe("a spliced reply", () => {
 
         expect(bytes.equals(before)).toBe(true);
       }),
-      { numRuns: 50 },
+      { numRuns: repetitions(200) },
     );
   });
 });
