@@ -3,6 +3,9 @@
 import { randomUUID } from "node:crypto";
 
 import { subjectPartition } from "#server/session/partition.js";
+import type { Revision } from "#server/session/revision.js";
+import type { CreateCommand } from "#server/store/commands/create-session.js";
+import type { RevocationLog } from "#server/store/revocation-log.js";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 import { RevokeAllSessionsRequest, RotationTrigger } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
@@ -134,7 +137,7 @@ describe("a login marker", () => {
     let creations = 0;
     const createStore = wrappedStore({
       before: async (method) => {
-        if (method === "create" && ++creations === 2) await sessions.revokeSubject("ada");
+        if (method === "create" && ++creations === 1) await sessions.revokeSubject("ada");
       },
     });
     const { sessions }: { sessions: SessionClient } = await start({ createStore });
@@ -143,6 +146,41 @@ describe("a login marker", () => {
 
     await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(
       refused("revoked"),
+    );
+  });
+
+  it("is checked without reading the updates of other sessions, even beyond log_events", async () => {
+    const checked: (Revision | undefined)[] = [];
+    const store = wrappedStore({
+      before: (method, command) => {
+        if (method === "create") checked.push((command as CreateCommand).checkedThrough);
+      },
+    });
+    let reads = 0;
+    const { sessions } = await start({
+      createStore: (options) => {
+        const real = store({ ...options, logRetention: 50 });
+        const log: RevocationLog = {
+          pull: (...args) => real.log.pull(...args),
+          onNotification: (listener) => real.log.onNotification(listener),
+          pullHistory: (...args) => ((reads += 1), real.log.pullHistory(...args)),
+        };
+        return { ...real, log };
+      },
+    });
+    const loginMarker = await sessions.beginLogin();
+    await appendEvents(sessions, 150);
+    checked.length = 0;
+
+    const { revision } = await sessions.create({ subject: "ada", loginMarker });
+
+    // One attempt, which leaves the store no event to read.
+    expect(checked.map((each) => each?.sequence)).toEqual([Number(revision.sequence)]);
+    expect(reads).toBe(0);
+    await sessions.updateSubject("ada", { remove: ["role"] });
+    await appendEvents(sessions, 150);
+    await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(
+      refused("changed"),
     );
   });
 

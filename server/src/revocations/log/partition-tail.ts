@@ -13,6 +13,7 @@ import {
 } from "./event-frame.js";
 import { EventRing, type RingEntry } from "./event-ring.js";
 import { FrameCache } from "./frame-cache.js";
+import { GroupEvents } from "./group-events.js";
 import { LogReader } from "./log-reader.js";
 import { Puller, type PullUpdate } from "./puller.js";
 import type { ResetReason, WatchCodec } from "./watch-codec.js";
@@ -33,6 +34,9 @@ import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-op
  * decides whether the cursor can resume or must be reset. No cursor bypasses that check, so a
  * watcher never skips events silently.
  */
+
+/** How long group events stay in memory: the lifetime of a login marker, and a margin. */
+const GROUP_EVENTS_MS = 660_000;
 
 /** The dependencies that a tail receives from its hub. */
 interface TailContext {
@@ -64,6 +68,7 @@ export class PartitionTail {
   readonly #puller: Puller;
   #frames = new FrameCache();
   #ring: EventRing | undefined;
+  #groupEvents: GroupEvents | undefined;
   #logHead: Revision | undefined;
   #pulledAtMs = -Infinity;
 
@@ -86,6 +91,11 @@ export class PartitionTail {
   /** The events in memory; undefined until the first pull. */
   get ring(): EventRing | undefined {
     return this.#ring;
+  }
+
+  /** The recent events about more than one session; undefined until the first pull. */
+  get groupEvents(): GroupEvents | undefined {
+    return this.#groupEvents;
   }
 
   /** The newest revision that a pull or one of this instance's writes has shown. */
@@ -207,6 +217,7 @@ export class PartitionTail {
   #evictExpired(): void {
     const { clock, options } = this.#context;
     const dueMs = clock.wallMs() - options.logRetentionMs;
+    this.#groupEvents?.evict(clock.wallMs() - GROUP_EVENTS_MS, options.ringCapacity);
     const hasEvictedPages = this.#reader.evictUpTo(dueMs);
     if (this.#ring?.evictUpTo(dueMs) === true || hasEvictedPages) this.#frames = new FrameCache();
   }
@@ -215,6 +226,7 @@ export class PartitionTail {
     const ring = this.#ring;
     if (ring === undefined) {
       this.#ring = new EventRing(this.#context.options.ringCapacity, result.head);
+      this.#groupEvents = new GroupEvents(this.#context.log, result.head);
       return this.#ring;
     }
     const { verdict, events, through, head } = result;
@@ -228,8 +240,10 @@ export class PartitionTail {
   /** Appends the events that the buffer lacks. Stops and returns false at a gap. */
   #append(ring: EventRing, events: readonly RevocationEvent[]): boolean {
     for (const event of events) {
-      if (ring.isNextRevision(event.revision)) ring.append(this.#toEntry(event));
-      else if (!ring.hasReached(event.revision)) return false;
+      if (ring.hasReached(event.revision)) continue;
+      if (!ring.isNextRevision(event.revision)) return false;
+      ring.append(this.#toEntry(event));
+      this.#groupEvents?.append(event);
     }
     return true;
   }
@@ -238,6 +252,7 @@ export class PartitionTail {
     this.#context.counters.restarts += 1;
     this.#reader.clear();
     ring.restart(at);
+    this.#groupEvents = new GroupEvents(this.#context.log, at);
   }
 
   #toEntry(event: RevocationEvent): RingEntry {

@@ -4,7 +4,6 @@ import { formatMarker, type LoginStart, parseMarker } from "../../session/login-
 import { partitionOf } from "../../session/partition.js";
 import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
-import { PULL_MAX } from "../../store/revocation-log.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import type { Store } from "../../store/store.js";
 import { RpcError } from "../wire/status.js";
@@ -16,8 +15,9 @@ import { RpcError } from "../wire/status.js";
  * is checked against the events after that head, and not against the subject's cutoff, which does
  * not exist for a subject without sessions. Every release writes those events.
  *
- * The store creates the session only if no unchecked event could concern the login, which is the
- * usual case. Otherwise this module reads the events, and refuses the login or tries again.
+ * This module checks the events that the instance has already read. The store checks the few that
+ * follow them, atomically with the creation. If one of those could concern the login, the instance
+ * catches up with the log, and refuses the login or tries again.
  *
  * A marker is valid only in its log generation. A failover can lose the revocation of a subject
  * without sessions, and a replay leaves no trace of it.
@@ -28,8 +28,8 @@ const MARKER_LIFETIME_MS = 600_000;
 /** The longest wait for a partition's head, in ms. The marker then omits that partition. */
 const HEADS_WAIT_MS = 1_000;
 
-/** The most reads of the log for one login. They cover the default of `log_events`. */
-const READS_MAX = 16;
+/** The most attempts to create one login's session. */
+const ATTEMPTS_MAX = 16;
 
 type Login = Pick<CreateCommand, "sessionId" | "tenantId" | "subject" | "clientId">;
 
@@ -42,10 +42,10 @@ const REFUSALS = {
 
 /** Issues login markers, and creates sessions under them. */
 export class LoginMarkers {
-  readonly #store: Pick<Store, "log" | "now">;
-  readonly #hub: Pick<RevocationHub, "pullHeads">;
+  readonly #store: Pick<Store, "now">;
+  readonly #hub: Pick<RevocationHub, "pullHeads" | "tails">;
 
-  constructor(store: Pick<Store, "log" | "now">, hub: Pick<RevocationHub, "pullHeads">) {
+  constructor(store: Pick<Store, "now">, hub: Pick<RevocationHub, "pullHeads" | "tails">) {
     this.#store = store;
     this.#hub = hub;
   }
@@ -66,16 +66,17 @@ export class LoginMarkers {
   ): Promise<CreateResult> {
     const start = parseMarker(marker, partitionOf(login.sessionId));
     if (this.#store.now() - start.atMs > MARKER_LIFETIME_MS) throw refusal("expired");
-    let checked = start.revision;
-    for (let reads = 0; reads < READS_MAX; reads += 1) {
-      const result = await create(checked);
+    const tail = this.#hub.tails[start.revision.partition];
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      const known = await tail?.groupEvents?.after(start.revision);
+      const event = known?.events.find((each) => covers(each, login, start));
+      // Even a refused login goes to the store, which recognizes a retry of one that succeeded.
+      const checked = event && { ...event.revision, sequence: event.revision.sequence - 1 };
+      const result = await create(checked ?? known?.through ?? start.revision);
       if (result.kind !== "outdated") return result;
-      const page = await this.#store.log.pullHistory(checked.partition, checked, PULL_MAX);
-      if (page.verdict !== "continue" || page.head.generation !== checked.generation) break;
-      for (const event of page.events) {
-        if (covers(event, login, start)) throw refusal(causeOf(event, start));
-      }
-      checked = page.through;
+      if (event !== undefined) throw refusal(causeOf(event, start));
+      if (known === undefined && attempt > 0) break;
+      if ((await tail?.freshHead())?.generation !== start.revision.generation) break;
     }
     throw refusal("unchecked");
   }
