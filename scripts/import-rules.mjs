@@ -22,13 +22,15 @@ const TABLE = {
     "store/redis/failover/state": "base session store store/redis/scripts",
     "store/redis/connection": `base session session/rules store/commands telemetry/tracing store
       store/redis/scripts store/redis/failover/state`,
-    "store/redis/doctor": "base session store/redis/scripts store/redis/connection",
+    "store/redis/history": "base session store store/redis/connection",
+    "store/redis/doctor": `base session store store/redis/scripts store/redis/connection
+      store/redis/history`,
     "store/redis/journal": "base session store store/redis/failover/state",
     "store/redis/failover": `base session store/commands store store/redis/scripts
       store/redis/failover/state store/redis/connection store/redis/journal`,
     "store/redis": `base session session/rules store/commands telemetry/tracing store
       store/redis/scripts store/redis/failover/state store/redis/connection store/redis/doctor
-      store/redis/journal store/redis/failover`,
+      store/redis/journal store/redis/failover store/redis/history`,
     "revocations/log": "base session store",
     "revocations/stream": "base session store revocations/log",
     "revocations/sync": "base session store revocations/log revocations/stream",
@@ -103,7 +105,7 @@ const TABLE = {
     "test-time": "base telemetry/tracing transport options sync",
     ".": "base transport cache options sync validation follow mutations telemetry watch test-time",
     web: "base options validation follow mutations .",
-    "express-session": "base options . web",
+    "express-session": "base options validation . web",
     oidc: "base options .",
     adapters: "base options . web express-session oidc",
   },

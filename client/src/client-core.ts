@@ -24,7 +24,7 @@ import type { Transport } from "./transport/transport.js";
 import { TenantRefusals } from "./validation/tenant-refusals.js";
 import { TouchReporter } from "./validation/touch-reporter.js";
 import type { ValidateOptions } from "./validation/validate-options.js";
-import { createValidationCounters } from "./validation/validation-counters.js";
+import { type AdapterCounter, createValidationCounters } from "./validation/validation-counters.js";
 import { Validator } from "./validation/validator.js";
 import { Watchers } from "./watch/watchers.js";
 
@@ -137,8 +137,8 @@ export class ClientCore {
     };
   }
 
-  countWithheld(): void {
-    this.#counters.withheldCookies += 1;
+  count(counter: AdapterCounter): void {
+    this.#counters[counter] += 1;
   }
 
   status(): ClientStatus {

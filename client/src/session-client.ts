@@ -54,7 +54,7 @@ import { readArgument, readOptions } from "./options/read-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
 import type { ClientStatus, CompleteStatus } from "./telemetry/client-status.js";
 import type { ValidateOptions } from "./validation/validate-options.js";
-import { COUNT_WITHHELD } from "./validation/validation-counters.js";
+import { type AdapterCounter, COUNT } from "./validation/validation-counters.js";
 import type { TenantScope } from "./validation/validation-input.js";
 import type { CompleteValidation, Validation } from "./validation/validation.js";
 import type { AnyWatchEvent, ExpiredEvent, WatchEvent } from "./watch/watch-event.js";
@@ -522,8 +522,8 @@ class AuthorityClient implements SessionClient {
     await this.#core.close();
   }
 
-  [COUNT_WITHHELD](): void {
-    this.#core.countWithheld();
+  [COUNT](counter: AdapterCounter): void {
+    this.#core.count(counter);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

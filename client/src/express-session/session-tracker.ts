@@ -3,6 +3,7 @@ import type { Request } from "express";
 import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import { pooledRandomBytes } from "../base/random.js";
 import type { Session } from "../base/session.js";
+import { countOn } from "../validation/validation-counters.js";
 import { reachBySite } from "../web/cookie-reach.js";
 import { SessionRefusal } from "../web/refusal.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
@@ -35,6 +36,7 @@ export class SessionTracker implements Operations {
   readonly #options: SessionOptions;
   readonly #oldSessions: OldSessions;
   readonly #recent: SessionDirectory["recent"];
+  readonly #reporter: SessionDirectory["reporter"];
   readonly #stored: StoredSession;
   readonly #valuesOf: LoadedRequest["valuesOf"];
   /** The id of the session that may be saved. It is undefined after `destroy`. */
@@ -50,6 +52,7 @@ export class SessionTracker implements Operations {
     const { state, options } = loaded;
     this.#oldSessions = loaded.old;
     this.#recent = loaded.directory.recent;
+    this.#reporter = loaded.directory.reporter;
     this.#valuesOf = loaded.valuesOf;
     this.#state = state;
     this.#request = state.request.native as SessionRequest;
@@ -165,7 +168,24 @@ export class SessionTracker implements Operations {
     if (this.#stored.exists) await this.#write(draft);
     if (this.#stored.exists) return;
     const isTooLate = hasResponded || cookies?.hasHiddenSession === true;
-    if (!isTooLate || subjectOf(draft.values, this.#options) !== "") await this.#write(draft);
+    if (isTooLate && subjectOf(draft.values, this.#options) === "") return;
+    const isUnused = draft.values.size === 0 && this.#state.session === undefined;
+    await (isUnused ? this.#writeUnused(draft) : this.#write(draft));
+  }
+
+  /** Creates a session without data. If the authority cannot, the response loses nothing. */
+  async #writeUnused(draft: Draft): Promise<void> {
+    try {
+      await this.#write(draft);
+    } catch (error) {
+      const isUnavailable = error instanceof SessionRefusal && error.code === "unavailable";
+      const cause = isUnavailable ? error.cause : error;
+      if (!(cause instanceof SessionAuthorityError)) throw error;
+      if (!isUnavailable && cause.reason !== "tenant-limit-reached") throw error;
+      this.#uninitialized = draft;
+      countOn(this.#state.sessions, "unsavedSessions");
+      this.#reporter.warn("could not save a new session without data", cause.reason);
+    }
   }
 
   async #write(draft: Draft): Promise<void> {

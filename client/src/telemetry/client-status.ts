@@ -113,7 +113,8 @@ type AddedCounters = Readonly<
 /** A client's totals since it was created. */
 export interface StatusCounters<Form extends Partial<Model> = Partial<Model>>
   extends
-    Readonly<Omit<ValidationCounters, keyof AddedCounters>>,
+    Readonly<Omit<ValidationCounters, keyof AddedCounters | "unsavedSessions">>,
+    Readonly<Partial<Pick<ValidationCounters, "unsavedSessions">>>,
     OptionalAsIn<Form, keyof AddedCounters, AddedCounters> {
   /** The number of Sync requests (polls for missed revocations) sent, including failed ones. */
   readonly syncs: number;

@@ -207,6 +207,14 @@ export const INSTRUMENTS: readonly Instrument[] = [
     read: ({ counters }) => [[counters.withheldCookies]],
   },
   {
+    name: "coatcheck_client_unsaved_sessions_total",
+    kind: "counter",
+    unit: "{session}",
+    meaning:
+      "New sessions without data that the express-session replacement could not save. The response was sent without a session cookie",
+    read: ({ counters }) => [[counters.unsavedSessions ?? 0]],
+  },
+  {
     name: "coatcheck_client_late_accepts_total",
     kind: "counter",
     unit: "{session}",

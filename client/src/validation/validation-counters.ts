@@ -39,10 +39,23 @@ export interface ValidationCounters {
    * browser may have withheld the new cookie.
    */
   withheldCookies: number;
+  /**
+   * The number of new sessions without data that the express-session replacement could not save. Their
+   * responses were sent without a session cookie.
+   */
+  unsavedSessions: number;
 }
 
-/** The key of the client's method through which a web adapter increments `withheldCookies`. */
-export const COUNT_WITHHELD = Symbol("count a withheld cookie");
+/** The counters that the web adapters increment. */
+export type AdapterCounter = "withheldCookies" | "unsavedSessions";
+
+/** The key of the client's method through which a web adapter increments a counter. */
+export const COUNT = Symbol("count an event of a web adapter");
+
+/** Increments a client's counter. An application's fake of the client has none. */
+export function countOn(client: object, counter: AdapterCounter): void {
+  (client as { [COUNT]?: (counter: AdapterCounter) => void })[COUNT]?.(counter);
+}
 
 export function createValidationCounters(): ValidationCounters {
   return {
@@ -58,6 +71,7 @@ export function createValidationCounters(): ValidationCounters {
     refusalsReported: 0,
     refusalsDropped: 0,
     withheldCookies: 0,
+    unsavedSessions: 0,
   };
 }
 

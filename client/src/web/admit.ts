@@ -1,5 +1,5 @@
 import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
-import { COUNT_WITHHELD } from "../validation/validation-counters.js";
+import { countOn } from "../validation/validation-counters.js";
 import { isCrossOrigin, isSafeMethod } from "./csrf.js";
 import type { GateContext } from "./gate-context.js";
 import { SessionRefusal } from "./refusal.js";
@@ -81,7 +81,7 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
     } else if (exchanged === undefined || (exchanged.outcome === "rotated" && reach !== "both")) {
       state.validation = NO_TOKEN;
       if (cookies !== undefined) cookies.hasHiddenSession = reach !== "elsewhere";
-      (sessions as { [COUNT_WITHHELD]?: () => void })[COUNT_WITHHELD]?.();
+      countOn(sessions, "withheldCookies");
       state.warnIfPlainHttp();
     } else {
       state.validation = exchanged;
