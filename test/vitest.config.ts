@@ -23,7 +23,10 @@ const SLOW = [
   ...within("store/redis/", "rights limits restore lost-imports credentials readiness database"),
   ...within("store/redis/", "connection-pair connect-redis replica-proofs audit-age journal"),
   ...within("store/redis/", "settling replication find-sessions ageing outage legacy-audit clock"),
-  ...within("store/redis/", "migration expiry-feed metrics analytics sparing"),
+  ...within(
+    "store/redis/",
+    "migration expiry-feed metrics analytics sparing memory-pressure small-redis",
+  ),
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
   ...within("api/rpc/", "otlp-start changed-grpc limits health archive error-canary environment"),
   ...within("api/rpc/", "admin callers backpressure watch-backpressure privacy provider-logout"),

@@ -10,7 +10,7 @@
 --          copied into the record. tenant, client and subject are digests (no subject: anonymous);
 --          idle, absolute, window and retention are in ms, and auth is the ms since the
 --          authentication; lib/audit.lua describes the audit values.
---          `rare` is an object: device, device_max, device_action (absent: no limit per device);
+--          `rare` is an object: audit_retention; device, device_max, device_action (absent: no limit per device);
 --          share (most sessions of the tenant in this partition, absent: any number);
 --          label (a digest, optional); claim (optional); recovers (absent: none): session, version,
 --          precondition; checked (optional: a revision, see lib/login_marker.lua);
@@ -98,7 +98,7 @@ local function decode_command(sent, key)
     idle = sent[12], absolute = sent[13], window = sent[14], retention = sent[15], auth = sent[16],
     max = sent[17], action = sent[18], audit_max = sent[19], facts = ARGV[sent[20]], private = ARGV[sent[21]],
     audit = sent[22] and { method = sent[22], caller = sent[23], origin = sent[24], max = sent[19] },
-    sent = sent, key = key,
+    sent = sent, key = key, room = sent[9] == '' and ROOM_FOR_ANONYMOUS or ROOM_FOR_SESSIONS,
   }
   for name, value in pairs(sent[25]) do
     c[name] = value
@@ -162,7 +162,7 @@ local function finish_creation(s, ended, surplus, e)
   return { 'CREATED', s.id, command.nonce, command.token, ended, revision, pack_record(s, e), text(surplus), 'new' }
 end
 
-require_head({ 'newest:audit', 'live', 'peak', 'amax' })
+require_head({ 'newest:audit', 'newest:routine', 'live', 'peak', 'amax' })
 require_same_run()
 
 -- The rest of the file runs for each item. It is not indented, so that the loader finds its functions.
@@ -185,7 +185,7 @@ local is_plain = not (known or claimed or imported or is_taken or command.recove
   and not (command.share and live_count(command.tenant) >= command.share)
 local screened = is_plain and prescreen(command, budget)
 if screened then
-  require_room(ROOM_FOR_SESSIONS)
+  require_room(command.room)
   if command.max == 0 or #screened < command.max then
     return finish_creation(write_session(now, now + command.absolute), '', 0)
   end
@@ -323,7 +323,7 @@ if not leaving then
   return { 'LIMIT', text(found.counted - #gone - #waiting) }
 end
 -- Asked before anything is ended for a session that cannot be written.
-require_room(ROOM_FOR_SESSIONS)
+require_room(command.room)
 if not found.is_whole then
   local evicted = evict(find_surplus(live, max, command.action), progress.all)
   clear_away()

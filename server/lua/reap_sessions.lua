@@ -85,33 +85,34 @@ local function drop_cutoff(field, value, longest)
   end
 end
 
--- Drops the entries of a trail that are older than its retention. The oldest of all is the
--- oldest of its owner.
+-- Drops the entries of a trail that are older than its retention.
 local function expire_entries(trail)
   local key = trail_key(trail)
-  expire_legacy(trail, command.audit_retention)
+  if is_routine(trail) then
+    -- The retention may have been raised since the trail's last entry.
+    keep_routine_trail(trail, command.audit_retention)
+  else
+    expire_legacy(trail, command.audit_retention)
+  end
   local oldest_kept = text(math.max(0, (now - command.audit_retention) * PLACES_PER_MS))
   local entries = redis.call('ZRANGE', key, 0, '(' .. oldest_kept, 'BYSCORE', 'LIMIT', 0, command.audit_limit)
-  local exported = #entries > 0 and redis.call('HGET', head_key, 'exported:' .. trail)
   for _, entry in ipairs(entries) do
-    local fields = fields_of(entry)
-    drop_oldest(trail, exported, share_of(fields.caller or '', fields.tenant or ''))
-    -- An entry that its owner does not list would otherwise hold up all later ones.
-    redis.call('ZREM', key, entry)
+    drop_entry(trail, export_cursor(trail), entry)
   end
   if #entries > 0 and redis.call('ZCARD', key) == 0 then
     -- Lets the doctor distinguish a trail that has aged out from one that was deleted.
     redis.call('HSET', head_key, 'aged:' .. trail, oldest_kept)
     -- The evicted owners go too. Their losses become untraced, so every watcher behind gets a gap.
-    if trail == 'expired' then
-      redis.call('DEL', key .. ':e')
+    local is_expiries = trail == 'expired' or trail == 'routine_expired'
+    if is_expiries and redis.call('EXISTS', trail_key('expired'), trail_key('routine_expired')) == 0 then
+      redis.call('DEL', trail_key('expired') .. ':e')
       head_changes.traced = 0
     end
   end
   return #entries
 end
 
-require_head({})
+require_head({ 'newest:routine', 'ends:routine', 'newest:routine_expired', 'ends:routine_expired' })
 refuse_moving_slot()
 local members = redis.call('ZRANGEBYSCORE', queue, '-inf', text(now), 'LIMIT', 0, command.limit)
 local ids, subjects, tenants = {}, {}, {}
@@ -142,7 +143,8 @@ end
 if scanned[1] ~= cursor then
   redis.call('HSET', head_key, 'scan', scanned[1])
 end
-local expired = math.max(expire_entries('audit'), expire_entries('denied'), expire_entries('expired'))
+local expired = math.max(expire_entries('audit'), expire_entries('denied'), expire_entries('expired'),
+  expire_entries('routine'), expire_entries('routine_expired'))
 age_log(command.log_retention)
 if #members > 0 then
   redis.call('HSET', head_key, 'now', text(now))

@@ -109,6 +109,6 @@ local function revoke_session(item, key)
   return { 'REVOKED', revision, head.lmax, heir_id }
 end
 
-require_head({ 'newest:audit', 'live', 'lasted' })
+require_head({ 'newest:audit', 'newest:routine', 'live', 'lasted' })
 require_same_run()
 return run_batch(KEYS, ARGV, revoke_session)

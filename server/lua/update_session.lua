@@ -38,6 +38,7 @@ local command
 -- @include lib/version.lua
 -- @include lib/token_family.lua
 -- @include lib/precondition.lua
+-- @include lib/room.lua
 -- @include lib/end.lua
 -- @include lib/changed.lua
 -- @include lib/request.lua
@@ -107,6 +108,9 @@ local function update_session(item, key)
   if not (facts or command.idle) then
     return updated(s, e, place(), command.presented)
   end
+  if s.subject == '' then
+    require_room(ROOM_FOR_ANONYMOUS_CHANGES)
+  end
   local history = facts and command.history > 0 and extend_history(s, earlier or '', command.history)
   local idle, ceiling
   if command.idle then
@@ -138,6 +142,6 @@ local function update_session(item, key)
   return updated(s, e, revision, command.presented)
 end
 
-require_head({ 'newest:audit' })
+require_head({ 'newest:audit', 'newest:routine', 'ends:routine' })
 require_same_run()
 return run_batch(KEYS, ARGV, update_session)

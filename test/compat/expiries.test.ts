@@ -65,7 +65,8 @@ it.each(releasesSince("e436f6c3"))(
     const ofOlder = await firstOf(older.watch({ expiries: true }), "connected");
     const ofCurrent = await firstOf(current.watch({ expiries: true }), "connected");
 
-    const { sessionId } = (await older.create({ absoluteTimeoutMs: 1_000 })).session;
+    const { sessionId } = (await older.create({ subject: "ada", absoluteTimeoutMs: 1_000 }))
+      .session;
 
     for (const watch of [
       current.watch({ expiries: true, checkpoint: ofOlder?.checkpoint }),
@@ -76,5 +77,27 @@ it.each(releasesSince("e436f6c3"))(
         target: { sessionId },
       });
     }
+  },
+);
+
+it.each(releasesSince("e436f6c3"))(
+  "release $name reports a gap for an anonymous expiry that only a current instance can deliver",
+  async ({ name }) => {
+    const older = await new Build(name).serveRedis(deployment, url);
+    const client = deployment.sdk(await deployment.startAuthority({ redis: { url } }));
+    const start = await firstOf(client.watch({ expiries: true }), "connected");
+    const options = { expiries: true, checkpoint: start?.checkpoint } as const;
+
+    // The release must not be the one that records the expiry.
+    process.kill(older.child.pid, "SIGSTOP");
+    const { sessionId } = (await client.create({ absoluteTimeoutMs: 1_000 })).session;
+    const delivered = await firstOf(client.watch(options), "expired", "gap");
+    process.kill(older.child.pid, "SIGCONT");
+
+    expect(delivered).toMatchObject({ kind: "expired", target: { sessionId } });
+    expect(await firstOf(deployment.sdk(older).watch(options), "expired", "gap")).toMatchObject({
+      kind: "gap",
+      feed: "expiries",
+    });
   },
 );

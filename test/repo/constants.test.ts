@@ -24,6 +24,9 @@ it.each([
   ["revoke_device.lua", "store/memory/revoke-sessions.ts", 100],
   ["revoke_device.lua", "store/memory/revoke-sessions.ts", 10],
   ["revoke_scope.lua", "store/memory/partition/cutoff-table.ts", 1000],
+  ["trim_history.lua", "store/redis/history/history-trimmer.ts", 200],
+  ["lib/room.lua", "store/memory-order.ts", 0.85],
+  ["lib/room.lua", "store/memory-order.ts", 0.8],
   ["lib/log.lua", "store/memory/partition/memory-log.ts", 16],
   ["lib/log.lua", "store/redis/scripts/keys.ts", 1], // The schema version.
   ["lib/log_ageing.lua", "store/revocation-log.ts", 1000],
@@ -39,7 +42,7 @@ it.each([
 
 function luaConstants(file: string): number[] {
   const text = readFileSync(join(ROOT, "server/lua", file), "utf8");
-  return (text.match(/(?<=^local \w+ = )\d+(?= *(?:--|$))/gm) ?? []).map(Number);
+  return (text.match(/(?<=^local \w+ = )[\d.]+(?= *(?:--|$))/gm) ?? []).map(Number);
 }
 
 /** The values of a file's top-level constants that are numbers or products of numbers. */

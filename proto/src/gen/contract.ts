@@ -2173,6 +2173,13 @@ export interface ListAuditEventsRequest {
    * on the caller's clock.
    */
   maxAge?: Duration | undefined;
+  /**
+   * Leaves out routine history: UpdateSession events, and the changes and expiries of sessions
+   * without a subject. An older authority ignores this field.
+   */
+  excludeRoutine?: boolean | undefined;
+  /** Leaves out denied calls and failed binding checks. An older authority ignores this field. */
+  excludeDenied?: boolean | undefined;
 }
 export const ListAuditEventsRequest = coatcheck_v1_admin_service.ListAuditEventsRequest as MessageFns<ListAuditEventsRequest>;
 

@@ -38,7 +38,9 @@ local function archive(s, e)
     return
   end
   local waiting = redis.call('ZCARD', archive_key .. ':q')
-  local is_full = waiting >= tonumber(archive_terms[1])
+  -- As `anonymousShare` in store/memory-order.ts, the last tenth is for the sessions of users.
+  local max = tonumber(archive_terms[1])
+  local is_full = waiting >= (s and s.subject == '' and max - math.floor(max / 10) or max)
     or (waiting >= ARCHIVE_WAITING_MIN and not has_room(ROOM_FOR_ARCHIVE))
   if not s or is_full then
     redis.call('HINCRBY', archive_key, 'missed', 1)

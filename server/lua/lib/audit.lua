@@ -7,6 +7,7 @@
 -- chain anew: the trail shows tampering to those who noted an earlier chain elsewhere.
 --
 -- `command.audit` is { method, caller, origin, admin, max }; without it nothing is written.
+-- `command.audit_retention` is the retention of routine entries, in ms.
 
 -- The chain of an owner's newest entry; empty where it has none.
 local function newest_chain(key, owner)
@@ -18,6 +19,7 @@ end
 -- The state after the script's latest append. It saves reads and writes while the following entries
 -- have the same trail, caller and tenant: `size` is the number of entries in the trail, `length` and
 -- `chain` are the owner's, and `uncounted` is the number of entries that the shares still lack.
+-- `retention` is set for a routine trail, and `is_new` if the owner's keys have no TTL yet.
 local run
 
 local function count_shares()
@@ -25,6 +27,10 @@ local function count_shares()
     redis.call('ZADD', run.key .. ':c:' .. run.by, 'INCR', text(run.uncounted), run.owner)
     redis.call('ZADD', run.key .. ':c', 'INCR', text(run.uncounted), run.by)
     run.uncounted = 0
+  end
+  if run.retention then
+    keep_routine_trail(run.trail, run.retention, run.by, run.is_new and run.owner)
+    run.is_new = false
   end
 end
 
@@ -44,6 +50,7 @@ local function begin_run(trail, caller, tenant)
   run = {
     trail = trail, caller = caller, tenant = tenant, key = key, by = by, owner = owner, size = size,
     uncounted = 0, length = 0, chain = false, list = key .. ':o:' .. owner, newest = 'newest:' .. trail,
+    retention = is_routine(trail) and command.audit_retention, is_new = false,
   }
 end
 
@@ -66,11 +73,11 @@ local function append_audit(trail, max, entry, origin)
   local dropped, dropped_by, dropped_owner = 0, nil, nil
   if run.size >= max then
     count_shares()
-    dropped, dropped_by, dropped_owner = make_room(trail, head_number('exported:' .. trail), run.size + 1 - max, by, owner)
+    dropped, dropped_by, dropped_owner = make_room(trail, export_cursor(trail), run.size + 1 - max, by, owner)
     run.size = run.size - dropped
     add_to_head('displaced:' .. trail, dropped)
   end
-  local offset = math.max(now * PLACES_PER_MS, (head_number(run.newest) or 0) + 1)
+  local offset = math.max(now * PLACES_PER_MS, newest_offset(trail) + 1)
   local place = text(offset)
   local content = cjson.encode({
     id = unless_empty(entry.id), method = unless_empty(origin.method), caller = unless_empty(caller),
@@ -84,6 +91,7 @@ local function append_audit(trail, max, entry, origin)
   redis.call('ZADD', key, place, chain .. content)
   head_changes[run.newest], head_changes.now, head.now, run.size = offset, now, now, run.size + 1
   run.length, run.chain = redis.call('RPUSH', run.list, place), chain
+  run.is_new = run.is_new or run.length == 1
   if by ~= dropped_by then
     run.uncounted = run.uncounted + 1
   elseif owner ~= dropped_owner then
@@ -96,7 +104,7 @@ end
 local function audit(entry)
   local origin = command.audit
   if origin then
-    append_audit('audit', origin.max, entry, origin)
+    append_audit(trail_of_change(origin.method, entry.session, entry.subject), origin.max, entry, origin)
   end
 end
 

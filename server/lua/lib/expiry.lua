@@ -11,7 +11,7 @@ local function settle_expiry(s, e, until_ms)
   unqueue(counted_member(s), s.tenant, s)
   redis.call('ZADD', prefix .. 'x', text(until_ms), deadlines_member(s))
   local v = redis.call('HMGET', s.key, 'tenant_id', 'subject_id')
-  append_audit('expired', command.audit_max, {
+  append_audit(v[2] and 'expired' or 'routine_expired', command.audit_max, {
     id = s.id .. '.expiry', method = 'expiry', tenant = v[1], subject = v[2], session = s.id,
     admin = e.outcome == 'expired-idle' and 'EXPIRED_IDLE' or 'EXPIRED_ABSOLUTE',
   })

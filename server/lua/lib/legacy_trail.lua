@@ -64,6 +64,21 @@ local function legacy_after(trail, cursor, limit)
   return convert_legacy(redis.call('XRANGE', prefix .. trail, '(' .. cursor, '+', 'COUNT', limit))
 end
 
+-- Deletes the stream, and counts the entries that were not exported. Returns its length.
+local function delete_legacy(trail)
+  local key = prefix .. trail
+  local length = redis.call('XLEN', key)
+  if redis.call('HGET', head_key, 'exported:' .. trail) then
+    local cursor = legacy_cursor(trail)
+    -- Bounded by the length of the trail, and run once.
+    local missed = cursor == '0-0' and length or #redis.call('XRANGE', key, '(' .. cursor, '+')
+    redis.call('HINCRBY', head_key, 'missed:' .. trail, missed)
+  end
+  redis.call('DEL', key)
+  redis.call('HDEL', head_key, trail, 'legacy_seen:' .. trail, 'legacy_exported:' .. trail)
+  return length
+end
+
 -- Deletes the stream as a whole, `retention` ms after the upgrade or after its newest entry,
 -- whichever is later. It gets no TTL, which would survive a rollback to the first release.
 local function expire_legacy(trail, retention)
@@ -80,12 +95,5 @@ local function expire_legacy(trail, retention)
     redis.call('PEXPIREAT', key, text(ends), 'GT')
     return
   end
-  if redis.call('HGET', head_key, 'exported:' .. trail) then
-    local cursor = legacy_cursor(trail)
-    -- Bounded by the length of the trail, and run once.
-    local missed = cursor == '0-0' and redis.call('XLEN', key) or #redis.call('XRANGE', key, '(' .. cursor, '+')
-    redis.call('HINCRBY', head_key, 'missed:' .. trail, missed)
-  end
-  redis.call('DEL', key)
-  redis.call('HDEL', head_key, trail, 'legacy_seen:' .. trail, 'legacy_exported:' .. trail)
+  delete_legacy(trail)
 end

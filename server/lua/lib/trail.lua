@@ -1,6 +1,7 @@
 -- The shares of the audit trail: who holds how much of it, and whose oldest entry goes.
 --
--- A partition has three trails: `audit` for changes, `denied` for refusals, and `expired`. Each is a
+-- A partition has the trails `audit` for changes, `denied` for refusals, `expired`, and the two of
+-- lib/routine_trail.lua. Each is a
 -- sorted set `a:<trail>` of entries by place, which is the instant in ms times 1024, and
 -- more for the next ones of that instant. A full trail takes the oldest entry of the
 -- caller who has most and, of that caller's, of the tenant that has most. So a flood
@@ -22,6 +23,8 @@ local EVICTED_OWNERS_MAX = 1000
 local function trail_key(trail)
   return prefix .. 'a:' .. trail
 end
+
+-- @include lib/routine_trail.lua
 
 -- A caller and an owner as keys name them: by digests, for nobody's text is in a key.
 local function share_of(caller, tenant)
@@ -57,14 +60,22 @@ local function drop_oldest(trail, exported, by, owner, next_by, next_owner)
       redis.call('HINCRBY', head_key, 'missed:' .. trail, 1)
     end
     -- Note the owner, so that only watchers of its tenant get a gap (read_expiries.lua).
-    if trail == 'expired' then
-      local evicted = key .. ':e'
+    if trail == 'expired' or trail == 'routine_expired' then
+      local evicted = trail_key('expired') .. ':e'
       add_to_head('traced', 1)
       if redis.call('ZADD', evicted, place, owner) == 1 and redis.call('ZCARD', evicted) > EVICTED_OWNERS_MAX then
         redis.call('ZREM', evicted, redis.call('ZRANGE', evicted, 0, 0)[1])
       end
     end
   end
+end
+
+-- Deletes the oldest entry of a trail, which is also the oldest of its owner.
+local function drop_entry(trail, exported, entry)
+  local fields = fields_of(entry)
+  drop_oldest(trail, exported, share_of(fields.caller or '', fields.tenant or ''))
+  -- An entry that its owner does not list would otherwise hold up all later ones.
+  redis.call('ZREM', trail_key(trail), entry)
 end
 
 -- Makes room in a trail that would have `excess` entries too many. It takes two away at most,

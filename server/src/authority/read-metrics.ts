@@ -89,6 +89,7 @@ function readCounters(
     storeFailedChecks: storeHealth.failedChecks,
     rollbackEvidence: storeHealth.rollbackEvidence ?? [],
     journal: storeHealth.journal,
+    historyShortfall: new Map(Object.entries(storeHealth.historyShortfall ?? {})),
   };
 }
 

@@ -83,7 +83,16 @@ const OPERATIONS: {
     z.object({ tenant: text, days: z.int().min(1).max(31) }),
     ({ counts }, { tenant, days }) => counts.read(tenant, days),
   ],
-  audit: [z.object({ ...user, sessionId: text, maxAgeMs: duration, cursor: text }), listAudit],
+  audit: [
+    z.object({
+      ...user,
+      sessionId: text,
+      maxAgeMs: duration,
+      routine: z.boolean().optional(),
+      cursor: text,
+    }),
+    listAudit,
+  ],
   incident: [
     z.object({
       lastsMs: duration,
@@ -193,10 +202,10 @@ async function listWatchers(
 
 async function listAudit(
   { instances }: OperationContext,
-  { tenant: tenantId, subject, sessionId, maxAgeMs, cursor }: Request<"audit">,
+  { tenant: tenantId, subject, sessionId, maxAgeMs, routine, cursor }: Request<"audit">,
 ): Promise<Response<"audit">> {
   const maxAge = maxAgeMs === 0 ? undefined : millisToDuration(maxAgeMs);
-  const filter = { tenantId, subject, sessionId, maxAge };
+  const filter = { tenantId, subject, sessionId, maxAge, excludeRoutine: routine !== true };
   return await readAudit(instances, filter, {
     cursor,
     rows: AUDIT_PER_PAGE,

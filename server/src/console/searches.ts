@@ -24,7 +24,8 @@ export async function findRecent(
   instances: Instances,
   tenantId: string,
 ): Promise<Excerpt<ListedRow>> {
-  const trail = await readAudit(instances, { tenantId }, { rows: 2000, calls: 4 });
+  const filter = { tenantId, excludeRoutine: true, excludeDenied: true };
+  const trail = await readAudit(instances, filter, { rows: 2000, calls: 4 });
   const logins = trail.rows.filter(
     (entry) => entry.subject !== "" && LOGIN_ACTION.test(entry.action) && !isEnd(entry),
   );
@@ -75,7 +76,8 @@ export async function findEnded(
   { tenant: tenantId, subject }: User,
 ): Promise<Excerpt<EndRow>> {
   // The trail is read first, so that each session in it has a record unless it has ended.
-  const trail = await readAudit(instances, { tenantId, subject }, { rows: 500, calls: 12 });
+  const filter = { tenantId, subject, excludeRoutine: true };
+  const trail = await readAudit(instances, filter, { rows: 500, calls: 12 });
   const found = await findSessions(
     instances,
     { tenantId, subject },

@@ -10,6 +10,12 @@ export const AUDIT_LENGTH = 20_000;
 /** The default retention of an audit entry, in ms (30 days). */
 export const AUDIT_RETENTION_MS = 30 * 24 * 3_600_000;
 
+/** The maximum length and the retention period of each audit stream. */
+export interface AuditLimits {
+  readonly auditLength: number;
+  readonly auditRetentionMs: number;
+}
+
 /** The maximum number of denied calls that one append writes. */
 export const DENIED_BATCH_MAX = 64;
 
@@ -23,13 +29,25 @@ export const AUDIT_SCAN_MAX = 500;
 export const EVICTED_OWNERS_MAX = 1_000;
 
 /**
- * One of a partition's audit streams. They are separate so that denied calls and expiries cannot
- * evict the entries for changes.
+ * One of a partition's audit streams. They are separate so that denied calls, expiries and routine
+ * entries cannot evict the entries for changes.
  */
 export type AuditStream = (typeof AUDIT_STREAMS)[number];
 
-/** The audit streams, in the order in which entries with the same timestamp are listed. */
-export const AUDIT_STREAMS = ["audit", "denied", "expired"] as const;
+/** The audit streams, in the order of `lua/measure_partition.lua`. */
+export const AUDIT_STREAMS = ["audit", "denied", "expired", "routine", "routine_expired"] as const;
+
+/** The streams that hold the routine entries of others. Each pair shares one sequence of offsets. */
+export const ROUTINE_STREAMS = { audit: "routine", expired: "routine_expired" } as const;
+
+/**
+ * True if a change or an expiry is routine history: an UpdateSession, or anything about a session
+ * without a user. It must match `lua/lib/routine_trail.lua`.
+ */
+export function isRoutine(entry: Pick<AuditEntry, "method" | "sessionId" | "subject">): boolean {
+  const isAnonymous = entry.sessionId !== "" && entry.subject === "";
+  return isAnonymous || entry.method === "coatcheck.v1.SessionService/UpdateSession";
+}
 
 /**
  * A position in an audit stream: a timestamp, and the entry's order within that millisecond. The
@@ -115,7 +133,7 @@ export interface AuditPage {
   readonly scanned: number;
 }
 
-/** A request for the entries of the `expired` stream after an offset. */
+/** A request for the entries of the two streams of expiries after an offset. */
 export interface ExpiryQuery {
   readonly partition: number;
   /** An encoded offset. If it is undefined or beyond the newest entry, that entry's is used. */
@@ -125,7 +143,7 @@ export interface ExpiryQuery {
 }
 
 /**
- * Entries of the `expired` stream, with counts from the same atomic step. The counts reveal the
+ * Entries of the two streams of expiries, with counts from the same atomic step. The counts reveal the
  * expiries that the stream lacks, whichever release evicted them or did not write them.
  */
 export interface ExpiryRead {

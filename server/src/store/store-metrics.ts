@@ -55,7 +55,7 @@ export interface AuditSize {
   readonly entries: number;
   /** The age of the oldest entry in ms, or 0 if the stream is empty. */
   readonly oldestAgeMs: number;
-  /** The total number of entries that were evicted for newer ones before their retention ended. */
+  /** The total number of entries that were evicted before their retention ended. */
   readonly evicted: number;
   /** The total number of entries that were deleted before they were exported. */
   readonly missed: number;
@@ -90,7 +90,12 @@ export interface StoreHealth {
   readonly rollbackEvidence?: readonly RollbackEvidence[];
   /** Undefined if the store has no revocation journal. */
   readonly journal?: JournalHealth | undefined;
+  /** Undefined if the store never evicts history for lack of memory. */
+  readonly historyShortfall?: HistoryShortfall;
 }
+
+/** The bytes that each class of audit entries will lack for its retention, at its current rate. */
+export type HistoryShortfall = Readonly<Record<"security" | "routine", number>>;
 
 /** The kinds of evidence that a store went back to older data. `LossReport` explains them. */
 export const ROLLBACK_EVIDENCE = [

@@ -249,7 +249,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     unit: "{entry}",
     labels: ["partition", "stream"],
     meaning:
-      "Entries in the audit trail. The stream `audit` records changes, `denied` records refused calls, and `expired` records expiries",
+      "Entries in the audit trail. The stream `audit` records changes, `denied` refused calls, and `expired` expiries. `routine` and `routine_expired` have the changes and expiries that are routine history",
     read: ({ sizes }) => byAuditStream(sizes, ({ entries }) => entries),
   },
   {
@@ -266,8 +266,17 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     unit: "{entry}",
     labels: ["partition", "stream"],
     meaning:
-      "Audit entries evicted before the end of `audit_retention` because the audit trail was full",
+      "Audit entries evicted before the end of `audit_retention` because their stream was full or Redis was short of memory",
     read: ({ sizes }) => byAuditStream(sizes, ({ evicted }) => evicted),
+  },
+  {
+    name: "coatcheck_audit_shortfall_bytes",
+    kind: "gauge",
+    unit: "By",
+    labels: ["class"],
+    meaning:
+      "Memory that `security` or `routine` history will lack to reach `audit_retention` or `audit_events` at its current rate, on the Redis node that lacks most",
+    read: ({ historyShortfall }) => byLabel(historyShortfall),
   },
   {
     name: "coatcheck_audit_missed_total",

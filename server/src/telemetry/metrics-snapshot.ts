@@ -43,6 +43,8 @@ export interface MetricsSnapshot {
   /** The number of calls that were shed, by method. */
   readonly callsShed: Counts;
   readonly deniedCallsDropped: number;
+  /** The bytes that security history and routine history will lack for their retention. */
+  readonly historyShortfall: Counts;
   /** Entries of the audit trail that this instance wrote to its file. */
   readonly auditExported: number;
   /** True while the audit file cannot be written. */

@@ -40,6 +40,7 @@ const REDIS_ONLY: readonly string[] = [
   HISTOGRAMS.scripts.name,
   "coatcheck_store_memory_used_bytes",
   "coatcheck_store_memory_limit_bytes",
+  "coatcheck_audit_shortfall_bytes",
 ];
 
 /** This metric has a value only if TLS is configured. */

@@ -4,6 +4,7 @@ import type { ContractOptions, CreateHarness } from "../../kit/store/store-harne
 import { describeLogAgeing } from "./cases/age-log.js";
 import { describeExpiries } from "./cases/audit-expiries.js";
 import { describeAuditExport } from "./cases/audit-export.js";
+import { describeRoutineHistory } from "./cases/audit-routine.js";
 import { describeAuditShares } from "./cases/audit-shares.js";
 import { describeAudit } from "./cases/audit.js";
 import { describeClock } from "./cases/clock.js";
@@ -86,6 +87,7 @@ export function describeSessionStore(
     describeSweep(test);
     describeAudit(test);
     describeAuditShares(test);
+    describeRoutineHistory(test);
     describeAuditExport(test);
     describeExpiryFeed(test);
     describeIncident(test);

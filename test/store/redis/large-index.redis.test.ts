@@ -184,7 +184,11 @@ describe("a creation whose process dies between its steps", () => {
     const { sessionId } = command;
     const { keys } = harness;
     // The session data is the fourth argument.
-    const item = encodeCreate({ ...command, progress }, 0, (value) => value && 4);
+    const item = encodeCreate(
+      { ...command, progress },
+      { auditLength: 0, auditRetentionMs: 0 },
+      (value) => value && 4,
+    );
     const args = ["10000", "", JSON.stringify(item), "facts"];
     const { generation, sequence } = await world.head();
     // The last three arguments are the instance's last seen state. The reply follows three such

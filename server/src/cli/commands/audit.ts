@@ -21,6 +21,7 @@ interface AuditOptions {
   readonly session: string;
   readonly since?: Since;
   readonly limit: number;
+  readonly routine: boolean;
 }
 
 /** The largest page that the authority returns. */
@@ -38,6 +39,7 @@ export function addAuditCommand(program: Command, run: Runner): void {
       "show only entries since this time, such as 2026-01-31T12:00:00Z, or 5m for five minutes ago",
       parseSince,
     )
+    .option("--no-routine", "leave out session updates and the entries of anonymous sessions")
     .option("--limit <count>", "maximum number of entries to show", parseCount, 50)
     .addHelpText("after", INSTANT_HELP)
     .action(async (options: AuditOptions) => {
@@ -57,6 +59,7 @@ async function printEvents(
       subject: options.subject,
       sessionId: options.session,
       ...options.since,
+      excludeRoutine: !options.routine,
       pageSize: Math.min(PAGE_SIZE_MAX, options.limit - rows.length),
       pageToken,
     });

@@ -1,9 +1,6 @@
 import { type Command, Option } from "commander";
 
-import { silentLog } from "../../base/log.js";
-import { openSettings } from "../../configuration/live-settings.js";
 import { ConfigurationFileError } from "../../configuration/read-file.js";
-import { limitsOf } from "../../configuration/settings.js";
 import { MAX_STALENESS_MS } from "../../session/policy.js";
 import { DatabaseError } from "../../store/redis/connection/database.js";
 import {
@@ -18,6 +15,7 @@ import { variableList } from "../common/help.js";
 import type { Printer, Row } from "../common/print.js";
 import {
   REDIS_VARIABLES,
+  readLimits,
   type RedisSettings,
   withRedisSettings,
 } from "../common/redis-settings.js";
@@ -84,14 +82,15 @@ async function restore(settings: RedisSettings, flags: Flags): Promise<Row> {
 
 /** Uses the authority's own limits, because lower ones would trim its log and audit trail. */
 function storeOptions(settings: RedisSettings): RestoreOptions {
-  const { url, credentials, namespace, configurationPath: path } = settings;
-  const limits = limitsOf(openSettings({ path, policies: {}, log: silentLog }).current);
+  const { url, credentials, namespace } = settings;
+  const limits = readLimits(settings);
   return {
     ...{ url, credentials, namespace, ...settings.redisSafety },
     // Redis records the highest bound that was ever granted, and this command grants none.
     maxStalenessMs: MAX_STALENESS_MS.min,
     logRetention: limits.logEvents,
     auditLength: settings.noAudit ? 0 : limits.auditEvents,
+    auditRetentionMs: limits.auditRetentionMs,
   };
 }
 

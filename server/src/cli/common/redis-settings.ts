@@ -9,7 +9,10 @@ import {
 import { REDIS_LOGIN_VARIABLES } from "../../configuration/environment/redis-login.js";
 import { REDIS_SAFETY_VARIABLES } from "../../configuration/environment/redis-safety.js";
 import type { VariableName } from "../../configuration/environment/variables.js";
+import type { Limits } from "../../configuration/limits.js";
+import { openSettings } from "../../configuration/live-settings.js";
 import { PasswordFileError, redisCredentials } from "../../configuration/redis-credentials.js";
+import { limitsOf } from "../../configuration/settings.js";
 import type { RedisCredentials } from "../../store/redis/connection/login.js";
 import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
 import { InspectionError } from "../../store/redis/connection/with-client.js";
@@ -50,6 +53,11 @@ export async function withRedisSettings<Result>(
       error instanceof CertificateError;
     throw isUsageError ? new CommandError(EXIT.usage, error.message) : error;
   }
+}
+
+/** Reads the authority's limits from its configuration file, if it has one. */
+export function readLimits({ configurationPath: path }: RedisSettings): Limits {
+  return limitsOf(openSettings({ path, policies: {}, log: silentLog }).current);
 }
 
 function readUrl(url: string | undefined): string {

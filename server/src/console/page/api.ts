@@ -18,7 +18,10 @@ export interface Api {
   revocations: Operation<object, Feed>;
   watchers: Operation<{ target: string } & Paged, Page<WatcherRow> & { total: number }>;
   counts: Operation<{ tenant: string; days: number }, Counts>;
-  audit: Operation<User & Paged & { sessionId: string; maxAgeMs: number }, Page<AuditRow>>;
+  audit: Operation<
+    User & Paged & { sessionId: string; maxAgeMs: number; routine?: boolean | undefined },
+    Page<AuditRow>
+  >;
   incident: Operation<Incident, { effectiveWithinMs: number | undefined }>;
 }
 

@@ -25,15 +25,26 @@ const AGES = [
   [168, "Last 7 days"],
 ] as const;
 
+const ROUTINE = [
+  ["", "Hide"],
+  ["show", "Show"],
+] as const;
+
 /** Searches the audit trail. */
 export function Audit({ params, tenant }: ViewProps): VNode {
-  const { subject = "", session = "", hours = "" } = params;
+  const { subject = "", session = "", hours = "", routine = "" } = params;
   const [searches, setSearches] = useState(0);
-  const filter = { tenant, subject, sessionId: session, maxAgeMs: Number(hours) * 3_600_000 };
+  const filter = {
+    tenant,
+    subject,
+    sessionId: session,
+    maxAgeMs: Number(hours) * 3_600_000,
+    routine: routine !== "",
+  };
   function repeat(): void {
     setSearches(searches + 1);
   }
-  const values = { tenant, subject, session, hours };
+  const values = { tenant, subject, session, hours, routine };
   return (
     <>
       <Filters view="audit" values={values} action="Search" onRepeat={repeat}>
@@ -41,6 +52,7 @@ export function Audit({ params, tenant }: ViewProps): VNode {
         <Field label="User" name="subject" placeholder="All users" />
         <Field label="Session id" name="session" placeholder="All sessions" />
         <Choice label="Period" name="hours" options={AGES} />
+        <Choice label="Updates and anonymous sessions" name="routine" options={ROUTINE} />
       </Filters>
       <Entries key={JSON.stringify([filter, searches])} {...filter} />
     </>
@@ -57,7 +69,9 @@ function Entries(filter: Omit<Api["audit"]["request"], "cursor">): VNode {
         {({ rows, next }) => {
           if (rows.length > 0) return <Table label="Audit trail" rows={rows} columns={COLUMNS} />;
           return next === "" ? (
-            <Empty title={pages.cursor === "" ? "No matching entries" : "No older entries"} />
+            <Empty title={pages.cursor === "" ? "No matching entries" : "No older entries"}>
+              {filter.routine !== true && "Updates and anonymous sessions are hidden."}
+            </Empty>
           ) : (
             <Empty title="No matches in this part of the trail">
               Choose Next to search older entries.

@@ -23,6 +23,9 @@ import { isAddressKey } from "./caller-key.js";
  * limits. Otherwise one subject's rejected attempts could use up its tenant's quota, and one
  * tenant's could use up the quota of a caller that serves many tenants.
  *
+ * Routine calls, which are anonymous creations and updates, have counters of their own. Otherwise a
+ * crawler could use up the quota of logins, and cart writes that of second factors and demotions.
+ *
  * An update, rotation or recovery counts only after it has succeeded. Anyone with a browser can
  * make a service attempt a rotation with a garbage token, and that must not use up the quota of
  * real users.
@@ -66,6 +69,8 @@ interface ChangeAttempt {
   readonly caller: string;
   /** The tenant in the request. If it is empty, only the per-caller limit applies. */
   readonly tenantId: string;
+  /** True for UpdateSession. */
+  readonly isRoutine?: boolean;
 }
 
 /** A well-formed token for which the store returned NOT_FOUND. */
@@ -129,24 +134,32 @@ export class RateLimits {
     if (subject !== "") {
       await this.#consume("createsPerSubjectMax", this.#slotOf(tenantId, subject));
     }
-    await this.#consume("createsPerTenantMax", this.#slotOf(caller, tenantId));
-    await this.#consume("createsPerCallerMax", this.#keyOf(caller));
+    await this.#consume(
+      "createsPerTenantMax",
+      counterOf(this.#slotOf(caller, tenantId), subject === ""),
+    );
+    await this.#consume("createsPerCallerMax", counterOf(this.#keyOf(caller), subject === ""));
   }
 
   /** Rejects with RATE_LIMITED if the quota of changes for this window is used up. */
-  async admitChange({ caller, tenantId }: ChangeAttempt): Promise<void> {
+  async admitChange({ caller, tenantId, isRoutine }: ChangeAttempt): Promise<void> {
     if (tenantId !== "") {
-      await this.#requireQuota("changesPerTenantMax", this.#slotOf(caller, tenantId));
+      await this.#requireQuota(
+        "changesPerTenantMax",
+        counterOf(this.#slotOf(caller, tenantId), isRoutine),
+      );
     }
-    await this.#requireQuota("changesPerCallerMax", this.#keyOf(caller));
+    await this.#requireQuota("changesPerCallerMax", counterOf(this.#keyOf(caller), isRoutine));
   }
 
   /** Counts a change that was made. */
-  async countChange({ caller, tenantId }: ChangeAttempt): Promise<void> {
+  async countChange({ caller, tenantId, isRoutine }: ChangeAttempt): Promise<void> {
     if (tenantId !== "") {
-      await this.#limiters.changesPerTenantMax?.penalty(this.#slotOf(caller, tenantId));
+      await this.#limiters.changesPerTenantMax?.penalty(
+        counterOf(this.#slotOf(caller, tenantId), isRoutine),
+      );
     }
-    await this.#limiters.changesPerCallerMax?.penalty(this.#keyOf(caller));
+    await this.#limiters.changesPerCallerMax?.penalty(counterOf(this.#keyOf(caller), isRoutine));
   }
 
   /** Counts an unknown token, and rejects with RATE_LIMITED if it exceeds a limit. */
@@ -204,6 +217,11 @@ export class RateLimits {
       retryAfterMs: Math.max(1, Math.ceil(msBeforeNext)),
     });
   }
+}
+
+/** Returns the key of a limit's counter. A caller's name contains no space. */
+function counterOf(key: string | number, isRoutine = false): string | number {
+  return isRoutine ? `routine ${key}` : key;
 }
 
 function limiter(settings: RateLimitSettings, name: RateName): RateLimiterMemory | undefined {

@@ -112,10 +112,11 @@ export class LoadShedder {
 
   /**
    * Admits a call, or throws OVERLOADED or RATE_LIMITED. Every admitted call must later call
-   * `leave` with the same weight.
+   * `leave` with the same weight. An anonymous creation is shed with the first class, before logins.
    */
-  enter(path: string, caller: string, weight: number): void {
+  enter(path: string, caller: string, weight: number, isAnonymous = false): void {
     this.requireCapacity(path, caller);
+    if (isAnonymous && this.#level > 0) throw this.shed(path);
     this.#inFlight += 1;
     this.#weight += weight;
     if (this.#limits.callsPerCallerMax > 0) {

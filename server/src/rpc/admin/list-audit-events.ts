@@ -10,21 +10,23 @@ import {
 import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
 import {
   AUDIT_SCAN_MAX,
-  AUDIT_STREAMS,
   type AuditEntry,
   type AuditOffset,
   type AuditQuery,
   type AuditTrail,
+  isRoutine,
+  ROUTINE_STREAMS,
 } from "../../store/audit-trail.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { LIST_AUDIT_RULES } from "../validation/admin-rules.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 
 /*
- * ListAuditEvents merges the three audit streams of each of the 16 partitions, newest first.
+ * ListAuditEvents merges the audit streams of each of the 16 partitions, newest first.
  *
  * Entries are totally ordered by time, then by stream, then by offset in the stream. One cursor
- * therefore marks the end of a page across all streams, and the page token encodes it.
+ * therefore marks the end of a page across all streams, and the page token encodes it. A routine stream
+ * shares its offsets with another, and counts as that one.
  *
  * The store applies the filter, and each read scans a bounded number of entries. The stream that
  * has been read least far back is read next, because no older entry can be returned until it
@@ -40,9 +42,9 @@ const SCAN_MAX = 4_000;
 /** The maximum number of entries per read if there is no filter. */
 const BATCH_MAX = 100;
 
-/** All audit streams, in the order that breaks ties between entries with the same timestamp. */
+/** The audit streams, in the order that breaks ties between entries with the same timestamp. */
 const SOURCES = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
-  AUDIT_STREAMS.map((stream) => ({ partition, stream })),
+  (["audit", "denied", "expired"] as const).map((stream) => ({ partition, stream })),
 )
   .flat()
   // Expiry streams come last, so that page tokens from older servers without them stay valid.
@@ -76,9 +78,11 @@ export async function listAuditEvents(
   const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const start = parsePageToken(request.pageToken);
   let scans = scansOf(request);
-  const scanLimit = isFiltered(request)
-    ? Math.min(AUDIT_SCAN_MAX, Math.floor(SCAN_MAX / scans.length))
-    : Math.min(BATCH_MAX, pageSize + 1);
+  // No entry can be listed until every stream has been read once.
+  const scanLimit = Math.min(
+    Math.floor(SCAN_MAX / scans.length),
+    isFiltered(request) ? AUDIT_SCAN_MAX : Math.min(BATCH_MAX, pageSize + 1),
+  );
   const query = {
     filter: request,
     sinceMs: request.since === undefined ? 0 : floorMillis(request.since),
@@ -99,7 +103,10 @@ export async function listAuditEvents(
     const page = await trail.read({ ...query, partition, stream, before: end });
     const { entries, through, scanned } = page;
     scannedTotal += scanned;
-    listed.push(...entries.map((entry) => ({ ...entry.offset, source, entry })));
+    // Earlier releases write routine entries to the other streams.
+    const omitsRoutine = request.excludeRoutine === true && stream !== "denied";
+    const wanted = omitsRoutine ? entries.filter((entry) => !isRoutine(entry)) : entries;
+    listed.push(...wanted.map((entry) => ({ ...entry.offset, source, entry })));
     scans = through === undefined ? others : [...others, { ...next, end: { ...through, source } }];
   }
 }
@@ -112,14 +119,21 @@ function isFiltered({ tenantId, subject, sessionId }: ListAuditEventsRequest): b
  * Lists the streams that can contain matches. The changes of a session or subject are all in one
  * partition. Denials are stored in their caller's partition and have no subject.
  */
-function scansOf({ tenantId, subject, sessionId }: ListAuditEventsRequest): readonly StreamScan[] {
+function scansOf(request: ListAuditEventsRequest): readonly StreamScan[] {
+  const { tenantId, subject, sessionId, excludeRoutine = false, excludeDenied = false } = request;
   const partitions = [
     ...(sessionId === "" ? [] : [partitionOf(sessionId)]),
     ...(tenantId === "" || subject === "" ? [] : [subjectPartition(tenantId, subject)]),
   ];
   return SOURCES.filter(({ partition, stream }) =>
-    stream === "denied" ? subject === "" : partitions.every((only) => only === partition),
-  ).map((at) => ({ ...at, end: undefined }));
+    stream === "denied"
+      ? subject === "" && !excludeDenied
+      : partitions.every((only) => only === partition),
+  ).flatMap(({ stream, ...at }) => {
+    const streams =
+      stream === "denied" || excludeRoutine ? [stream] : [stream, ROUTINE_STREAMS[stream]];
+    return streams.map((each) => ({ ...at, stream: each, end: undefined }));
+  });
 }
 
 /** Orders streams for reading: unread ones first, then the one read least far back. */

@@ -1,3 +1,5 @@
+import { type CreateSessionRequest, SessionServiceService } from "@coatcheck/proto";
+
 import type { Caller } from "../../configuration/callers/caller.js";
 import type { ConnectionClaims } from "../../overload/limits/connection-claims.js";
 import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
@@ -77,7 +79,10 @@ export class AdmissionControl {
   /** Checks the load and returns the call's weight, which counts until `releaseCapacity`. */
   acquireCapacity(methodPath: string, request: unknown, callerKey: string): number {
     const weight = callWeight(methodPath, request);
-    this.#shedder.enter(methodPath, callerKey, weight);
+    const isAnonymous =
+      methodPath === SessionServiceService.createSession.path &&
+      (request as Partial<CreateSessionRequest> | undefined)?.subject === "";
+    this.#shedder.enter(methodPath, callerKey, weight, isAnonymous);
     return weight;
   }
 

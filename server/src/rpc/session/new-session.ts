@@ -18,6 +18,7 @@ import {
 } from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
+import { anonymousShare } from "../../store/memory-order.js";
 import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { internalError, RpcError } from "../wire/status.js";
@@ -84,7 +85,7 @@ export async function storeNewSession(
     claim: session.claim,
     recovers: session.recovers,
     imported: session.imported,
-    tenantSessionsMax: context.tenantRules(data.tenantId)?.maxLiveSessions,
+    tenantSessionsMax: tenantSessionsMax(context, data),
     eventId: randomBase62(22),
     audit: session.audit,
   };
@@ -92,6 +93,15 @@ export async function storeNewSession(
   return await context.loginMarkers.admit(loginMarker, command, (checkedThrough) =>
     context.store.create({ ...command, checkedThrough }, () => call.isAwaited()),
   );
+}
+
+/** Returns the tenant's limit on live sessions, of which anonymous sessions leave a part to logins. */
+function tenantSessionsMax(
+  context: SessionContext,
+  { tenantId, subject }: NewSession["data"],
+): number | undefined {
+  const max = context.tenantRules(tenantId)?.maxLiveSessions;
+  return max !== undefined && subject === "" ? anonymousShare(max) : max;
 }
 
 /** Throws if the attributes or private attributes of a creation break a rule of its policy. */
@@ -148,8 +158,8 @@ export function refuseUnlessCreated(outcome: CreateResult): Created {
     case "tenant-full":
       throw new RpcError(
         "TENANT_LIMIT_REACHED",
-        "The tenant has reached its max_live_sessions; retry after some sessions end, or " +
-          "raise the limit",
+        "The tenant has reached its max_live_sessions, or 90 % of it for an anonymous session; " +
+          "retry after some sessions end, or raise the limit",
       );
     // Only a recovery gets this result, because `LoginMarkers` handles it for a login.
     case "outdated":

@@ -64,7 +64,7 @@ export async function updateSession(
   // Normalize the two id fields, so that a retry matches whichever one it uses.
   const sessionId = input.sessionId === "" ? input.ownedSessionId : input.sessionId;
   const request = { ...input, sessionId };
-  const attempt = { caller: call.callerKey, tenantId: request.tenantId };
+  const attempt = { caller: call.callerKey, tenantId: request.tenantId, isRoutine: true };
   await context.rateLimits.admitChange(attempt);
   const response = await changeSession(context, request, call);
   await context.rateLimits.countChange(attempt);

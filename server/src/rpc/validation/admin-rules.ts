@@ -74,6 +74,8 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: AUDIT_PAGE_MAX })],
   // The handler validates the page token when it parses it.
   pageToken: [],
+  excludeRoutine: [],
+  excludeDenied: [],
   maxAge: [
     duration("max_age", (m) => m.maxAge),
     mustBe("max_age", "unset if since is set", (m) => {

@@ -153,8 +153,9 @@ function fromStore(error: unknown): RpcError | undefined {
   if (error instanceof StoreFullError) {
     return new RpcError(
       "STORE_FULL",
-      "The session store is full; nothing was applied. Retry after sessions expire or " +
-        "capacity is added",
+      "The session store is full; nothing was applied. History is evicted first, so if this " +
+        "lasts, sessions or other keys fill it; coatcheck doctor shows which. Redis refuses " +
+        "anonymous sessions from 80 % of maxmemory, and logins from 85 %",
     );
   }
   if (error instanceof StoreBehindError) {

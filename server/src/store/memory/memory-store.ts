@@ -18,6 +18,7 @@ import {
 } from "../audit-trail.js";
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
+import { anonymousShare } from "../memory-order.js";
 import {
   LOG_RETENTION_MS,
   NotificationListeners,
@@ -146,7 +147,7 @@ class InProcessStore implements MemoryStore {
           logRetention,
           logRetentionMs,
           requestsMax,
-          audit: { length: this.#options.auditLength, retentionMs: this.#options.auditRetentionMs },
+          audit: this.#options,
           onAppend: (changed) => {
             this.#notify(changed);
           },
@@ -321,7 +322,8 @@ class InProcessStore implements MemoryStore {
 
   #create(command: CreateCommand, progress?: CreateProgress): CreateStep<CreateProgress> {
     const sessions = this.#partitions.reduce((sum, { records }) => sum + records.size, 0);
-    if (sessions >= this.#options.sessionsMax) {
+    const { sessionsMax } = this.#options;
+    if (sessions >= (command.subject === "" ? anonymousShare(sessionsMax) : sessionsMax)) {
       throw new StoreFullError(
         `Cannot create a session: the memory store is full with ${sessions} sessions. Raise ` +
           "memory_sessions_max, or use Redis",

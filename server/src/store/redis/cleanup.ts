@@ -8,16 +8,12 @@ const AUDIT_BATCH = 100;
 /** The maximum number of catch-up steps per round and partition, so that none is starved. */
 const AUDIT_BATCHES_MAX = 200;
 
-/** How long audit entries and revocation events are kept, in ms. */
-export interface Retentions {
-  readonly auditRetentionMs: number;
-  readonly logRetentionMs: number;
-}
-
 /** The most sessions that one step checks, and the most entries that it deletes per audit trail. */
-interface ReapStep extends Retentions {
+interface ReapStep {
   readonly limit: number;
   readonly auditLimit: number;
+  /** How long revocation events are kept. */
+  readonly logRetentionMs: number;
 }
 
 /** Deletes records, audit entries and revocation events whose retention period has ended. */
@@ -34,7 +30,7 @@ export async function reapSessions(
       JSON.stringify({
         limit: step.limit,
         audit_limit: step.auditLimit,
-        audit_retention: step.auditRetentionMs,
+        audit_retention: runner.auditRetentionMs,
         audit_max: runner.auditLength,
         log_retention: step.logRetentionMs,
       }),
@@ -50,9 +46,9 @@ export async function reapSessions(
 export async function catchUpOnAudit(
   runner: ScriptRunner,
   partition: number,
-  retentions: Retentions,
+  logRetentionMs: number,
 ): Promise<void> {
-  const step = { ...retentions, limit: 0, auditLimit: AUDIT_BATCH };
+  const step = { logRetentionMs, limit: 0, auditLimit: AUDIT_BATCH };
   for (let steps = 0; steps < AUDIT_BATCHES_MAX; steps += 1) {
     if ((await reapSessions(runner, partition, step)) < AUDIT_BATCH) return;
   }

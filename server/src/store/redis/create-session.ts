@@ -1,5 +1,6 @@
 import { keyDigest, partitionOf, partitionShare } from "../../session/partition.js";
 import type { BindingMode, SessionPolicy } from "../../session/policy.js";
+import type { AuditLimits } from "../audit-trail.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.js";
 import type { SessionStore } from "../session-store.js";
@@ -24,7 +25,7 @@ export function createBatchingCreator(
   const runStep = batchMutations<StepCommand, CreateStep<unknown>>(runner, {
     script: "create_session",
     attempt: "create a session",
-    encode: (command, attach) => encodeCreate(command, runner.auditLength, attach),
+    encode: (command, attach) => encodeCreate(command, runner, attach),
     decode: (reply, command) => {
       const step = decodeStep(reply, command);
       if (step.kind === "created") held.hold(step.record, step.revision.generation);
@@ -95,7 +96,11 @@ function toCreated(reply: ReplyList): CreateResult {
 }
 
 /** Encodes one step of a creation as the array that `create_session.lua` reads by position. */
-export function encodeCreate(command: StepCommand, auditLength: number, attach: Attach): unknown[] {
+export function encodeCreate(
+  command: StepCommand,
+  { auditLength, auditRetentionMs }: AuditLimits,
+  attach: Attach,
+): unknown[] {
   const { tenantId, subject, policy, request, audit } = command;
   return [
     partitionOf(command.sessionId),
@@ -122,15 +127,16 @@ export function encodeCreate(command: StepCommand, auditLength: number, attach: 
     audit?.method ?? false,
     audit?.caller ?? false,
     audit?.origin ?? false,
-    encodeOptionalValues(command),
+    encodeOptionalValues(command, auditRetentionMs),
     ...encodeFields(command),
   ];
 }
 
 /** Encodes the values that most creations do not have. */
-function encodeOptionalValues(command: StepCommand): object {
+function encodeOptionalValues(command: StepCommand, auditRetentionMs: number): object {
   const { tenantId, subject, policy, tenantSessionsMax, imported, recovers } = command;
   return {
+    audit_retention: subject === "" ? auditRetentionMs : undefined,
     progress: command.progress,
     label: command.labelDigest,
     claim: command.claim,

@@ -16,13 +16,7 @@ import type { PartitionSize, StoreHealth } from "../store-metrics.js";
 import type { Replication, Store, StoreOptions } from "../store.js";
 import { measurePartitions, readStatistics, setIncident } from "./admin.js";
 import { createAuditTrail, exportArchive } from "./audit.js";
-import {
-  catchUpOnAudit,
-  eraseSession,
-  reapSessions,
-  type Retentions,
-  sweepSessions,
-} from "./cleanup.js";
+import { catchUpOnAudit, eraseSession, reapSessions, sweepSessions } from "./cleanup.js";
 import { AvailabilityLog } from "./connection/availability-log.js";
 import { createPlainClient, sentinelsOf } from "./connection/create-client.js";
 import { failureReason } from "./connection/failure-reason.js";
@@ -38,6 +32,7 @@ import { indexProvider, upsertImportMapping } from "./external-ids.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
 import { HeldRecords } from "./held-records.js";
+import { HistoryTrimmer } from "./history/history-trimmer.js";
 import {
   findSessions,
   hasRequest,
@@ -136,6 +131,7 @@ class RedisStore implements Store {
   readonly #senderTag = createSenderTag();
   readonly #sweeper: RevocationSweeper;
   readonly #held: HeldRecords;
+  readonly #trimmer: HistoryTrimmer;
   #reapedInRound = 0;
   #reapTimer: Timer | undefined;
   #hasStarted = false;
@@ -165,6 +161,7 @@ class RedisStore implements Store {
       senderTag: pubSub ? this.#senderTag : undefined,
       meter: command === undefined ? undefined : { clock: systemClock, command },
       auditLength: options.auditLength ?? AUDIT_LENGTH,
+      auditRetentionMs: options.auditRetentionMs ?? AUDIT_RETENTION_MS,
       partitionState: this.#repair.state,
       states: this.#state,
       onDenied: this.#checkPermissions,
@@ -204,6 +201,7 @@ class RedisStore implements Store {
     // Without a listener, the driver would print errors. The other connections already log the same
     // failures.
     this.#subscriber?.on("error", ignore);
+    this.#trimmer = new HistoryTrimmer({ runner: this.#connections.calls, clock, log });
     this.sessions = this.#createSessions();
     this.#sweeper = new RevocationSweeper({
       clock: options.clock,
@@ -254,6 +252,7 @@ class RedisStore implements Store {
       ...this.#connections.health(),
       unavailableMs: this.#log.storeUnavailableMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
       failedChecks: isBlocking ? [...failed, "permissions"] : [...failed],
+      historyShortfall: this.#trimmer.shortfall,
     };
   }
 
@@ -312,9 +311,9 @@ class RedisStore implements Store {
 
   #createSessions(): SessionStore {
     const { calls: runner, revocations } = this.#connections;
-    const held = this.#held;
+    const [held, trimmer] = [this.#held, this.#trimmer];
     return {
-      create: createBatchingCreator(runner, held),
+      create: trimmer.makingRoom(createBatchingCreator(runner, held)),
       validate: createBatchingValidator(runner),
       touch: (partition, touches, tenantIds) =>
         touchSessions(runner, { partition, touches, tenantIds }),
@@ -327,7 +326,7 @@ class RedisStore implements Store {
       },
       held: (sessionId) => held.get(sessionId),
       hasRequest: (partition, key) => hasRequest(revocations, partition, key),
-      upsertImportMapping: (command) => upsertImportMapping(runner, command),
+      upsertImportMapping: trimmer.makingRoom((command) => upsertImportMapping(runner, command)),
       indexProvider: (command) =>
         indexProvider(command.step === "logout" ? revocations : runner, command),
       list: (query) => listSessions(runner, query),
@@ -338,10 +337,10 @@ class RedisStore implements Store {
         held.forget(sessionId);
         return eraseSession(runner, sessionId);
       },
-      update: createBatchingUpdater(runner, held),
+      update: trimmer.makingRoom(createBatchingUpdater(runner, held)),
       announceChange: (command) => announceChange(runner, command),
       rewrite: (command) => rewriteSession(runner, command),
-      rotate: (command) => rotateSession(runner, command),
+      rotate: trimmer.makingRoom((command) => rotateSession(runner, command)),
       replace: (command) => replaceSession(runner, command),
       revoke: createBatchingRevoker(revocations, held),
       revokeScope: async (command) => {
@@ -352,14 +351,16 @@ class RedisStore implements Store {
       revokeDevice: (command) => revokeDevice(runner, command),
       sweep: (partition, pauseMs) => sweepSessions(runner, partition, pauseMs),
       reap: (partition, limit) =>
-        reapSessions(runner, partition, { ...this.#retentions(), limit, auditLimit: limit }),
+        reapSessions(runner, partition, {
+          logRetentionMs: this.#logRetentionMs,
+          limit,
+          auditLimit: limit,
+        }),
     };
   }
 
-  #retentions(): Retentions {
-    const { auditRetentionMs = AUDIT_RETENTION_MS, logRetentionMs = LOG_RETENTION_MS } =
-      this.#options;
-    return { auditRetentionMs, logRetentionMs };
+  get #logRetentionMs(): number {
+    return this.#options.logRetentionMs ?? LOG_RETENTION_MS;
   }
 
   /**
@@ -418,6 +419,7 @@ class RedisStore implements Store {
       else await round;
     }
     await Promise.all(rounds);
+    await this.#trimmer.trim();
   }
 
   async #reapPartition(partition: number): Promise<void> {
@@ -427,7 +429,7 @@ class RedisStore implements Store {
       return reaped;
     };
     if (await reapRound({ reap }, partition)) {
-      await catchUpOnAudit(this.#connections.calls, partition, this.#retentions());
+      await catchUpOnAudit(this.#connections.calls, partition, this.#logRetentionMs);
     }
   }
 }

@@ -77,7 +77,8 @@ export function describeExpiries(test: ContractCase): void {
       "expiry entries do not evict the audit entries of session changes",
       async (world) => {
         await world.create({ audit });
-        for (let made = 0; made < 5; made += 1) await world.create({ subject: "", policy: FINAL });
+        for (let made = 0; made < 5; made += 1)
+          await world.create({ subject: `u${made}`, policy: FINAL });
 
         await world.reapAt(1_000);
 

@@ -8,19 +8,20 @@ const DAY_MS = 86_400_000;
 
 /** Tests fair eviction: a caller that floods the audit trail evicts only its own entries (S-45). */
 export function describeAuditShares(test: ContractCase): void {
-  describe("a full audit trail", () => {
-    describeShares(test);
+  describe.each(["audit", "routine"] as const)("a full %s trail", (stream) => {
+    describeShares(test, stream);
   });
 }
 
-function describeShares(test: ContractCase): void {
+function describeShares(test: ContractCase, stream: AuditStream): void {
   const LENGTH = { auditLength: 12 };
 
   /** Creates `count` audited sessions as one caller in one tenant. */
   async function change(world: World, owner: Partial<Owner>, count: number): Promise<void> {
     const { caller = "identity", tenantId = TENANT } = owner;
     for (let index = 0; index < count; index += 1) {
-      await world.create({ subject: "", tenantId, audit: { ...AUDIT, caller } });
+      const subject = stream === "routine" ? "" : `u${index}`;
+      await world.create({ subject, tenantId, audit: { ...AUDIT, caller } });
     }
   }
 
@@ -30,7 +31,7 @@ function describeShares(test: ContractCase): void {
       await change(world, { caller: "quiet" }, 3);
       await change(world, { caller: "loud" }, 40);
 
-      expect(await ownersIn(world, "audit")).toEqual({ "quiet/acme": 3, "loud/acme": 9 });
+      expect(await ownersIn(world, stream)).toEqual({ "quiet/acme": 3, "loud/acme": 9 });
     },
     LENGTH,
   );
@@ -41,7 +42,7 @@ function describeShares(test: ContractCase): void {
       await change(world, { tenantId: "globex" }, 3);
       await change(world, { tenantId: "acme" }, 40);
 
-      expect(await ownersIn(world, "audit")).toEqual({ "identity/globex": 3, "identity/acme": 9 });
+      expect(await ownersIn(world, stream)).toEqual({ "identity/globex": 3, "identity/acme": 9 });
     },
     LENGTH,
   );
@@ -54,7 +55,7 @@ function describeShares(test: ContractCase): void {
         await change(world, { caller: "loud", tenantId: `tenant-${index}` }, 1);
       }
 
-      const left = await ownersIn(world, "audit");
+      const left = await ownersIn(world, stream);
       expect(left).toMatchObject({ "quiet/acme": 4, "loud/tenant-29": 1 });
       expect(Object.keys(left)).toHaveLength(9);
     },
@@ -76,10 +77,10 @@ function describeShares(test: ContractCase): void {
     "a new caller's audit entry evicts the oldest entry of the caller that has the most",
     async (world) => {
       await change(world, { caller: "loud" }, 12);
-      const [newest, ...older] = await readTrail(world);
+      const [newest, ...older] = await readTrail(world, stream);
       await change(world, { caller: "new" }, 1);
 
-      const left = await readTrail(world);
+      const left = await readTrail(world, stream);
       expect(left.map(({ caller }) => caller)).toEqual(["new", ...Array<string>(11).fill("loud")]);
       expect(left.slice(1)).toEqual([newest, ...older.slice(0, -1)]);
     },
@@ -94,7 +95,7 @@ function describeShares(test: ContractCase): void {
       await change(world, { caller: "early" }, 3);
       await change(world, { caller: "loud" }, 20);
 
-      expect(await ownersIn(world, "audit")).toEqual({ "early/acme": 3, "loud/acme": 9 });
+      expect(await ownersIn(world, stream)).toEqual({ "early/acme": 3, "loud/acme": 9 });
     },
     { ...LENGTH, auditRetentionMs: DAY_MS },
   );

@@ -68,7 +68,7 @@ function describeChanges(test: ContractCase): void {
   test("the creation of an anonymous session is audited with an empty subject", async (world) => {
     await world.create({ subject: "", audit: AUDIT });
 
-    expect(await readTrail(world)).toMatchObject([{ tenantId: TENANT, subject: "" }]);
+    expect(await readTrail(world, "routine")).toMatchObject([{ tenantId: TENANT, subject: "" }]);
   });
 
   test("a revocation is audited with its reason, initiator, admin note and log revision", async (world) => {
@@ -121,7 +121,9 @@ function describeChanges(test: ContractCase): void {
       audit: AUDIT,
     });
 
-    expect(await readTrail(world)).toMatchObject([{ eventId: "replace", reason: "replaced" }]);
+    expect(await readTrail(world, "routine")).toMatchObject([
+      { eventId: "replace", reason: "replaced" },
+    ]);
   });
 
   test("revoking a subject, a tenant or all sessions writes one audit entry that names the scope", async (world) => {

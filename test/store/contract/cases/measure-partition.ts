@@ -46,10 +46,12 @@ export function describeMeasure(test: ContractCase): void {
           { stream: "audit", ...empty },
           { stream: "denied", ...empty },
           { stream: "expired", ...empty },
+          { stream: "routine", ...empty },
+          { stream: "routine_expired", ...empty },
         ]);
         for (const at of [0, 1_000, 2_000, 3_000]) {
           await world.setTime(at);
-          await world.create({ subject: "", audit: AUDIT });
+          await world.create({ subject: `u${at}`, audit: AUDIT });
         }
 
         expect((await measurePartition(world)).audit[0]).toEqual({

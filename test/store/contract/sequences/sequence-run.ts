@@ -4,6 +4,7 @@ import type { InitiatingEntity, RevocationReason } from "#server/session/outcome
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
 import type { Revision } from "#server/session/revision.js";
 import { mintSessionId } from "#server/session/token.js";
+import { AUDIT_STREAMS } from "#server/store/audit-trail.js";
 import type { IdempotentRequest, Precondition } from "#server/store/commands/common.js";
 import type { ListCursor, SessionFilter } from "#server/store/commands/read-sessions.js";
 import type { RevocationCause, RevocationScope } from "#server/store/commands/revoke-sessions.js";
@@ -244,7 +245,7 @@ export class SequenceRun {
       case "read-audit":
         return await audit.read({
           partition: PARTITION,
-          stream: pick(["audit", "audit", "denied", "expired"], step.variant),
+          stream: pick(["audit", ...AUDIT_STREAMS], step.variant),
           before: undefined,
           limit: pick([1, 10, 1_000], step.time),
         });

@@ -265,7 +265,18 @@ export interface ListAuditEventsRequest {
    * Returns only events no older than this. It cannot be combined with `since`, and does not depend
    * on the caller's clock.
    */
-  maxAge?: Duration | undefined;
+  maxAge?:
+    | Duration
+    | undefined;
+  /**
+   * Leaves out routine history: UpdateSession events, and the changes and expiries of sessions
+   * without a subject. An older authority ignores this field.
+   */
+  excludeRoutine?:
+    | boolean
+    | undefined;
+  /** Leaves out denied calls and failed binding checks. An older authority ignores this field. */
+  excludeDenied?: boolean | undefined;
 }
 
 /** A page of the audit trail. */
@@ -1826,7 +1837,17 @@ export const OutcomeCount: MessageFns<OutcomeCount> = {
 };
 
 function createBaseListAuditEventsRequest(): ListAuditEventsRequest {
-  return { tenantId: "", subject: "", sessionId: "", since: undefined, pageSize: 0, pageToken: "", maxAge: undefined };
+  return {
+    tenantId: "",
+    subject: "",
+    sessionId: "",
+    since: undefined,
+    pageSize: 0,
+    pageToken: "",
+    maxAge: undefined,
+    excludeRoutine: undefined,
+    excludeDenied: undefined,
+  };
 }
 
 export const ListAuditEventsRequest: MessageFns<ListAuditEventsRequest> = {
@@ -1851,6 +1872,12 @@ export const ListAuditEventsRequest: MessageFns<ListAuditEventsRequest> = {
     }
     if (message.maxAge !== undefined) {
       Duration.encode(message.maxAge, writer.uint32(58).fork()).join();
+    }
+    if (message.excludeRoutine !== undefined) {
+      writer.uint32(64).bool(message.excludeRoutine);
+    }
+    if (message.excludeDenied !== undefined) {
+      writer.uint32(72).bool(message.excludeDenied);
     }
     return writer;
   },
@@ -1924,6 +1951,22 @@ export const ListAuditEventsRequest: MessageFns<ListAuditEventsRequest> = {
             message.maxAge = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.excludeRoutine = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.excludeDenied = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1952,6 +1995,8 @@ export const ListAuditEventsRequest: MessageFns<ListAuditEventsRequest> = {
     message.maxAge = (object.maxAge !== undefined && object.maxAge !== null)
       ? Duration.fromPartial(object.maxAge)
       : undefined;
+    message.excludeRoutine = object.excludeRoutine ?? undefined;
+    message.excludeDenied = object.excludeDenied ?? undefined;
     return message;
   },
 };

@@ -21,9 +21,15 @@ export class AuditExport {
     return this.#missed;
   }
 
-  /** Counts a dropped entry as missed if an exporter has run but has not exported that entry. */
-  recordDrop({ offset }: AuditEntry): void {
-    if (this.#exported !== undefined && encodeOffset(offset) > this.#exported) this.#missed += 1;
+  /** True if an exporter has ever read the stream. */
+  get hasRun(): boolean {
+    return this.#exported !== undefined;
+  }
+
+  /** Counts a dropped entry as missed if an exporter has run or is expected, but lacks the entry. */
+  recordDrop({ offset }: AuditEntry, isExpected: boolean): void {
+    if ((this.hasRun || isExpected) && encodeOffset(offset) > (this.#exported ?? 0))
+      this.#missed += 1;
   }
 
   /**

@@ -1,5 +1,6 @@
 import type { ArchiveBatch, ArchiveStep } from "../../archive.js";
 import type { SessionRecord } from "../../commands/session-record.js";
+import { anonymousShare } from "../../memory-order.js";
 
 /**
  * The ended sessions of one partition that are waiting to be written to the archive.
@@ -22,9 +23,10 @@ export class MemoryArchive {
    * Queues an ended session if the archive is enabled. If the queue is full, counts the session as
    * missed.
    */
-  add(record: SessionRecord): void {
+  add(record: SessionRecord, isAnonymous: boolean): void {
     if (this.#waitingMax === undefined) return;
-    if (this.size >= this.#waitingMax) this.#missed += 1;
+    if (this.size >= (isAnonymous ? anonymousShare(this.#waitingMax) : this.#waitingMax))
+      this.#missed += 1;
     else this.#waiting.set(record.sessionId, record);
   }
 

@@ -5,6 +5,7 @@ import {
   AUDIT_STREAMS,
   type AuditEntry,
   type AuditFilter,
+  type AuditLimits,
   type AuditOffset,
   type AuditPage,
   type AuditQuery,
@@ -16,7 +17,9 @@ import {
   type ExpiryRead,
   type ExportBatch,
   type ExportStep,
+  isRoutine,
   ownerOf,
+  ROUTINE_STREAMS,
 } from "../../audit-trail.js";
 import type { AuditOrigin } from "../../commands/common.js";
 import type { AuditSize } from "../../store-metrics.js";
@@ -25,12 +28,6 @@ import { AuditShares } from "./audit-shares.js";
 
 /** An audit entry that has no offset yet. Omitted fields get empty values. */
 export type NewAuditEntry = Partial<Omit<AuditEntry, "offset">> & AuditOrigin;
-
-/** The maximum length and the retention period of each audit stream. */
-export interface AuditLimits {
-  readonly length: number;
-  readonly retentionMs: number;
-}
 
 /** An audit entry with its owner's key, which is cached because computing it needs a hash. */
 interface StoredEntry {
@@ -45,8 +42,10 @@ export class MemoryAudit {
   readonly #exports = forEachStream(() => new AuditExport());
   readonly #evicted = forEachStream(() => 0);
   readonly #limits: AuditLimits;
-  /** The number of all expiries, the number of their removed entries, and the newest offset. */
-  readonly #expiries = { total: 0, traced: 0, newest: 0 };
+  /** The newest offset of each stream and its routine stream. */
+  readonly #newest = { audit: 0, denied: 0, expired: 0 };
+  /** The number of all expiries, and the number of their removed entries. */
+  readonly #expiries = { total: 0, traced: 0 };
   /** The offset of each owner's latest removed expiry. */
   readonly #evictedOwners = new Map<string, number>();
 
@@ -58,25 +57,25 @@ export class MemoryAudit {
    * Appends an entry, at an offset after that of the previous entry. If the stream is full, it
    * first evicts the oldest entry of the owner that `AuditShares` selects.
    */
-  append(stream: AuditStream, entry: NewAuditEntry, nowMs: number): void {
-    if (stream === "expired") this.#expiries.total += 1;
-    if (this.#limits.length === 0) return;
-    const entries = this.#streams[stream];
-    const newest = entries.at(-1)?.entry.offset;
+  append(kind: "audit" | "denied" | "expired", entry: NewAuditEntry, nowMs: number): void {
+    if (kind === "expired") this.#expiries.total += 1;
+    if (this.#limits.auditLength === 0) return;
     const offset = Math.max(
       encodeOffset({ atMs: Math.floor(nowMs), order: 0 }),
-      newest === undefined ? 0 : encodeOffset(newest) + 1,
+      this.#newest[kind] + 1,
     );
-    if (entries.length >= this.#limits.length) {
+    const added = { ...EMPTY, ...entry, offset: decodeOffset(offset) };
+    const stream = kind !== "denied" && isRoutine(added) ? ROUTINE_STREAMS[kind] : kind;
+    const entries = this.#streams[stream];
+    if (entries.length >= this.#limits.auditLength) {
       const owner = this.#shares[stream].largestOwner;
       const position = entries.findIndex((stored) => stored.owner === owner);
       this.#remove(stream, position, 1);
       this.#evicted[stream] += 1;
     }
-    const added = { ...EMPTY, ...entry, offset: decodeOffset(offset) };
     entries.push({ owner: ownerOf(added), entry: added });
     this.#shares[stream].count(added, 1);
-    if (stream === "expired") this.#expiries.newest = offset;
+    this.#newest[kind] = offset;
   }
 
   /** Reads entries that match, newest first. */
@@ -103,17 +102,21 @@ export class MemoryAudit {
 
   /** Reads the expiries after an offset, oldest first. */
   readExpiries(query: ExpiryQuery, generation: number): ExpiryRead {
-    const entries = this.#streams.expired;
-    const { total, traced, newest } = this.#expiries;
-    const after = Math.min(query.after ?? newest, newest);
-    const first = countBefore(entries, decodeOffset(after + 1));
+    const { total, traced } = this.#expiries;
+    const after = Math.min(query.after ?? this.#newest.expired, this.#newest.expired);
+    const found: AuditEntry[] = [];
+    let [passed, untraced] = [total, total - traced];
+    for (const entries of [this.#streams.expired, this.#streams.routine_expired]) {
+      const first = countBefore(entries, decodeOffset(after + 1));
+      found.push(...entries.slice(first, first + query.limit).map(({ entry }) => entry));
+      passed -= entries.length - first;
+      untraced -= entries.length;
+    }
+    found.sort((one, other) => encodeOffset(one.offset) - encodeOffset(other.offset));
     return {
-      generation,
-      after,
-      entries: entries.slice(first, first + query.limit).map(({ entry }) => entry),
-      passed: total - (entries.length - first),
+      ...{ generation, after, passed, untraced },
+      entries: found.slice(0, query.limit),
       evictedOwners: [...this.#evictedOwners].flatMap(([owner, at]) => (at > after ? [owner] : [])),
-      untraced: total - entries.length - traced,
     };
   }
 
@@ -144,13 +147,13 @@ export class MemoryAudit {
    * largest number dropped from one stream.
    */
   trim(nowMs: number, limit: number): number {
-    const oldest = { atMs: nowMs - this.#limits.retentionMs, order: 0 };
+    const oldest = { atMs: nowMs - this.#limits.auditRetentionMs, order: 0 };
     const dropped = AUDIT_STREAMS.map((stream) => {
       const expired = Math.min(limit, countBefore(this.#streams[stream], oldest));
       this.#remove(stream, 0, expired);
       return expired;
     });
-    if (this.#streams.expired.length === 0) {
+    if (this.#streams.expired.length + this.#streams.routine_expired.length === 0) {
       this.#expiries.traced = 0;
       this.#evictedOwners.clear();
     }
@@ -160,8 +163,11 @@ export class MemoryAudit {
   #remove(stream: AuditStream, position: number, count: number): void {
     for (const { owner, entry } of this.#streams[stream].splice(position, count)) {
       this.#shares[stream].count(entry, -1);
-      this.#exports[stream].recordDrop(entry);
-      if (stream === "expired") this.#traceEviction(owner, encodeOffset(entry.offset));
+      this.#exports[stream].recordDrop(
+        entry,
+        stream.startsWith("routine") && this.#exports.audit.hasRun,
+      );
+      if (stream.endsWith("expired")) this.#traceEviction(owner, encodeOffset(entry.offset));
     }
   }
 
@@ -175,7 +181,13 @@ export class MemoryAudit {
 }
 
 function forEachStream<Value>(make: () => Value): Record<AuditStream, Value> {
-  return { audit: make(), denied: make(), expired: make() };
+  return {
+    audit: make(),
+    denied: make(),
+    expired: make(),
+    routine: make(),
+    routine_expired: make(),
+  };
 }
 
 const EMPTY: Omit<AuditEntry, "offset"> = {

@@ -3,13 +3,14 @@ import type { SessionEnd } from "../../../session/outcome.js";
 import type { Revision } from "../../../session/revision.js";
 import { findExpiry, nextDeadlineMs } from "../../../session/rules/liveness.js";
 import { findToken } from "../../../session/rules/token-slots.js";
+import type { AuditLimits } from "../../audit-trail.js";
 import type { AuditOrigin } from "../../commands/common.js";
 import type { SessionRecord } from "../../commands/session-record.js";
 import type { AnnounceCommand } from "../../commands/update-session.js";
 import type { IncidentMode } from "../../incident.js";
 import { TimeFloor } from "../../time-floor.js";
 import { MemoryArchive } from "../audit/memory-archive.js";
-import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../audit/memory-audit.js";
+import { MemoryAudit, type NewAuditEntry } from "../audit/memory-audit.js";
 import { CutoffTable } from "./cutoff-table.js";
 import { ExpiringMap } from "./expiring-map.js";
 import { IdempotencyRecords } from "./idempotency-records.js";
@@ -324,7 +325,10 @@ export class MemoryPartition {
     const nowMs = this.now();
     this.counts.remove(record.tenantKey, this.cutoffs.isEndedByTenantCutoff(record, record));
     this.statistics.countEnd(record, ended, nowMs);
-    this.archive.add(toSessionRecord(record, { ...ended, kind: "dead" }, nowMs));
+    this.archive.add(
+      toSessionRecord(record, { ...ended, kind: "dead" }, nowMs),
+      record.subject === "",
+    );
     if (ended.revision !== undefined) return;
     const reasonAdmin = ended.outcome === "expired-idle" ? "EXPIRED_IDLE" : "EXPIRED_ABSOLUTE";
     const entry = { eventId: `${record.sessionId}.expiry`, ...ownerOf(record), reasonAdmin };

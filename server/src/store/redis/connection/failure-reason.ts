@@ -61,11 +61,16 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   NOT_SENTINEL: "an address in the Redis URL is not a Sentinel. Check its port",
   NO_PRIMARY: "the Sentinels do not know the primary that the Redis URL names. Check that name",
   NO_SENTINEL: "none of the Sentinels in the Redis URL can be reached",
-  OOM: "Redis has reached its memory limit and rejects new data. Raise maxmemory",
+  OOM:
+    "Redis is at or near its memory limit and rejects new data. History is evicted first, so if " +
+    "this lasts, sessions or other keys fill it. See coatcheck doctor, and raise maxmemory",
   PROTOCOL: "the server is not Redis, or it requires TLS. Check the port, or use rediss://",
   READONLY:
     "this Redis node is a read-only replica. Unless a failover is in progress, point the " +
     "Redis URL at the primary",
+  RESERVED:
+    "anonymous sessions are refused, because the rest of Redis's memory is for logins. See " +
+    "coatcheck doctor, and create fewer anonymous sessions or raise maxmemory",
   RESET_BEFORE_REPLY:
     "the server reset the connection before its first reply. If Redis requires TLS, use a " +
     "rediss:// URL",

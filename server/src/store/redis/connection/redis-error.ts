@@ -61,6 +61,7 @@ const REFUSALS = new Set([
   "NOTPRIMARY",
   "OOM",
   "READONLY",
+  "RESERVED",
   "TRYAGAIN",
   "WRONGPASS",
 ]);
@@ -146,8 +147,10 @@ export function toStoreError(attempt: string, error: unknown): Error {
     return error;
   }
   const code = replyCode(error);
-  if (code === "OOM") {
-    return new StoreFullError(`Cannot ${attempt}: Redis is at its memory limit; raise maxmemory`);
+  if (code === "OOM" || code === "RESERVED") {
+    return new StoreFullError(
+      `Cannot ${attempt}: Redis is at or near its memory limit; raise maxmemory`,
+    );
   }
   if (code === "CLOSED") {
     return new HistoryChangedError(

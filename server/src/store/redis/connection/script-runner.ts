@@ -81,6 +81,7 @@ export interface ScriptRunnerOptions {
   readonly meter: { readonly clock: Clock; readonly command: CommandMeter } | undefined;
   /** Entries kept in each stream of the audit trail. */
   readonly auditLength: number;
+  readonly auditRetentionMs: number;
   readonly partitionState: PartitionState;
   /** The declared Redis replicas, if any. */
   readonly declaration?: ReplicaDeclaration | undefined;
@@ -114,6 +115,7 @@ export class ScriptRunner {
   readonly logArguments: readonly (string | number)[];
   /** Entries kept in each stream of the audit trail. */
   readonly auditLength: number;
+  readonly auditRetentionMs: number;
   /** The latest time and revision of each partition, as reported in Redis's replies. */
   readonly state: PartitionState;
   readonly #client: ScriptClient;
@@ -154,6 +156,7 @@ export class ScriptRunner {
       declaration: options.declaration,
     });
     this.auditLength = options.auditLength;
+    this.auditRetentionMs = options.auditRetentionMs;
     this.state = options.partitionState;
     this.logArguments = [
       logRetention,
@@ -197,8 +200,8 @@ export class ScriptRunner {
     this.#onWritten = onWritten;
   }
 
-  /** Returns the `audit` field of a command, which makes a script write an audit entry. */
-  auditArgument(origin: AuditOrigin | undefined, reasonAdmin = ""): { audit?: object } {
+  /** Returns the fields of a command that make a script write an audit entry. */
+  auditArgument(origin: AuditOrigin | undefined, reasonAdmin = ""): object {
     return origin === undefined
       ? {}
       : {
@@ -209,6 +212,7 @@ export class ScriptRunner {
             admin: reasonAdmin === "" ? undefined : reasonAdmin,
             max: this.auditLength,
           },
+          audit_retention: this.auditRetentionMs,
         };
   }
 

@@ -2,6 +2,7 @@ import type { Cluster, Redis } from "ioredis";
 
 import type { Clock } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
+import { AUDIT_STREAMS } from "../../audit-trail.js";
 import type { KeySpace } from "../scripts/keys.js";
 import { type ChainedEntry, findChainBreak } from "./audit-chain.js";
 import { type Finding, ok, refuse } from "./finding.js";
@@ -38,11 +39,13 @@ export async function inspectAuditTrail(
   const broken: string[] = [];
   let entries = 0;
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
-    for (const stream of ["audit", "denied", "expired"]) {
+    for (const stream of AUDIT_STREAMS) {
       const head = keys.head(partition);
       const key = head.replace(/head$/, `a:${stream}`);
       const newest = await client.hget(head, `newest:${stream}`);
+      // Memory pressure may empty a routine trail.
       const isDeleted =
+        !stream.startsWith("routine") &&
         (await isTrimmed(client, key, { newest, nowMs: clock.wallMs() })) &&
         Number(await client.hget(head, `aged:${stream}`)) <= Number(newest);
       const missing = isDeleted ? newest : await findMissingEnd(client, key);

@@ -1,3 +1,5 @@
+import type { Redis } from "ioredis";
+
 /** The result of checking one Redis setting or state. */
 export interface Finding {
   /** The stable name of the check, as used in the manual and by scripts. */
@@ -29,6 +31,11 @@ export function refuse(check: string, detail: string): Finding {
 /** Creates the finding that too few Redis replicas follow a primary at present. */
 export function tooFewReplicas(detail: string): Finding {
   return { ...refuse("replicas", detail), isTemporary: true };
+}
+
+/** Returns a function that prefixes a finding with the node's address. */
+export function at({ options: { host = "", port } }: Redis): (finding: Finding) => Finding {
+  return (finding) => ({ ...finding, detail: `${host}:${port ?? ""}: ${finding.detail}` });
 }
 
 /** Marks the findings about settings that cannot be read. The preflight check searches for it. */

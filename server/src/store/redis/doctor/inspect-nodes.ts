@@ -5,7 +5,7 @@ import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { checkDebugCommand, checkUser } from "./access.js";
 import { checkClock } from "./clock.js";
 import { checkDeclaration } from "./declared-replicas.js";
-import { type Finding, OVERRIDDEN, warn } from "./finding.js";
+import { at, type Finding, OVERRIDDEN, warn } from "./finding.js";
 import { checkEviction, checkListpack, checkMemory } from "./memory.js";
 import { type NodeState, readNodeState } from "./node-state.js";
 import { checkPersistence } from "./persistence.js";
@@ -51,7 +51,6 @@ export async function inspectNodes(
   let stalePrimaryWindowMs = 0;
   let replicasMax = replicas;
   for (const node of nodes) {
-    const { host = "", port = "" } = node.options;
     const state = await readNodeState(node, clock);
     replicasMax = Math.max(replicasMax, state.replicas);
     declaration?.record(state.replicas);
@@ -66,7 +65,7 @@ export async function inspectNodes(
     const found = checkNode(state, verdict.finding, isDurable).map((one) =>
       override(one, skippedChecks),
     );
-    findings.push(...(nodes.length === 1 ? found : found.map(at(`${host}:${port}`))));
+    findings.push(...(nodes.length === 1 ? found : found.map(at(node))));
     stalePrimaryWindowMs = Math.max(stalePrimaryWindowMs, verdict.stalePrimaryWindowMs);
   }
   return { findings, stalePrimaryWindowMs, replicas: replicasMax };
@@ -92,9 +91,4 @@ function override(finding: Finding, skippedChecks: readonly string[]): Finding {
   return finding.level === "refuse" && skippedChecks.includes(finding.check)
     ? warn(finding.check, `${finding.detail} ${OVERRIDDEN}`)
     : finding;
-}
-
-/** Returns a function that prefixes a finding with the node's address. */
-function at(node: string): (finding: Finding) => Finding {
-  return (finding) => ({ ...finding, detail: `${node}: ${finding.detail}` });
 }

@@ -1,4 +1,5 @@
 import type { Clock } from "../../../base/clock.js";
+import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditLimits } from "../../audit-trail.js";
 import { DatabaseError } from "../connection/database.js";
 import type { RedisCredentials } from "../connection/login.js";
 import { isForbidden } from "../connection/redis-error.js";
@@ -9,6 +10,7 @@ import { createKeySpace } from "../scripts/keys.js";
 import type { ScriptClient } from "../scripts/script-loader.js";
 import { inspectPermissions } from "./access.js";
 import { inspectAuditTrail } from "./audit-trail.js";
+import { inspectCapacity } from "./capacity.js";
 import { inspectTimeAhead } from "./clock.js";
 import { type Finding, refuse } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
@@ -22,7 +24,7 @@ import { inspectSchema } from "./version.js";
  */
 
 /** The Redis to inspect, and the namespace of Coatcheck's data in it. */
-interface InspectOptions {
+interface InspectOptions extends Partial<AuditLimits> {
   readonly url: string;
   readonly namespace: string;
   readonly clock: Clock;
@@ -51,15 +53,17 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
 async function inspectAll(
   client: ScriptClient,
   target: RedisTarget,
-  { namespace, clock, noAudit, replicas, skippedChecks }: InspectOptions,
+  { namespace, clock, noAudit, replicas, skippedChecks, ...limits }: InspectOptions,
 ): Promise<readonly Finding[]> {
   const keys = createKeySpace(namespace);
+  const { auditLength = AUDIT_LENGTH, auditRetentionMs = AUDIT_RETENTION_MS } = limits;
   const findings: Finding[] = [];
   const declaration = replicas && new ReplicaDeclaration(replicas);
   try {
     const nodes = await inspectNodes({ client, target, clock, declaration, skippedChecks });
     findings.push(...nodes.findings);
     findings.push(await inspectSchema(client, keys));
+    findings.push(...(await inspectCapacity(client, keys, { auditLength, auditRetentionMs })));
     findings.push(await inspectTimeAhead(client, keys));
     findings.push(await inspectTimesToLive(client, namespace));
     findings.push(await inspectAuditTrail(client, { keys, clock }));

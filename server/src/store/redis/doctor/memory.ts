@@ -1,3 +1,4 @@
+import { ROOM_FOR_ANONYMOUS } from "../../memory-order.js";
 import { isForbidden } from "../connection/redis-error.js";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.js";
@@ -17,10 +18,10 @@ const LISTPACK_VALUE_ADVISED = 2048;
 const TTL_PAGES_MAX = 100;
 
 /**
- * Matches the keys that must have a TTL: sessions, idempotency records, import mappings, statistics
- * and the archive.
+ * Matches the keys that must have a TTL: sessions, idempotency records, import mappings, statistics,
+ * the archive and routine history.
  */
-const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b)/;
+const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b|a:routine)/;
 
 /** Requires `maxmemory-policy noeviction`, because an evicted revocation would be lost. */
 export function checkEviction({ info }: NodeState): Finding {
@@ -53,10 +54,10 @@ export function checkMemory({ info }: NodeState): Finding {
   }
   const used = Number(info.get("used_memory") ?? 0) / bytes;
   const detail = `Redis uses ${Math.round(used * 100)} % of maxmemory (${Math.round(bytes / 1_048_576)} MiB)`;
-  return used > 0.85
+  return used > ROOM_FOR_ANONYMOUS
     ? warn(
         "maxmemory",
-        `${detail}, and the authority refuses new sessions from 85 %. ` +
+        `${detail}, and the authority refuses anonymous sessions from 80 % and logins from 85 %. ` +
           configSet("maxmemory", "<more bytes>"),
       )
     : ok("maxmemory", detail);

@@ -9,7 +9,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 class FakeAuditTrail {
   readonly #partitions = Array.from(
     { length: PARTITION_COUNT },
-    () => new MemoryAudit({ length: 100_000, retentionMs: 1e12 }),
+    () => new MemoryAudit({ auditLength: 100_000, auditRetentionMs: 1e12 }),
   );
 
   readonly reads: AuditQuery[] = [];
@@ -21,6 +21,35 @@ class FakeAuditTrail {
   write(partition: number, tenantId: string, atMs: number): void {
     const entry = { method: "m", caller: "c", tenantId, eventId: `${tenantId}-${atMs}` };
     this.#partitions[partition]?.append("audit", entry, atMs);
+  }
+
+  /** Writes an entry to each stream, twice to the changes, all in one millisecond. */
+  writeEach(partition: number, atMs: number): string[] {
+    const entries = [
+      ["audit", "ada"],
+      ["audit", ""],
+      ["audit", "ada"],
+      ["denied", ""],
+      ["expired", ""],
+      ["expired", "ada"],
+    ] as const;
+    return entries.map(([stream, subject], index) => {
+      const eventId = `${partition}-${atMs}-${index}`;
+      const entry = { method: "m", caller: "c", sessionId: "s", subject, eventId };
+      this.#partitions[partition]?.append(stream, entry, atMs);
+      return eventId;
+    });
+  }
+
+  async listAll(overrides: Partial<ListAuditEventsRequest>): Promise<string[]> {
+    const ids: string[] = [];
+    let pageToken = "";
+    do {
+      const page = await this.list(pageToken, { tenantId: "", ...overrides });
+      ids.push(...page.events.map(({ eventId }) => eventId));
+      pageToken = page.nextPageToken;
+    } while (pageToken !== "");
+    return ids;
   }
 
   async list(
@@ -45,6 +74,32 @@ let audit: FakeAuditTrail;
 
 beforeEach(() => {
   audit = new FakeAuditTrail();
+});
+
+describe("the routine entries of the audit trail", () => {
+  it.each([1, 2, 50])("keep their order among the others, in pages of %d", async (pageSize) => {
+    const ids = audit.writeEach(0, 1);
+
+    expect(await audit.listAll({ pageSize })).toEqual([2, 1, 0, 3, 5, 4].map((at) => ids[at]));
+  });
+
+  it("can be left out, and so can denied calls", async () => {
+    const ids = audit.writeEach(0, 1);
+
+    expect(await audit.listAll({ excludeRoutine: true })).toEqual(
+      [2, 0, 3, 5].map((at) => ids[at]),
+    );
+    expect(await audit.listAll({ excludeDenied: true })).not.toContain(ids[3]);
+  });
+});
+
+it("lists every entry if each stream has more than one read takes", async () => {
+  const ids: string[] = [];
+  for (let index = 0; index < 110 * PARTITION_COUNT; index += 1) {
+    ids.push(...audit.writeEach(index % PARTITION_COUNT, index + 1));
+  }
+
+  expect((await audit.listAll({ pageSize: 500 })).sort()).toEqual(ids.sort());
 });
 
 describe("a filtered page of the audit trail", () => {
@@ -81,16 +136,18 @@ describe("a filtered page of the audit trail", () => {
 
     await audit.list("", { subject: "ada" });
     await audit.list("", { sessionId });
-    const [changes, expiries, ...ofSession] = audit.reads.map(({ partition, stream }) => [
-      partition,
-      stream,
-    ]);
+    const reads = audit.reads.map(({ partition, stream }) => [partition, stream]);
+    const ofSession = reads.slice(4);
 
-    expect(changes).toEqual([subjectPartition("acme", "ada"), "audit"]);
-    expect(expiries).toEqual([subjectPartition("acme", "ada"), "expired"]);
+    expect(reads.slice(0, 4)).toEqual(
+      ["audit", "routine", "expired", "routine_expired"].map((stream) => [
+        subjectPartition("acme", "ada"),
+        stream,
+      ]),
+    );
     // Denied calls are stored in their caller's partition, not the session's.
     expect(ofSession.filter(([, stream]) => stream === "audit")).toEqual([[3, "audit"]]);
-    expect(ofSession).toHaveLength(2 + PARTITION_COUNT);
+    expect(ofSession).toHaveLength(4 + PARTITION_COUNT);
   });
 
   it("scans a limited number of entries, however many there are", async () => {

@@ -1,0 +1,103 @@
+#!lua flags=allow-oom
+-- measure_memory: estimates the memory that a partition's history and sessions use. Writes nothing.
+--
+-- KEYS[1]  head
+-- ARGV[1]  the number of session records to sample, which may be 0
+--
+-- Returns `PartitionMemory` of store/redis/history/memory-usage.ts, as JSON.
+--
+-- The documented ACL does not allow MEMORY USAGE, so sizes are calculated from samples. The overheads
+-- below were measured on Redis 7.0. That of an audit entry is rounded down, because the reserve for
+-- security history must not fall short.
+
+-- luacheck: read globals load_head prefix now clock read_memory trail_key is_routine PLACES_PER_MS
+-- luacheck: read globals count_spare_events archive_key ARCHIVE_WAITING_MIN
+
+-- @include lib/base.lua
+-- @include lib/trail.lua
+-- @include lib/room.lua
+-- @include lib/archive.lua
+-- @include lib/log_ageing.lua
+
+local SAMPLES = 16
+local AUDIT_ENTRY_OVERHEAD = 100
+local STREAM_ENTRY_OVERHEAD = 16
+local ARCHIVE_ENTRY_OVERHEAD = 250
+-- A record's key and TTL, and its entries in the expiry queue and in an index.
+local SESSION_OVERHEAD = 700
+-- For each name and value of a hash, in the compact encoding and as a hash table.
+local LISTPACK_OVERHEAD, TABLE_OVERHEAD = 2, 32
+
+-- Measures a sorted set by members from all over it. `size_of` returns nil to skip a member.
+local function measure_set(key, samples, size_of)
+  local entries, bytes, measured = redis.call('ZCARD', key), 0, 0
+  samples = math.min(samples, entries)
+  for sample = 1, samples do
+    local rank = math.floor((sample - 0.5) * entries / samples)
+    local size = size_of(redis.call('ZRANGE', key, rank, rank)[1])
+    if size then
+      bytes, measured = bytes + size, measured + 1
+    end
+  end
+  return { entries = entries, bytes = math.floor(entries * bytes / math.max(1, measured)), spare = entries }
+end
+
+local function measure_trail(trail)
+  local key = trail_key(trail)
+  local part = measure_set(key, SAMPLES, function(entry)
+    return #entry + AUDIT_ENTRY_OVERHEAD
+  end)
+  local oldest = redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2]
+  part.ageMs = oldest and math.max(0, now - math.floor(oldest / PLACES_PER_MS)) or 0
+  -- Every release's doctor takes a missing newest entry for tampering.
+  part.spare = is_routine(trail) and part.entries or math.max(0, part.entries - 1)
+  return part
+end
+
+local function measure_streams(...)
+  local part = { entries = 0, bytes = 0 }
+  for _, name in ipairs({ ... }) do
+    local entries, bytes = redis.call('XLEN', prefix .. name), 0
+    local samples = redis.call('XREVRANGE', prefix .. name, '+', '-', 'COUNT', SAMPLES / 4)
+    for _, entry in ipairs(samples) do
+      bytes = bytes + STREAM_ENTRY_OVERHEAD
+      for position = 2, #entry[2], 2 do
+        bytes = bytes + #entry[2][position] + LISTPACK_OVERHEAD
+      end
+    end
+    part.entries = part.entries + entries
+    part.bytes = part.bytes + math.floor(entries * bytes / math.max(1, #samples))
+  end
+  part.spare = part.entries
+  return part
+end
+
+local function size_of_archived(id)
+  return #(redis.call('HGET', archive_key .. ':r', id) or '') + ARCHIVE_ENTRY_OVERHEAD
+end
+
+local function size_of_session(member)
+  local key = prefix .. 's:' .. string.match(member, '^[^:]*')
+  -- HSCAN ignores COUNT in the compact encoding.
+  local is_compact = redis.call('HSCAN', key, 0, 'COUNT', 1)[1] == '0'
+  local texts, bytes = redis.call('HSCAN', key, 0, 'COUNT', 1000)[2], SESSION_OVERHEAD
+  for _, value in ipairs(texts) do
+    bytes = bytes + #value + (is_compact and LISTPACK_OVERHEAD or TABLE_OVERHEAD)
+  end
+  return #texts > 0 and bytes or nil
+end
+
+load_head({})
+local memory = read_memory()
+local parts = {
+  legacy = measure_streams('audit', 'denied'),
+  log = measure_streams('log'),
+  archive = measure_set(archive_key .. ':q', SAMPLES, size_of_archived),
+  sessions = measure_set(prefix .. 'x', tonumber(ARGV[1]), size_of_session),
+}
+parts.log.spare = count_spare_events()
+parts.archive.spare = math.max(0, parts.archive.entries - ARCHIVE_WAITING_MIN)
+for _, trail in ipairs({ 'audit', 'denied', 'expired', 'routine', 'routine_expired' }) do
+  parts[trail] = measure_trail(trail)
+end
+return cjson.encode({ usedBytes = memory.used, limitBytes = memory.max, clockMs = clock, parts = parts })

@@ -1,0 +1,24 @@
+/*
+ * Who gets a budget that is running out: revocations, then logins, anonymous sessions, security
+ * history and routine history. The constants are fractions of Redis's `maxmemory`.
+ */
+
+/** Logins are refused above this. It must match `lua/lib/room.lua`. */
+export const ROOM_FOR_LOGINS = 0.85;
+
+/** New anonymous sessions are refused above this. It must match `lua/lib/room.lua`. */
+export const ROOM_FOR_ANONYMOUS = 0.8;
+
+/** History is evicted above this. */
+export const ROOM_FOR_HISTORY = 0.75;
+
+/** Memory pressure leaves this much security history. */
+export const SECURITY_RESERVE = 0.05;
+
+/** Memory pressure leaves this much for denied calls. */
+export const DENIED_RESERVE = 0.01;
+
+/** Returns how far anonymous sessions may fill a limit on a number of sessions. */
+export function anonymousShare(limit: number): number {
+  return limit - Math.floor(limit / 10);
+}

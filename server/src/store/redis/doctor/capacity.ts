@@ -1,0 +1,96 @@
+import type { Redis } from "ioredis";
+
+import { PARTITION_COUNT } from "../../../session/partition.js";
+import { AUDIT_STREAMS, type AuditLimits } from "../../audit-trail.js";
+import { ROOM_FOR_LOGINS, SECURITY_RESERVE } from "../../memory-order.js";
+import { replyCode } from "../connection/redis-error.js";
+import { evictableBytes, SECURITY_PARTS, TIERS } from "../history/eviction-plan.js";
+import { explainShortfall, forecastShortfall } from "../history/forecast.js";
+import {
+  decodeMemory,
+  formatBytes,
+  type NodeMemory,
+  type PartitionMemory,
+  sumOf,
+  totalsOf,
+} from "../history/memory-usage.js";
+import type { KeySpace } from "../scripts/keys.js";
+import { loadScript, primariesOf, type ScriptClient } from "../scripts/script-loader.js";
+import { at, type Finding, ok, warn } from "./finding.js";
+
+/** The number of session records per partition whose size is measured. */
+const SESSION_SAMPLES = 16;
+
+/** The size of a session, if none is stored. */
+const TYPICAL_SESSION_BYTES = 1_550;
+
+/** The sizes of a login's idempotency record and of its audit entry. */
+const REQUEST_BYTES = 440;
+const ENTRY_BYTES = 430;
+
+/** Reports what uses each primary's memory, and whether the audit trail will fit. */
+export async function inspectCapacity(
+  client: ScriptClient,
+  keys: KeySpace,
+  limits: AuditLimits,
+): Promise<readonly Finding[]> {
+  const findings: Finding[] = [];
+  const primaries = primariesOf(client);
+  for (const primary of primaries) {
+    const found = await measureNode(primary, keys).then(
+      (node) => (node.length === 0 ? [] : [describeMemory(node), checkHistory(node, limits)]),
+      (error: unknown) => {
+        const code = replyCode(error);
+        if (code === undefined) throw error;
+        return [warn("capacity", `what uses the memory is unknown (Redis replied ${code})`)];
+      },
+    );
+    findings.push(...(primaries.length === 1 ? found : found.map(at(primary))));
+  }
+  return findings;
+}
+
+async function measureNode(primary: Redis, keys: KeySpace): Promise<NodeMemory> {
+  const node: PartitionMemory[] = [];
+  for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+    try {
+      // The zeros are the arguments of `lua/lib/base.lua`, for a caller that has seen nothing.
+      const args = [keys.head(partition), SESSION_SAMPLES, 0, 0, 0];
+      const envelope = (await primary.eval(loadScript("measure_memory"), 1, ...args)) as unknown[];
+      node.push(decodeMemory(partition, envelope[3]));
+    } catch (error) {
+      // Another node of the cluster has the partition.
+      if (replyCode(error) !== "MOVED") throw error;
+    }
+  }
+  return node;
+}
+
+function describeMemory(node: NodeMemory): Finding {
+  const { usedBytes, limitBytes } = totalsOf(node);
+  const count = sumOf(node, ["sessions"], ({ entries }) => entries);
+  const sessions = sumOf(node, ["sessions"]);
+  const log = sumOf(node, ["log"]);
+  const history = log + sumOf(node, [...AUDIT_STREAMS, "legacy", "archive"]);
+  const usage =
+    `${count} sessions use about ${formatBytes(sessions)}, history ${formatBytes(history)} ` +
+    `(of which the revocation log ${formatBytes(log)}), and other keys and Redis itself ` +
+    formatBytes(Math.max(0, usedBytes - sessions - history));
+  if (limitBytes === 0) return ok("capacity", usage);
+  const evictable = TIERS.reduce((sum, tier) => sum + evictableBytes(node, tier), 0);
+  const free = ROOM_FOR_LOGINS * limitBytes - usedBytes + evictable;
+  const each = (sessions === 0 ? TYPICAL_SESSION_BYTES : sessions / count) + REQUEST_BYTES;
+  // Each login also adds security history, which stays until it has filled its reserve.
+  const unusedReserve = Math.max(0, SECURITY_RESERVE * limitBytes - sumOf(node, SECURITY_PARTS));
+  const more = Math.floor(Math.max((free - unusedReserve) / each, free / (each + ENTRY_BYTES)));
+  return more > 0
+    ? ok("capacity", `${usage}. About ${more} more sessions fit, because history gives way`)
+    : warn("capacity", `${usage}. No more sessions fit, so logins are refused. Raise maxmemory`);
+}
+
+function checkHistory(node: NodeMemory, limits: AuditLimits): Finding {
+  const explanation = explainShortfall(forecastShortfall(node, limits));
+  return explanation === undefined
+    ? ok("history", "at the current rate, the audit trail fits into memory")
+    : warn("history", explanation);
+}

@@ -1,0 +1,118 @@
+import { DENIED_RESERVE, ROOM_FOR_HISTORY, SECURITY_RESERVE } from "../../memory-order.js";
+import {
+  bytesOf,
+  type HistoryPart,
+  type NodeMemory,
+  type PartSize,
+  sumOf,
+  totalsOf,
+} from "./memory-usage.js";
+
+/** A kind of history that is evicted together. */
+export interface Tier {
+  /** Its name in the log. */
+  readonly name: string;
+  readonly parts: readonly HistoryPart[];
+  /** The fraction of `maxmemory` that stays. */
+  readonly reserve?: number;
+  /** Further parts that count towards the reserve. */
+  readonly reservedWith?: readonly HistoryPart[];
+  /** True if a partition loses all its spare entries at once. */
+  readonly isWhole?: boolean;
+}
+
+/** A part of one partition, and the number of entries to leave in it. */
+export interface Cut {
+  readonly partition: number;
+  readonly part: HistoryPart;
+  readonly keep: number;
+}
+
+export const SECURITY_PARTS: readonly HistoryPart[] = ["audit", "expired"];
+export const ROUTINE_PARTS: readonly HistoryPart[] = ["routine", "routine_expired"];
+
+const DENIED: Tier = { name: "denied calls", parts: ["denied"], reserve: DENIED_RESERVE };
+
+/** The order of eviction. The archive's queue is last, because nothing else has its data. */
+export const TIERS: readonly Tier[] = [
+  DENIED,
+  { name: "routine history", parts: ROUTINE_PARTS },
+  { name: "revocation events older than ten minutes", parts: ["log"], isWhole: true },
+  {
+    name: "the first release's audit entries",
+    ...{ parts: ["legacy"], isWhole: true },
+    ...{ reserve: SECURITY_RESERVE, reservedWith: SECURITY_PARTS },
+  },
+  { name: "security history", parts: SECURITY_PARTS, reserve: SECURITY_RESERVE },
+  { name: "ended sessions that wait for the archive", parts: ["archive"] },
+];
+
+/** True if the node uses so much memory that history must shrink. */
+export function isUnderPressure(node: NodeMemory): boolean {
+  const { usedBytes, limitBytes } = totalsOf(node);
+  return limitBytes > 0 && usedBytes > ROOM_FOR_HISTORY * limitBytes;
+}
+
+/** Returns the bytes that eviction could free in a tier. */
+export function evictableBytes(node: NodeMemory, tier: Tier): number {
+  const { parts, reserve = 0, reservedWith = [] } = tier;
+  const aboveReserve =
+    sumOf(node, [...parts, ...reservedWith]) - reserve * totalsOf(node).limitBytes;
+  const spare = sumOf(node, parts, (size) => bytesOf(size, size.spare));
+  return Math.max(0, Math.min(spare, aboveReserve));
+}
+
+/** Returns what a tier must give up, if all that earlier tiers can free is not enough. */
+export function planCuts(node: NodeMemory, tier: Tier): readonly Cut[] {
+  const { usedBytes, limitBytes } = totalsOf(node);
+  let excess = usedBytes - ROOM_FOR_HISTORY * limitBytes;
+  for (const earlier of TIERS.slice(0, TIERS.indexOf(tier))) {
+    // Even within their reserve, denied calls must not evict anything else.
+    excess -= earlier === DENIED ? sumOf(node, DENIED.parts) : evictableBytes(node, earlier);
+  }
+  const evictable = evictableBytes(node, tier);
+  if (limitBytes === 0 || excess <= 0 || evictable === 0) return [];
+  const sizes = node.flatMap(({ partition, parts }) =>
+    tier.parts.map((part) => ({ ...parts[part], partition, part })),
+  );
+  if (tier.isWhole === true) return cutWhole(sizes, excess, evictable);
+  const level = levelFor(sizes, sumOf(node, tier.parts) - Math.min(excess, evictable));
+  return sizes.flatMap(({ partition, part, entries, spare }) => {
+    // The entries that remain may be smaller than the average, so a reserve is approached by halves.
+    const half = tier.reserve === undefined ? 0 : Math.floor(entries / 2);
+    const keep = Math.max(level, entries - spare, half);
+    return keep < entries ? [{ partition, part, keep }] : [];
+  });
+}
+
+/** Cuts partitions in a fixed order, so that concurrent instances choose the same ones. */
+function cutWhole(
+  sizes: readonly (PartSize & Omit<Cut, "keep">)[],
+  wanted: number,
+  evictable: number,
+): readonly Cut[] {
+  const cuts: Cut[] = [];
+  let freed = 0;
+  for (const size of sizes) {
+    const bytes = bytesOf(size, size.spare);
+    if (freed >= wanted || bytes === 0 || freed + bytes > evictable) continue;
+    cuts.push({ partition: size.partition, part: size.part, keep: 0 });
+    freed += bytes;
+  }
+  return cuts;
+}
+
+/**
+ * Returns the lowest limit on each part's entries that leaves `bytes` in all. The largest parts thus
+ * shrink first, and a flood in one partition does not empty the others.
+ */
+function levelFor(sizes: readonly PartSize[], bytes: number): number {
+  let [low, high] = [0, Math.max(...sizes.map(({ entries }) => entries))];
+  while (low < high) {
+    const level = Math.floor((low + high) / 2);
+    const left = sizes.reduce((sum, size) => sum + bytesOf(size, Math.min(size.entries, level)), 0);
+    if (left >= bytes) high = level;
+    else low = level + 1;
+  }
+  return low;
+}

@@ -1,0 +1,170 @@
+import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.js";
+import type { Log } from "../../../base/log.js";
+import { PARTITION_COUNT } from "../../../session/partition.js";
+import { StoreFullError } from "../../store-error.js";
+import type { HistoryShortfall } from "../../store-metrics.js";
+import type { ScriptRunner } from "../connection/script-runner.js";
+import { type ClockReading, reportClockJump } from "./clock-jumps.js";
+import { type Cut, isUnderPressure, planCuts, TIERS } from "./eviction-plan.js";
+import { explainShortfall, forecastShortfall } from "./forecast.js";
+import { decodeMemory, type NodeMemory, type PartitionMemory } from "./memory-usage.js";
+
+/** The most entries that one script evicts. It must match `STEP_MAX` in `lua/trim_history.lua`. */
+const STEP_MAX = 200;
+
+/** The most scripts per cut and round. The next round continues. */
+const STEPS_MAX = 100;
+
+/** The longest time that a refused call waits for a round before its retry, in ms. */
+const RETRY_WAIT_MS = 250;
+
+/** The shortest time between the rounds that refused calls start, in ms. */
+const RETRY_SPACING_MS = 500;
+
+const FORECAST_INTERVAL_MS = 60_000;
+const WARNING_INTERVAL_MS = 3_600_000;
+
+interface TrimmerOptions {
+  readonly runner: ScriptRunner;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Evicts history from each Redis node that is short of memory, so that sessions get it. */
+export class HistoryTrimmer {
+  /** The latest forecast, over all nodes. */
+  shortfall: HistoryShortfall = { security: 0, routine: 0 };
+  readonly #options: TrimmerOptions;
+  /** The latest reading of the clock behind each partition. */
+  readonly #readings = new Map<number, ClockReading>();
+  readonly #warnedAtMs = new Map<string, number>();
+  #lastRound: Promise<void> = Promise.resolve();
+  #roundForRetries: Promise<void> | undefined;
+  #retriesFromMs = -Infinity;
+  #forecastAtMs = -Infinity;
+
+  constructor(options: TrimmerOptions) {
+    this.#options = options;
+  }
+
+  /** Runs a round after any that is in progress. It never rejects. */
+  trim(): Promise<void> {
+    return (this.#lastRound = this.#lastRound.then(() => this.#trimNodes()));
+  }
+
+  /**
+   * Wraps a store operation, so that it is refused for lack of memory only after a round. A burst can
+   * fill Redis between two scheduled rounds. The refusal has written nothing, so the retry is safe.
+   */
+  makingRoom<Args extends unknown[], Result>(
+    operation: (...args: Args) => Promise<Result>,
+  ): (...args: Args) => Promise<Result> {
+    return (...args) =>
+      operation(...args).catch(async (error: unknown) => {
+        const round = error instanceof StoreFullError ? this.#trimForRetry() : undefined;
+        if (round === undefined) throw error;
+        await waitWithDeadline(systemClock.monotonicMs() + RETRY_WAIT_MS, round);
+        return await operation(...args);
+      });
+  }
+
+  #trimForRetry(): Promise<void> | undefined {
+    if (systemClock.monotonicMs() < this.#retriesFromMs) return undefined;
+    return (this.#roundForRetries ??= this.trim().then(() => {
+      this.#roundForRetries = undefined;
+      this.#retriesFromMs = systemClock.monotonicMs() + RETRY_SPACING_MS;
+    }));
+  }
+
+  async #trimNodes(): Promise<void> {
+    const nowMs = this.#options.clock.monotonicMs();
+    const isForecastDue = nowMs >= this.#forecastAtMs;
+    // `AvailabilityLog` reports failures, and one node's must not stop the others.
+    const results = await Promise.allSettled(
+      this.#partitionsByNode().map((partitions) => this.#trimNode(partitions, isForecastDue)),
+    );
+    const nodes = results.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
+    if (!isForecastDue || nodes.length === 0) return;
+    this.#forecastAtMs = nowMs + FORECAST_INTERVAL_MS;
+    const forecasts = nodes.map((node) => forecastShortfall(node, this.#options.runner));
+    this.shortfall = {
+      security: Math.round(Math.max(...forecasts.map(({ security }) => security))),
+      routine: Math.round(Math.max(...forecasts.map(({ routine }) => routine))),
+    };
+    const explanation = explainShortfall(this.shortfall);
+    if (explanation === undefined) return;
+    const topic = this.shortfall.security > 0 ? "security forecast" : "routine forecast";
+    this.#warn(topic, `Redis is too small for the audit trail: ${explanation}`);
+  }
+
+  /** Groups the open partitions by their node, which a replication id identifies. */
+  #partitionsByNode(): readonly (readonly number[])[] {
+    const { runner } = this.#options;
+    const nodes = new Map<string | undefined, number[]>();
+    for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+      if (!runner.isOpen(partition)) continue;
+      const { replicationId } = runner.state.lastSeenLog(partition);
+      nodes.set(replicationId, [...(nodes.get(replicationId) ?? []), partition]);
+    }
+    return [...nodes.values()];
+  }
+
+  async #trimNode(partitions: readonly number[], measuresAll: boolean): Promise<NodeMemory> {
+    const first = await this.#measureWithClock(partitions[0] ?? 0);
+    if (!measuresAll && !isUnderPressure([first])) return [first];
+    const measureAll = (): Promise<NodeMemory> =>
+      Promise.all(partitions.map((partition) => this.#measure(partition)));
+    let node = await measureAll();
+    for (const tier of TIERS) {
+      let evicted = 0;
+      for (const cut of planCuts(node, tier)) evicted += await this.#cut(cut);
+      if (evicted === 0) continue;
+      this.#warn(
+        tier.name,
+        `Evicting ${tier.name} before the end of the retention, to leave Redis's memory to ` +
+          "sessions. coatcheck doctor shows what uses the memory",
+      );
+      node = await measureAll();
+    }
+    return node;
+  }
+
+  async #measureWithClock(partition: number): Promise<PartitionMemory> {
+    const sentAtMs = systemClock.monotonicMs();
+    const memory = await this.#measure(partition);
+    const reading = { clockMs: memory.clockMs, sentAtMs, receivedAtMs: systemClock.monotonicMs() };
+    reportClockJump(this.#options.log, this.#readings.get(partition) ?? reading, reading);
+    this.#readings.set(partition, reading);
+    return memory;
+  }
+
+  async #measure(partition: number): Promise<PartitionMemory> {
+    const { runner } = this.#options;
+    const keys = [runner.keys.head(partition)];
+    const call = { partition, attempt: "measure the memory of a partition", keys, args: [0] };
+    return decodeMemory(partition, await runner.run("measure_memory", call));
+  }
+
+  /** Returns the number of evicted entries. The steps take turns with other calls. */
+  async #cut({ partition, part, keep }: Cut): Promise<number> {
+    const { runner } = this.#options;
+    const keys = [runner.keys.head(partition)];
+    const call = { partition, attempt: "evict history", keys, args: [part, keep] };
+    let evicted = 0;
+    for (let step = 0; step < STEPS_MAX; step += 1) {
+      const count = Number(await runner.run("trim_history", call));
+      evicted += count;
+      if (count !== STEP_MAX) break;
+    }
+    return evicted;
+  }
+
+  /** Logs a warning, unless there was one on the topic within the last hour. */
+  #warn(topic: string, message: string): void {
+    const { clock, log } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < (this.#warnedAtMs.get(topic) ?? -Infinity) + WARNING_INTERVAL_MS) return;
+    this.#warnedAtMs.set(topic, nowMs);
+    log.warn({}, message);
+  }
+}

@@ -1,0 +1,29 @@
+import type { Redis } from "ioredis";
+
+/** Returns Redis's `used_memory`. */
+export async function usedBytes(redis: Redis): Promise<number> {
+  return Number(/used_memory:(\d+)/.exec(await redis.info("memory"))?.[1]);
+}
+
+/** Returns the memory of the keys that match any of the patterns, as Redis counts it. */
+export async function bytesOfKeys(redis: Redis, ...patterns: string[]): Promise<number> {
+  const keys = (await Promise.all(patterns.map((pattern) => redis.keys(pattern)))).flat();
+  const sizes = await Promise.all(keys.map((key) => redis.memory("USAGE", key, "SAMPLES", 0)));
+  return sizes.reduce<number>((sum, size) => sum + (size ?? 0), 0);
+}
+
+/** Adds keys of another application, until Redis uses this many bytes more. */
+export async function addBallast(redis: Redis, bytes: number): Promise<void> {
+  // With its header, each value fills an allocation of 16 KiB.
+  const value = "x".repeat(16_000);
+  const prefix = `ballast:${await redis.incr("ballast")}`;
+  const count = Math.round(bytes / 16_450);
+  // One script, so that the limit applies at once and the connection's buffers stay small.
+  const script = "for n = 1, ARGV[3] do redis.call('SET', ARGV[1] .. ':' .. n, ARGV[2]) end";
+  await redis.eval(script, 0, prefix, value, count);
+}
+
+/** Adds keys of another application, until Redis uses this fraction of `limitBytes`. */
+export async function fillTo(redis: Redis, limitBytes: number, share: number): Promise<void> {
+  await addBallast(redis, share * limitBytes - (await usedBytes(redis)));
+}

@@ -1,0 +1,398 @@
+// Redis only: the order in which history and sessions give way when memory runs short.
+
+import { randomUUID } from "node:crypto";
+
+import { systemClock } from "#server/base/clock.js";
+import { PARTITION_COUNT } from "#server/session/partition.js";
+import { mintSessionId } from "#server/session/token.js";
+import type { AuditStream } from "#server/store/audit-trail.js";
+import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
+import { StoreFullError } from "#server/store/store-error.js";
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { deployment } from "../../kit/deployment/vitest.js";
+import { startRestrictedRedis } from "../../kit/redis/acl.js";
+import type { HarnessOptions, RedisHarness } from "../../kit/redis/harness.js";
+import { addBallast, bytesOfKeys, fillTo, usedBytes } from "../../kit/redis/memory.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
+import { WallClock } from "../../kit/time/wall-clock.js";
+import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.js";
+import { PARTITION, START_MS, World } from "../contract/world.js";
+import { harnessOf, createStore, openWorld, startHarness } from "./fixtures.js";
+
+const LIMIT = 32 * 2 ** 20;
+const UPDATE = { ...AUDIT, method: "coatcheck.v1.SessionService/UpdateSession" };
+const DAY_MS = 86_400_000;
+
+let urls: { url: string; adminUrl: string };
+let harness: RedisHarness;
+let world: World;
+let log: CollectedLog;
+
+/** Starts a store whose user has only the documented permissions. Its reaper is off. */
+async function start(options: HarnessOptions = {}): Promise<void> {
+  const { url, server } = deployment.use(await startRestrictedRedis());
+  await server.admin.config("SET", "maxmemory", LIMIT, "slowlog-max-len", 0);
+  urls = { url, adminUrl: server.url };
+  log = new CollectedLog();
+  ({ harness, world } = await openWorld(url, { ...urls, log, ...options }));
+}
+
+/** Starts another instance, without traffic, whose reaper runs. */
+async function startTrimming(options: HarnessOptions = {}): Promise<RedisHarness> {
+  const { namespace } = harness;
+  const running = { clock: systemClock, reapIntervalMs: 20 };
+  return await startHarness(urls.url, { ...urls, namespace, log, ...running, ...options });
+}
+
+/** Writes audit entries, and with `invalidateCaches` log events, without adding sessions. */
+async function change(
+  count: number,
+  { audit = AUDIT, tenantId = "acme", partition = PARTITION, invalidateCaches = false } = {},
+): Promise<void> {
+  const session = await world.create({
+    tenantId,
+    subject: randomUUID(),
+    sessionId: mintSessionId(partition),
+  });
+  const change = { audit, invalidateCaches, data: undefined, idleTimeoutMs: 3_600_000 };
+  for (let done = 0; done < count; done += 500) {
+    const length = Math.min(500, count - done);
+    await Promise.all(Array.from({ length }, () => world.update(session, change)));
+  }
+}
+
+async function sizes() {
+  const all = await harness.store.measure();
+  function sum(stream: AuditStream, figure: "entries" | "evicted" | "missed" = "entries") {
+    const streams = all.flatMap(({ audit }) => audit.filter((each) => each.stream === stream));
+    return streams.reduce((total, each) => total + each[figure], 0);
+  }
+  return { sum, events: all.reduce((total, { logEvents }) => total + logEvents, 0) };
+}
+
+/** Waits until Redis uses at most this share of its limit. */
+async function settlesBelow(share: number): Promise<void> {
+  await eventually(async () => (await usedBytes(harness.redis)) < share * LIMIT);
+}
+
+/** Waits until an instance has run some rounds, which evict whatever they can. */
+async function runRounds(options: HarnessOptions = {}): Promise<void> {
+  let rounds = 0;
+  function meter(name: string): void {
+    if (name === "reap_sessions") rounds += 1 / PARTITION_COUNT;
+  }
+  const { store } = await startTrimming({ ...options, meter });
+  await eventually(() => rounds >= 10);
+  await store.close();
+}
+
+function securityBytes(): Promise<number> {
+  return bytesOfKeys(harness.redis, "*}:a:audit*", "*}:a:expired*");
+}
+
+async function expectIntactChain(): Promise<void> {
+  const finding = await inspectAuditTrail(harness.redis, {
+    keys: harness.keys,
+    clock: systemClock,
+  });
+  expect(finding.level, finding.detail).toBe("ok");
+}
+
+describe("history on a Redis that runs short of memory", () => {
+  beforeEach(() => start());
+
+  it("stays while Redis has memory to spare", async () => {
+    await change(2_000, { audit: UPDATE, invalidateCaches: true });
+    await world.setTime(DAY_MS);
+    await fillTo(harness.redis, LIMIT, 0.7);
+
+    await runRounds();
+
+    const { sum, events } = await sizes();
+    expect([sum("routine"), events]).toEqual([2_000, 2_000]);
+  });
+
+  it("goes in order, is counted as a gap, and leaves the security reserve", async () => {
+    const step = { partition: PARTITION, exporter: "a", claimMs: 1, limit: 1, written: undefined };
+    await harness.store.audit.export({ ...step, stream: "audit" });
+    await change(9_000, { invalidateCaches: true });
+    await change(6_000, { audit: UPDATE });
+    await world.setTime(600_001);
+    const recent = await world.head();
+    await change(100, { invalidateCaches: true });
+    await fillTo(harness.redis, LIMIT, 0.78);
+
+    await runRounds();
+    const first = await sizes();
+    expect(first.sum("routine")).toBeGreaterThan(1_000);
+    expect(first.sum("routine")).toBeLessThan(5_000);
+    expect([first.sum("audit"), first.events]).toEqual([9_100, 9_100]);
+
+    await addBallast(harness.redis, (await bytesOfKeys(harness.redis, "*}:a:routine*")) + 400_000);
+    await runRounds();
+    const second = await sizes();
+    expect([second.sum("routine"), second.sum("audit"), second.events]).toEqual([0, 9_100, 100]);
+    expect(await world.events(recent)).toHaveLength(100);
+    expect((await harness.store.log.pull(PARTITION, world.start, 1)).verdict).toBe("too-old");
+
+    await fillTo(harness.redis, LIMIT, 0.95);
+    await Promise.all([runRounds(), runRounds(), runRounds()]);
+    const { sum, events } = await sizes();
+    expect((await securityBytes()) / LIMIT).toBeGreaterThanOrEqual(0.05);
+    expect((await securityBytes()) / LIMIT).toBeLessThan(0.065);
+    expect(events).toBe(100);
+    for (const figure of ["evicted", "missed"] as const) {
+      expect([sum("routine", figure), sum("audit", figure)]).toEqual([6_000, 9_100 - sum("audit")]);
+    }
+    await expectIntactChain();
+    const warnings = log.entries.map(({ message }) => /^Evicting (.*) before/.exec(message)?.[1]);
+    expect([...new Set(warnings.filter(Boolean))]).toEqual([
+      "routine history",
+      "revocation events older than ten minutes",
+      "security history",
+    ]);
+  });
+
+  it("keeps the log's last ten minutes", async () => {
+    await change(3_000, { invalidateCaches: true });
+    await world.setTime(599_000);
+    await fillTo(harness.redis, LIMIT, 0.95);
+
+    await runRounds();
+
+    expect((await sizes()).events).toBe(3_000);
+  });
+
+  it("keeps the last ten minutes of a log that has several generations", async () => {
+    await change(1_000, { invalidateCaches: true });
+    await world.setTime(600_001);
+    const recent = await world.head();
+    for (const count of [30, 0, 1, 20]) {
+      await change(count, { invalidateCaches: true });
+      await world.openGeneration();
+    }
+    await fillTo(harness.redis, LIMIT, 0.95);
+
+    await runRounds();
+
+    expect((await sizes()).events).toBe(51);
+    expect(await world.events(recent)).toHaveLength(51);
+  });
+
+  it("is taken from the largest tenant, in whichever partition", async () => {
+    const other = (PARTITION + 1) % PARTITION_COUNT;
+    await change(300, { tenantId: "quiet" });
+    await change(300, { tenantId: "quiet", partition: other });
+    await change(10_000, { tenantId: "loud" });
+    await fillTo(harness.redis, LIMIT, 0.95);
+
+    await runRounds();
+
+    expect((await sizes()).sum("audit", "evicted")).toBeGreaterThan(4_000);
+    for (const partition of [PARTITION, other]) {
+      const owners = harness.keys.head(partition).replace(/head$/, "a:audit");
+      const entries = await harness.redis.zrange(owners, 0, "-1");
+      expect(entries.filter((entry) => entry.includes('"quiet"'))).toHaveLength(300);
+    }
+  });
+
+  it("keeps the newest entry, which the doctor expects, if every tenant has only one", async () => {
+    const tenants = Array.from({ length: 9_000 }, (_, index) => `tenant-${index}`);
+    await Promise.all(
+      tenants.map((tenantId) =>
+        world.store.sessions.announceChange({ tenantId, subject: "a", eventId: "e", audit: AUDIT }),
+      ),
+    );
+    await harness.redis.config("SET", "maxmemory", 2 ** 20);
+
+    await runRounds();
+
+    expect((await sizes()).sum("audit")).toBeLessThan(500);
+    await expectIntactChain();
+  });
+
+  it("loses nothing to a flood of denied calls, which keep a small reserve", async () => {
+    await change(2_000, { audit: UPDATE });
+    await fillTo(harness.redis, LIMIT, 0.73);
+    const ids = Array.from({ length: 64 }, () => randomUUID());
+    for (let batch = 0; batch < 150; batch += 1) await appendDenied(world, ids);
+    expect(await usedBytes(harness.redis)).toBeGreaterThan(0.79 * LIMIT);
+
+    await runRounds();
+    expect((await sizes()).sum("routine")).toBe(2_000);
+    await settlesBelow(0.765);
+
+    await fillTo(harness.redis, LIMIT, 0.95);
+    await runRounds();
+    expect(await bytesOfKeys(harness.redis, "*}:a:denied*")).toBeGreaterThan(0.01 * LIMIT);
+  });
+
+  it("includes the queue of an archive that is not being written", async () => {
+    const step = { partition: PARTITION, exporter: "a", claimMs: 1, limit: 1, waitingMax: 20_000 };
+    await harness.store.exportArchive({ ...step, written: undefined });
+    const created = Array.from({ length: 1_000 }, (_, index) =>
+      world.create({ subject: `u${index}` }),
+    );
+    await Promise.all((await Promise.all(created)).map((session) => world.revoke(session)));
+    await fillTo(harness.redis, LIMIT, 0.9);
+
+    await runRounds();
+
+    const batch = await harness.store.exportArchive({ ...step, limit: 500, written: undefined });
+    expect([batch?.records.length, batch?.missed]).toEqual([100, 900]);
+  });
+
+  it("includes the first release's streams, down to the reserve", async () => {
+    const script = "for n = 1, 2000 do redis.call('XADD', KEYS[1], '*', 'id', ARGV[1]) end";
+    for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+      const key = harness.keys.head(partition).replace(/head$/, "audit");
+      await harness.redis.eval(script, 1, key, "x".repeat(200));
+    }
+    await fillTo(harness.redis, LIMIT, 0.99);
+
+    await runRounds();
+
+    const left = await bytesOfKeys(harness.redis, "*}:audit");
+    expect(left / LIMIT).toBeGreaterThanOrEqual(0.05);
+    expect(left / LIMIT).toBeLessThan(0.07);
+    expect((await sizes()).sum("audit", "evicted")).toBe(12 * 2_000);
+  });
+
+  it("gives way at once to a session that would be refused", async () => {
+    await change(12_000, { audit: UPDATE });
+    await fillTo(harness.redis, LIMIT, 0.86);
+
+    expect((await world.tryCreate()).kind).toBe("created");
+  });
+});
+
+describe("sessions on a Redis that they fill", () => {
+  beforeEach(() => start());
+
+  it("are refused in order, and none is deleted", async () => {
+    const [visitor, user] = [await world.create({ subject: "" }), await world.create()];
+
+    await fillTo(harness.redis, LIMIT, 0.815);
+    await expect(world.create({ subject: "" })).rejects.toBeInstanceOf(StoreFullError);
+    expect((await world.update(visitor)).kind).toBe("updated");
+
+    await fillTo(harness.redis, LIMIT, 0.84);
+    await expect(world.update(visitor, { expectedVersion: 2 })).rejects.toThrow(StoreFullError);
+    await expect(world.tryRotate(visitor, "periodic")).rejects.toThrow(StoreFullError);
+    expect((await world.tryCreate()).kind).toBe("created");
+
+    await fillTo(harness.redis, LIMIT, 0.9);
+    await runRounds();
+    await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
+    expect((await world.update(user)).kind).toBe("updated");
+    expect(await world.outcome(visitor)).toBe("valid");
+    expect((await world.revoke(user)).kind).toBe("revoked");
+  });
+
+  it("are refused in a batch only if they are anonymous", async () => {
+    await fillTo(harness.redis, LIMIT, 0.82);
+
+    const results = await Promise.allSettled(
+      ["", "ada", ""].map((subject) => world.create({ subject })),
+    );
+
+    expect(results.map(({ status }) => status)).toEqual(["rejected", "fulfilled", "rejected"]);
+  });
+});
+
+describe("the keys of routine history", () => {
+  async function expiryTimes(): Promise<number[]> {
+    const keys = await harness.redis.keys("*}:a:routine*");
+    const times = await Promise.all(keys.map((key) => harness.redis.pexpiretime(key)));
+    return times.map((atMs) => atMs - START_MS);
+  }
+
+  it("expire together, soon after their newest entry's retention", async () => {
+    await start({ auditRetentionMs: DAY_MS, auditLength: 3 });
+    for (const [index, tenantId] of ["a", "b", "c", "a", "d", "d", "e"].entries()) {
+      await world.setTime(index * 1_500_000);
+      await world.create({ subject: "", tenantId, audit: { ...AUDIT, caller: `c${index % 2}` } });
+
+      const [endsMs = 0, ...others] = new Set(await expiryTimes());
+      expect(others).toEqual([]);
+      expect(endsMs - index * 1_500_000).toBeGreaterThan(DAY_MS);
+      expect(endsMs - index * 1_500_000).toBeLessThanOrEqual(DAY_MS + 3_610_000);
+    }
+  });
+
+  it("follow a retention that was raised, also on an idle partition", async () => {
+    await start({ auditRetentionMs: DAY_MS });
+    await world.create({ subject: "", audit: AUDIT, policy: { absoluteTimeoutMs: 1 } });
+    await world.reapAt(1);
+
+    await runRounds({ auditRetentionMs: 2 * DAY_MS });
+
+    expect(await expiryTimes()).toHaveLength(8);
+    expect(Math.min(...(await expiryTimes()))).toBeGreaterThan(2 * DAY_MS);
+    expect(await readTrail(world, "routine_expired")).toHaveLength(1);
+  });
+});
+
+it("warns that the retention will fall short before it evicts anything", async () => {
+  await start();
+  const clock = new ManualClock();
+  const { store } = await startTrimming({ clock, reapIntervalMs: 1_000 });
+  async function forecast() {
+    const before = store.health().historyShortfall;
+    await eventually(() => (clock.advance(60_000), store.health().historyShortfall !== before));
+    return store.health().historyShortfall;
+  }
+  await change(3);
+  expect(await forecast()).toEqual({ security: 0, routine: 0 });
+
+  for (let partition = 0; partition < PARTITION_COUNT; partition += 1)
+    await change(30, { partition });
+
+  expect((await forecast())?.security).toBeGreaterThan(LIMIT);
+  const warning = /too small for the audit trail: .* security history.* Raise maxmemory by \d/;
+  expect(log.entries.filter(({ message }) => warning.test(message))).toHaveLength(1);
+  expect((await sizes()).sum("audit", "evicted")).toBe(0);
+});
+
+it("judges each primary of a cluster by its own memory", async () => {
+  const cluster = await deployment.startRedis({ topology: "cluster" });
+  const store = createStore(cluster.url, { reapIntervalMs: 20 });
+  await store.start();
+  world = await World.join(harnessOf(store));
+  for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+    await change(10, { audit: UPDATE, partition });
+  }
+  const { admin } = cluster.servers[0];
+  const own = (await admin.keys("*}:head")).length;
+
+  await admin.config("SET", "maxmemory", 1);
+
+  async function routineEntries(): Promise<number[]> {
+    return (await store.measure()).map(({ audit }) => audit[3]?.entries ?? NaN).sort();
+  }
+  await eventually(async () => (await routineEntries()).lastIndexOf(0) >= own - 1);
+  expect(await routineEntries()).toEqual([
+    ...Array<number>(own).fill(0),
+    ...Array<number>(PARTITION_COUNT - own).fill(10),
+  ]);
+});
+
+it.runIf(WallClock.canStep)("logs a jump of Redis's clock, with its size", async () => {
+  const clock = new WallClock(`${deployment.folder()}/clock`);
+  const { url } = await deployment.startRedis({ env: clock.env });
+  log = new CollectedLog();
+  const { store } = await startHarness(url, { clock: systemClock, reapIntervalMs: 20, log });
+  const initial = store.health().historyShortfall;
+  await eventually(() => store.health().historyShortfall !== initial);
+  function jumps(): string[] {
+    return log.entries.flatMap(({ message }) => /clock jumped \w+ by \w+/.exec(message) ?? []);
+  }
+
+  clock.step(31 * 86_400);
+  await eventually(() => jumps().length > 0);
+
+  expect(jumps()).toEqual([expect.stringMatching(/forward by (?:31d|267839\ds)/)]);
+});
