@@ -43,7 +43,7 @@ const TABLE = {
     "rpc/auth": `base session store/commands store configuration/callers rpc/wire
       transport/internals`,
     "rpc/validation": "session store session/codec rpc/wire",
-    "overload/shedding": "base rpc/wire overload/queues rpc/auth rpc/validation",
+    "overload/shedding": "base store rpc/wire overload/queues rpc/auth rpc/validation",
     overload: "base transport/internals overload/limits overload/queues overload/shedding",
     telemetry: "base session store transport/internals transport",
     configuration: "base session store/redis/connection configuration/callers transport telemetry",

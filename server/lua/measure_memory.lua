@@ -1,5 +1,6 @@
-#!lua flags=allow-oom
--- measure_memory: estimates the memory that a partition's history and sessions use. Writes nothing.
+#!lua flags=no-writes,allow-oom
+-- measure_memory: estimates the memory that a partition's history and sessions use. The doctor
+-- also runs it on a Redis that rejects writes, and outdated sizes do no harm.
 --
 -- KEYS[1]  head
 -- ARGV[1]  the number of session records to sample, which may be 0
@@ -10,7 +11,7 @@
 -- below were measured on Redis 7.0. That of an audit entry is rounded down, because the reserve for
 -- security history must not fall short.
 
--- luacheck: read globals load_head prefix now clock read_memory trail_key is_routine PLACES_PER_MS
+-- luacheck: read globals load_head text prefix now clock read_memory trail_key is_routine PLACES_PER_MS
 -- luacheck: read globals count_spare_events archive_key ARCHIVE_WAITING_MIN
 
 -- @include lib/base.lua
@@ -20,6 +21,7 @@
 -- @include lib/log_ageing.lua
 
 local SAMPLES = 16
+local DAY_MS = 86400000
 local AUDIT_ENTRY_OVERHEAD = 100
 local STREAM_ENTRY_OVERHEAD = 16
 local ARCHIVE_ENTRY_OVERHEAD = 250
@@ -49,6 +51,7 @@ local function measure_trail(trail)
   end)
   local oldest = redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2]
   part.ageMs = oldest and math.max(0, now - math.floor(oldest / PLACES_PER_MS)) or 0
+  part.lastDay = redis.call('ZCOUNT', key, text((now - DAY_MS) * PLACES_PER_MS), '+inf')
   -- Every release's doctor takes a missing newest entry for tampering.
   part.spare = is_routine(trail) and part.entries or math.max(0, part.entries - 1)
   return part

@@ -109,7 +109,7 @@ if command.version and s.version ~= command.version then
   return { 'CONFLICT', text(s.version) }
 end
 
-require_room(s.subject == '' and ROOM_FOR_ANONYMOUS_CHANGES or ROOM)
+require_room(s.subject == '' and ROOM_FOR_ROUTINE_CHANGES or ROOM)
 local revision = append_changed(s, command.event, command.trigger)
 audit_session(s, { id = command.event, rev = revision })
 local former, ended, family = { prev = v[1], prev_until = v[2], retired = v[3] }, nil, find_family(s)

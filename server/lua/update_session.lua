@@ -8,7 +8,8 @@
 -- ARGV[3…]  as lib/batch.lua says. A command has partition, request, arguments, event; precondition
 --          (absent: none), version (expected), invalidate, history (the earlier versions to keep), idle
 --          (the new idle timeout in ms; absent to leave it), presented (a token digest, optional),
---          recoverable (true to change a recoverable session too), and
+--          recoverable (true to change a recoverable session too, as updateSubject does), costly (true if
+--          recent updates hold so much memory that they must give way to logins), and
 --          these binary values: facts (absent if unchanged); private (empty to delete the private
 --          attributes, absent to leave them); held (the facts on which the change is based, if the
 --          instance did not read them for this call), with held_in (the generation in which it did)
@@ -108,8 +109,8 @@ local function update_session(item, key)
   if not (facts or command.idle) then
     return updated(s, e, place(), command.presented)
   end
-  if s.subject == '' then
-    require_room(ROOM_FOR_ANONYMOUS_CHANGES)
+  if s.subject == '' or (command.costly and not command.recoverable) then
+    require_room(ROOM_FOR_ROUTINE_CHANGES)
   end
   local history = facts and command.history > 0 and extend_history(s, earlier or '', command.history)
   local idle, ceiling

@@ -38,10 +38,13 @@ local function archive(s, e)
     return
   end
   local waiting = redis.call('ZCARD', archive_key .. ':q')
-  -- As `anonymousShare` in store/memory-order.ts, the last tenth is for the sessions of users.
-  local max = tonumber(archive_terms[1])
-  local is_full = waiting >= (s and s.subject == '' and max - math.floor(max / 10) or max)
-    or (waiting >= ARCHIVE_WAITING_MIN and not has_room(ROOM_FOR_ARCHIVE))
+  local max, room = tonumber(archive_terms[1]), ROOM_FOR_ARCHIVE
+  -- An anonymous session is routine history. It leaves users' sessions a tenth of the queue, as
+  -- `routineShare` in store/memory-order.ts does, and must not cause the eviction of other history.
+  if s and s.subject == '' then
+    max, room = math.max(1, math.floor(max * 9 / 10)), 0.7
+  end
+  local is_full = waiting >= max or (waiting >= ARCHIVE_WAITING_MIN and not has_room(room))
   if not s or is_full then
     redis.call('HINCRBY', archive_key, 'missed', 1)
     return

@@ -4,10 +4,10 @@
 -- The share of the memory up to which sessions are created. The rest is left to those who are
 -- logged in and to revocations.
 local ROOM_FOR_SESSIONS = 0.85
--- The shares up to which anonymous sessions are created, and changed. A change adds an event and an
--- idempotency record, so it must stop before logins do. store/memory-order.ts has the whole order.
+-- The shares up to which anonymous sessions are created, and routine changes made. A change adds an
+-- event and an idempotency record, so it must stop before logins do. See also store/memory-order.ts.
 local ROOM_FOR_ANONYMOUS = 0.8
-local ROOM_FOR_ANONYMOUS_CHANGES = 0.83
+local ROOM_FOR_ROUTINE_CHANGES = 0.83
 
 -- The memory's limit and use, read once: a script adds only a bounded amount of data.
 local memory_info

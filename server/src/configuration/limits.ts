@@ -153,14 +153,14 @@ const definitions = {
     ...perCaller,
     default: 10_000,
     max: 100_000_000,
-    unit: "Session creations and logins by one caller, per window",
+    unit: "Logins by one caller, per window. Anonymous sessions are counted separately",
     meaning: "The call fails with `RATE_LIMITED`",
   },
   createsPerTenantMax: {
     ...perCaller,
     default: 5000,
     max: 100_000_000,
-    unit: "Session creations and logins by one caller for one tenant, per window",
+    unit: "Logins by one caller for one tenant, per window. Anonymous sessions are counted separately",
     meaning:
       "The call fails with `RATE_LIMITED`, so that one tenant cannot use up `creates_per_caller_max`",
   },
@@ -175,7 +175,7 @@ const definitions = {
     ...perCaller,
     default: 5000,
     max: 100_000_000,
-    unit: "Updates, rotations and recoveries by one caller, per window",
+    unit: "Rotations, recoveries and `updateSubject` calls by one caller, per window. Updates are counted separately",
     meaning:
       "The call fails with `RATE_LIMITED`. This protects the audit trail, which gets an entry for each change. Revocations do not count",
   },
@@ -183,7 +183,7 @@ const definitions = {
     ...perCaller,
     default: 2500,
     max: 100_000_000,
-    unit: "Updates, rotations and recoveries by one caller for one tenant, per window",
+    unit: "Rotations, recoveries and `updateSubject` calls by one caller for one tenant, per window. Updates are counted separately",
     meaning:
       "The call fails with `RATE_LIMITED`, so that one tenant cannot use up `changes_per_caller_max`",
   },
@@ -245,7 +245,7 @@ const definitions = {
     default: 20_000,
     min: 1000,
     max: 10_000_000,
-    unit: "Audit entries retained per partition, counted separately for changes, denied calls and expiries",
+    unit: "Audit entries retained per partition, counted separately for each [stream](../operations/audit.md#the-audit-trail)",
     meaning:
       "The authority selects the caller with the most entries, then that caller's tenant with the most, and evicts its oldest entry; see [audit retention](../operations/audit.md#retention)",
   },
@@ -270,7 +270,7 @@ const definitions = {
     max: 10_000_000,
     unit: "Ended sessions that are queued for the archive file, per partition",
     meaning:
-      "Further sessions are not archived, so that the queue cannot fill Redis while the archive file is unwritable. The archive file records how many sessions were skipped",
+      "Further sessions are not archived, so that the queue cannot fill Redis while the archive file is unwritable. Anonymous sessions may fill 90 % of it. The archive file records how many sessions were skipped",
   },
   journalBytesMax: {
     default: 1024 * MIB,
@@ -292,7 +292,7 @@ const definitions = {
     min: 1,
     max: 10_000_000,
     unit: "Sessions in the memory store",
-    meaning: "Creating a session fails with `STORE_FULL`",
+    meaning: "Creating a session fails with `STORE_FULL`, for an anonymous session from 90 %",
   },
   memoryRequestsMax: {
     default: 100_000,

@@ -15,10 +15,13 @@ export const ROOM_FOR_HISTORY = 0.75;
 /** Memory pressure leaves this much security history. */
 export const SECURITY_RESERVE = 0.05;
 
+/** If recent updates hold more than this, they are refused before logins. */
+export const ROOM_FOR_UPDATES = 0.05;
+
 /** Memory pressure leaves this much for denied calls. */
 export const DENIED_RESERVE = 0.01;
 
-/** Returns how far anonymous sessions may fill a limit on a number of sessions. */
-export function anonymousShare(limit: number): number {
-  return limit - Math.floor(limit / 10);
+/** Returns how far anonymous sessions or updates may fill a limit that they share with logins. */
+export function routineShare(limit: number): number {
+  return Math.max(1, Math.floor((limit * 9) / 10));
 }

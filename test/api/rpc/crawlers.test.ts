@@ -18,7 +18,7 @@ it.each<[string, InstanceOptions, string]>([
   ["creates_per_caller_max", { limits: { ...WINDOW, createsPerCallerMax: 20 } }, "rate-limited"],
   [
     "max_live_sessions",
-    { configuration: { tenants: [{ id: "acme", max_live_sessions: 160 }] } },
+    { configuration: { tenants: [{ id: "acme", max_live_sessions: 32 }] } },
     "tenant-limit-reached",
   ],
   [
@@ -71,7 +71,7 @@ it.each(["changesPerTenantMax", "changesPerCallerMax"])(
   },
 );
 
-it("an instance under load sheds anonymous creations before logins", async () => {
+it("an instance under load sheds anonymous creations and updates before logins", async () => {
   const authority = await deployment.startAuthority({
     limits: { storeWaitMaxMs: 100 },
     createStore: (options) => ({ ...wrappedStore({})(options), takeMinLatencyMs: () => 55 }),
@@ -82,5 +82,8 @@ it("an instance under load sheds anonymous creations before logins", async () =>
 
   await eventually(async () => /overloaded/.test(await create("").then(() => "", String)));
 
-  expect((await create("ada")).session?.subject).toBe("ada");
+  const { sessionId = "" } = (await create("ada")).session ?? {};
+  await expect(authority.api.update({ sessionId, set: new Map([["a", "b"]]) })).rejects.toThrow(
+    "overloaded",
+  );
 });

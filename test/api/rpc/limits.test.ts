@@ -288,7 +288,9 @@ describe("updates and rotations", () => {
     const sessionId = session?.sessionId ?? "";
     for (let count = 0; count < 3; count += 1) await update(api, sessionId, "acme");
 
-    const rotation = { token, tenantId: "acme", trigger: RotationTrigger.PERIODIC };
+    // Rotations have a counter of their own.
+    const rotation = { token, tenantId: "acme", trigger: RotationTrigger.LOGIN };
+    for (let count = 0; count < 3; count += 1) rotation.token = (await api.rotate(rotation)).token;
     const errors = [
       await failure(update(api, sessionId, "acme")),
       await failure(api.rotate(rotation)),
@@ -305,7 +307,9 @@ describe("updates and rotations", () => {
       "changes_per_caller_max",
     ]);
     expect((await api.get(sessionId)).session?.version).toBe(4n);
-    expect((await api.revoke({ target: { $case: "token", value: token } })).found).toBe(true);
+    expect((await api.revoke({ target: { $case: "token", value: rotation.token } })).found).toBe(
+      true,
+    );
   });
 
   it("that change nothing do not count, so that invalid requests cannot lock a user out", async () => {

@@ -267,7 +267,7 @@ describe("the hash chain of the audit trail (S-45)", () => {
     const { harness, world } = await openWorld(url, { auditLength });
     for (let at = 0; at < 6; at += 1) {
       await world.setTime(at);
-      await world.create({ subject: "", audit: { ...AUDIT, caller: `kellner-ß-${at % 2}` } });
+      await world.create({ subject: `u${at}`, audit: { ...AUDIT, caller: `kellner-ß-${at % 2}` } });
     }
     const trail = harness.keys.head(PARTITION).replace(/head$/, "a:audit");
     await change(harness.redis, trail, await harness.redis.zrange(trail, 0, "-1"));

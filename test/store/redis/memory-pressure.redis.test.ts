@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { systemClock } from "#server/base/clock.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
-import type { AuditStream } from "#server/store/audit-trail.js";
+import { type AuditStream, ownerOf } from "#server/store/audit-trail.js";
 import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
 import { StoreFullError } from "#server/store/store-error.js";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -19,7 +19,7 @@ import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
 import { WallClock } from "../../kit/time/wall-clock.js";
 import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.js";
-import { PARTITION, START_MS, World } from "../contract/world.js";
+import { PARTITION, request, START_MS, World } from "../contract/world.js";
 import { harnessOf, createStore, openWorld, startHarness } from "./fixtures.js";
 
 const LIMIT = 32 * 2 ** 20;
@@ -230,6 +230,32 @@ describe("history on a Redis that runs short of memory", () => {
     expect(await bytesOfKeys(harness.redis, "*}:a:denied*")).toBeGreaterThan(0.01 * LIMIT);
   });
 
+  it("gives the watchers of the tenant a gap for an evicted expiry", async () => {
+    await world.create({ subject: "", policy: { absoluteTimeoutMs: 1 } });
+    await world.reapAt(1);
+    await fillTo(harness.redis, LIMIT, 0.8);
+
+    await runRounds();
+
+    const read = await harness.store.audit.readExpiries({
+      partition: PARTITION,
+      after: 0,
+      limit: 1,
+    });
+    const owner = ownerOf({ caller: "", tenantId: "acme" });
+    expect(read).toMatchObject({ entries: [], passed: 1, untraced: 0, evictedOwners: [owner] });
+  });
+
+  it("is evicted in the other partitions if one keeps failing", async () => {
+    await change(10, { audit: UPDATE });
+    await harness.redis.set(harness.keys.head(0).replace(/head$/, "e:q"), "of the wrong type");
+    await fillTo(harness.redis, LIMIT, 0.8);
+
+    await runRounds();
+
+    expect(await readTrail(world, "routine")).toEqual([]);
+  });
+
   it("includes the queue of an archive that is not being written", async () => {
     const step = { partition: PARTITION, exporter: "a", claimMs: 1, limit: 1, waitingMax: 20_000 };
     await harness.store.exportArchive({ ...step, written: undefined });
@@ -292,6 +318,28 @@ describe("sessions on a Redis that they fill", () => {
     expect((await world.revoke(user)).kind).toBe("revoked");
   });
 
+  it("get the memory that a flood of users' updates would take", async () => {
+    await change(5_000, { invalidateCaches: true });
+    await fillTo(harness.redis, LIMIT, 0.72);
+    const { store } = await startTrimming();
+    const busy = await World.join(harnessOf(store));
+    const user = await busy.create();
+    const cart = { data: undefined, idleTimeoutMs: 3_600_000, invalidateCaches: true };
+    function update() {
+      return busy.update(user, { ...cart, request: request(randomUUID()) });
+    }
+
+    async function flood(): Promise<void> {
+      for (let round = 0; round < 400; round += 1)
+        await Promise.all(Array.from({ length: 100 }, update));
+    }
+    await expect(flood()).rejects.toBeInstanceOf(StoreFullError);
+
+    expect((await busy.tryCreate()).kind).toBe("created");
+    const demotion = await busy.update(user, { includesRecoverable: true });
+    expect(demotion.kind).toBe("updated");
+  });
+
   it("are refused in a batch only if they are anonymous", async () => {
     await fillTo(harness.redis, LIMIT, 0.82);
 
@@ -345,11 +393,16 @@ it("warns that the retention will fall short before it evicts anything", async (
     await eventually(() => (clock.advance(60_000), store.health().historyShortfall !== before));
     return store.health().historyShortfall;
   }
-  await change(3);
+  // An old entry must not make the later ones look like a month's.
+  for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+    await harness.setNow(partition, START_MS);
+    await change(1, { partition });
+    await harness.setNow(partition, START_MS + 29 * DAY_MS);
+  }
   expect(await forecast()).toEqual({ security: 0, routine: 0 });
 
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1)
-    await change(30, { partition });
+    await change(400, { partition });
 
   expect((await forecast())?.security).toBeGreaterThan(LIMIT);
   const warning = /too small for the audit trail: .* security history.* Raise maxmemory by \d/;

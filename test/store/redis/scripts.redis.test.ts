@@ -29,7 +29,7 @@ describe("the scripts", () => {
 
     const expected = REFUSED_WHEN_FULL.includes(name)
       ? "#!lua"
-      : name === "validate_readonly" || name === "check_rights"
+      : ["validate_readonly", "check_rights", "measure_memory"].includes(name)
         ? "#!lua flags=no-writes,allow-oom"
         : "#!lua flags=allow-oom";
     expect(firstLine).toBe(expected);

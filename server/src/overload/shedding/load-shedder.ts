@@ -2,6 +2,7 @@ import { randomInt } from "node:crypto";
 
 import { SHEDDING_CLASS_OF, type SheddingClass } from "../../rpc/auth/method-table.js";
 import { RpcError } from "../../rpc/wire/status.js";
+import { routineShare } from "../../store/memory-order.js";
 import { CALLER_LIMIT_FACTORS, SHEDDING_CLASSES, SHEDDING_THRESHOLDS } from "./shedding-order.js";
 
 /*
@@ -112,11 +113,10 @@ export class LoadShedder {
 
   /**
    * Admits a call, or throws OVERLOADED or RATE_LIMITED. Every admitted call must later call
-   * `leave` with the same weight. An anonymous creation is shed with the first class, before logins.
+   * `leave` with the same weight. A routine call gives way to the logins in its class.
    */
-  enter(path: string, caller: string, weight: number, isAnonymous = false): void {
-    this.requireCapacity(path, caller);
-    if (isAnonymous && this.#level > 0) throw this.shed(path);
+  enter(path: string, caller: string, weight: number, isRoutine = false): void {
+    this.requireCapacity(path, caller, isRoutine);
     this.#inFlight += 1;
     this.#weight += weight;
     if (this.#limits.callsPerCallerMax > 0) {
@@ -126,13 +126,13 @@ export class LoadShedder {
   }
 
   /** Throws OVERLOADED or RATE_LIMITED if there is currently no capacity for the call. */
-  requireCapacity(path: string, caller: string): void {
+  requireCapacity(path: string, caller: string, isRoutine = false): void {
     this.update();
     const sheddingClass = classOf(path);
-    if (this.#level > 0 && SHEDDING_CLASSES.indexOf(sheddingClass) < this.#level) {
+    if (this.#level > 0 && (isRoutine || SHEDDING_CLASSES.indexOf(sheddingClass) < this.#level)) {
       throw this.shed(path);
     }
-    this.#requireCallerCapacity(sheddingClass, caller);
+    this.#requireCallerCapacity(sheddingClass, caller, isRoutine);
   }
 
   /** Counts a call as shed and returns its OVERLOADED error. */
@@ -204,14 +204,14 @@ export class LoadShedder {
     return this.#sources.storeWaitMs() / this.#limits.storeWaitMaxMs;
   }
 
-  #requireCallerCapacity(sheddingClass: SheddingClass, caller: string): void {
+  #requireCallerCapacity(sheddingClass: SheddingClass, caller: string, isRoutine: boolean): void {
     const { callsPerCallerMax } = this.#limits;
     if (callsPerCallerMax === 0) {
       return;
     }
     const bound = callsPerCallerMax * CALLER_LIMIT_FACTORS[sheddingClass];
     // Checked before the call's weight is added, so that even the heaviest call can run alone.
-    if ((this.#callers.get(caller) ?? 0) >= bound) {
+    if ((this.#callers.get(caller) ?? 0) >= (isRoutine ? routineShare(bound) : bound)) {
       this.counters.callerBusy += 1;
       throw new RpcError(
         "RATE_LIMITED",

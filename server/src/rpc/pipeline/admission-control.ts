@@ -79,10 +79,7 @@ export class AdmissionControl {
   /** Checks the load and returns the call's weight, which counts until `releaseCapacity`. */
   acquireCapacity(methodPath: string, request: unknown, callerKey: string): number {
     const weight = callWeight(methodPath, request);
-    const isAnonymous =
-      methodPath === SessionServiceService.createSession.path &&
-      (request as Partial<CreateSessionRequest> | undefined)?.subject === "";
-    this.#shedder.enter(methodPath, callerKey, weight, isAnonymous);
+    this.#shedder.enter(methodPath, callerKey, weight, isRoutine(methodPath, request));
     return weight;
   }
 
@@ -95,4 +92,11 @@ export class AdmissionControl {
   releaseCapacity(callerKey: string, weight: number): void {
     this.#shedder.leave(callerKey, weight);
   }
+}
+
+/** True for an update, and for the creation of an anonymous session. */
+function isRoutine(methodPath: string, request: unknown): boolean {
+  const { createSession, updateSession } = SessionServiceService;
+  if (methodPath !== createSession.path) return methodPath === updateSession.path;
+  return (request as Partial<CreateSessionRequest> | undefined)?.subject === "";
 }

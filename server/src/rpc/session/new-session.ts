@@ -14,11 +14,12 @@ import {
   hashParts,
   labelDigest,
   PARTITION_COUNT,
+  partitionShare,
   subjectPartition,
 } from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
-import { anonymousShare } from "../../store/memory-order.js";
+import { routineShare } from "../../store/memory-order.js";
 import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { internalError, RpcError } from "../wire/status.js";
@@ -101,7 +102,8 @@ function tenantSessionsMax(
   { tenantId, subject }: NewSession["data"],
 ): number | undefined {
   const max = context.tenantRules(tenantId)?.maxLiveSessions;
-  return max !== undefined && subject === "" ? anonymousShare(max) : max;
+  if (max === undefined || subject !== "") return max;
+  return PARTITION_COUNT * routineShare(partitionShare(max));
 }
 
 /** Throws if the attributes or private attributes of a creation break a rule of its policy. */

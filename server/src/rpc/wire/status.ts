@@ -155,7 +155,7 @@ function fromStore(error: unknown): RpcError | undefined {
       "STORE_FULL",
       "The session store is full; nothing was applied. History is evicted first, so if this " +
         "lasts, sessions or other keys fill it; coatcheck doctor shows which. Redis refuses " +
-        "anonymous sessions from 80 % of maxmemory, and logins from 85 %",
+        "anonymous sessions and a flood of updates before logins, which stop at 85 % of maxmemory",
     );
   }
   if (error instanceof StoreBehindError) {

@@ -18,7 +18,7 @@ import {
 } from "../audit-trail.js";
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import { anonymousShare } from "../memory-order.js";
+import { routineShare } from "../memory-order.js";
 import {
   LOG_RETENTION_MS,
   NotificationListeners,
@@ -323,7 +323,7 @@ class InProcessStore implements MemoryStore {
   #create(command: CreateCommand, progress?: CreateProgress): CreateStep<CreateProgress> {
     const sessions = this.#partitions.reduce((sum, { records }) => sum + records.size, 0);
     const { sessionsMax } = this.#options;
-    if (sessions >= (command.subject === "" ? anonymousShare(sessionsMax) : sessionsMax)) {
+    if (sessions >= (command.subject === "" ? routineShare(sessionsMax) : sessionsMax)) {
       throw new StoreFullError(
         `Cannot create a session: the memory store is full with ${sessions} sessions. Raise ` +
           "memory_sessions_max, or use Redis",

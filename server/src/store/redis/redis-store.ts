@@ -337,7 +337,7 @@ class RedisStore implements Store {
         held.forget(sessionId);
         return eraseSession(runner, sessionId);
       },
-      update: trimmer.makingRoom(createBatchingUpdater(runner, held)),
+      update: trimmer.makingRoom(createBatchingUpdater(runner, held, trimmer.costlyUpdates)),
       announceChange: (command) => announceChange(runner, command),
       rewrite: (command) => rewriteSession(runner, command),
       rotate: trimmer.makingRoom((command) => rotateSession(runner, command)),

@@ -25,6 +25,7 @@ import { decodeRevision, ReplyList } from "./scripts/reply.js";
 export function createBatchingUpdater(
   runner: ScriptRunner,
   held: HeldRecords,
+  costlyUpdates: ReadonlySet<number>,
 ): SessionStore["update"] {
   return batchMutations<UpdateCommand, UpdateResult>(runner, {
     script: "update_session",
@@ -37,6 +38,7 @@ export function createBatchingUpdater(
       history: command.historyVersions ?? 0,
       idle: command.idleTimeoutMs,
       recoverable: command.includesRecoverable,
+      costly: costlyUpdates.has(partitionOf(command.sessionId)) || undefined,
       presented: command.tokenDigest,
       facts: attach(command.data),
       private: attach(command.data && command.privateData),

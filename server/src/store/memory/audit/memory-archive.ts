@@ -1,6 +1,6 @@
 import type { ArchiveBatch, ArchiveStep } from "../../archive.js";
 import type { SessionRecord } from "../../commands/session-record.js";
-import { anonymousShare } from "../../memory-order.js";
+import { routineShare } from "../../memory-order.js";
 
 /**
  * The ended sessions of one partition that are waiting to be written to the archive.
@@ -25,7 +25,7 @@ export class MemoryArchive {
    */
   add(record: SessionRecord, isAnonymous: boolean): void {
     if (this.#waitingMax === undefined) return;
-    if (this.size >= (isAnonymous ? anonymousShare(this.#waitingMax) : this.#waitingMax))
+    if (this.size >= (isAnonymous ? routineShare(this.#waitingMax) : this.#waitingMax))
       this.#missed += 1;
     else this.#waiting.set(record.sessionId, record);
   }

@@ -69,8 +69,8 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
     "this Redis node is a read-only replica. Unless a failover is in progress, point the " +
     "Redis URL at the primary",
   RESERVED:
-    "anonymous sessions are refused, because the rest of Redis's memory is for logins. See " +
-    "coatcheck doctor, and create fewer anonymous sessions or raise maxmemory",
+    "anonymous sessions or updates are refused, because the rest of Redis's memory is for " +
+    "logins. See coatcheck doctor, and raise maxmemory",
   RESET_BEFORE_REPLY:
     "the server reset the connection before its first reply. If Redis requires TLS, use a " +
     "rediss:// URL",

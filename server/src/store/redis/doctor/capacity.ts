@@ -74,7 +74,7 @@ function describeMemory(node: NodeMemory): Finding {
   const history = log + sumOf(node, [...AUDIT_STREAMS, "legacy", "archive"]);
   const usage =
     `${count} sessions use about ${formatBytes(sessions)}, history ${formatBytes(history)} ` +
-    `(of which the revocation log ${formatBytes(log)}), and other keys and Redis itself ` +
+    `(of which the revocation log ${formatBytes(log)}), and other keys, such as idempotency records, and Redis itself ` +
     formatBytes(Math.max(0, usedBytes - sessions - history));
   if (limitBytes === 0) return ok("capacity", usage);
   const evictable = TIERS.reduce((sum, tier) => sum + evictableBytes(node, tier), 0);

@@ -1,4 +1,9 @@
-import { DENIED_RESERVE, ROOM_FOR_HISTORY, SECURITY_RESERVE } from "../../memory-order.js";
+import {
+  DENIED_RESERVE,
+  ROOM_FOR_HISTORY,
+  ROOM_FOR_UPDATES,
+  SECURITY_RESERVE,
+} from "../../memory-order.js";
 import {
   bytesOf,
   type HistoryPart,
@@ -31,6 +36,9 @@ export interface Cut {
 export const SECURITY_PARTS: readonly HistoryPart[] = ["audit", "expired"];
 export const ROUTINE_PARTS: readonly HistoryPart[] = ["routine", "routine_expired"];
 
+/** The size of an update's log event and idempotency record. */
+const UPDATE_BYTES = 400;
+
 const DENIED: Tier = { name: "denied calls", parts: ["denied"], reserve: DENIED_RESERVE };
 
 /** The order of eviction. The archive's queue is last, because nothing else has its data. */
@@ -47,10 +55,19 @@ export const TIERS: readonly Tier[] = [
   { name: "ended sessions that wait for the archive", parts: ["archive"] },
 ];
 
-/** True if the node uses so much memory that history must shrink. */
-export function isUnderPressure(node: NodeMemory): boolean {
+/** True if the node uses more than a share of its memory, by default so much that history must shrink. */
+export function isUnderPressure(node: NodeMemory, share = ROOM_FOR_HISTORY): boolean {
   const { usedBytes, limitBytes } = totalsOf(node);
-  return limitBytes > 0 && usedBytes > ROOM_FOR_HISTORY * limitBytes;
+  return limitBytes > 0 && usedBytes > share * limitBytes;
+}
+
+/** True if recent updates hold much of the memory, which nothing can evict for ten minutes. */
+export function hasCostlyUpdates(node: NodeMemory): boolean {
+  const recentEvents = sumOf(node, ["log"], ({ entries, spare }) => entries - spare);
+  return (
+    isUnderPressure(node) &&
+    recentEvents * UPDATE_BYTES > ROOM_FOR_UPDATES * totalsOf(node).limitBytes
+  );
 }
 
 /** Returns the bytes that eviction could free in a tier. */
@@ -85,7 +102,7 @@ export function planCuts(node: NodeMemory, tier: Tier): readonly Cut[] {
   });
 }
 
-/** Cuts partitions in a fixed order, so that concurrent instances choose the same ones. */
+/** Cuts the largest partitions first. Concurrent instances choose the same ones. */
 function cutWhole(
   sizes: readonly (PartSize & Omit<Cut, "keep">)[],
   wanted: number,
@@ -93,7 +110,7 @@ function cutWhole(
 ): readonly Cut[] {
   const cuts: Cut[] = [];
   let freed = 0;
-  for (const size of sizes) {
+  for (const size of sizes.toSorted((one, other) => other.spare - one.spare)) {
     const bytes = bytesOf(size, size.spare);
     if (freed >= wanted || bytes === 0 || freed + bytes > evictable) continue;
     cuts.push({ partition: size.partition, part: size.part, keep: 0 });

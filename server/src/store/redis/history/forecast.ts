@@ -1,5 +1,6 @@
 import type { AuditLimits } from "../../audit-trail.js";
 import { ROOM_FOR_HISTORY, SECURITY_RESERVE } from "../../memory-order.js";
+import { DAY_MS } from "../../statistics.js";
 import type { HistoryShortfall } from "../../store-metrics.js";
 import { ROUTINE_PARTS, SECURITY_PARTS } from "./eviction-plan.js";
 import {
@@ -14,13 +15,16 @@ import {
 /** A younger trail counts as this old, so that a short burst is not extrapolated to a month. */
 const AGE_MIN_MS = 3_600_000;
 
-/** Returns the memory that the audit trail will lack, if it goes on growing at its average rate. */
+/** Returns the memory that the audit trail will lack, if it goes on growing at its current rate. */
 export function forecastShortfall(node: NodeMemory, limits: AuditLimits): HistoryShortfall {
   const { usedBytes, limitBytes } = totalsOf(node);
   if (limitBytes === 0) return { security: 0, routine: 0 };
   function grownBytes(size: PartSize): number {
     const growth = Math.max(1, limits.auditRetentionMs / Math.max(size.ageMs ?? 0, AGE_MIN_MS));
-    return bytesOf(size, Math.min(limits.auditLength, size.entries * growth));
+    // A few old entries must not hide a recent rise.
+    const atRecentRate = ((size.lastDay ?? 0) * limits.auditRetentionMs) / DAY_MS;
+    const entries = Math.max(size.entries * growth, atRecentRate);
+    return bytesOf(size, Math.min(limits.auditLength, entries));
   }
   const trails = sumOf(node, [...SECURITY_PARTS, ...ROUTINE_PARTS, "denied"]);
   const room = ROOM_FOR_HISTORY * limitBytes - (usedBytes - trails);

@@ -1,11 +1,12 @@
 import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
+import { ROOM_FOR_ANONYMOUS } from "../../memory-order.js";
 import { StoreFullError } from "../../store-error.js";
 import type { HistoryShortfall } from "../../store-metrics.js";
 import type { ScriptRunner } from "../connection/script-runner.js";
 import { type ClockReading, reportClockJump } from "./clock-jumps.js";
-import { type Cut, isUnderPressure, planCuts, TIERS } from "./eviction-plan.js";
+import { type Cut, hasCostlyUpdates, isUnderPressure, planCuts, TIERS } from "./eviction-plan.js";
 import { explainShortfall, forecastShortfall } from "./forecast.js";
 import { decodeMemory, type NodeMemory, type PartitionMemory } from "./memory-usage.js";
 
@@ -18,7 +19,7 @@ const STEPS_MAX = 100;
 /** The longest time that a refused call waits for a round before its retry, in ms. */
 const RETRY_WAIT_MS = 250;
 
-/** The shortest time between the rounds that refused calls start, in ms. */
+/** How long refused calls start no round after one that could not free enough, in ms. */
 const RETRY_SPACING_MS = 500;
 
 const FORECAST_INTERVAL_MS = 60_000;
@@ -34,6 +35,8 @@ interface TrimmerOptions {
 export class HistoryTrimmer {
   /** The latest forecast, over all nodes. */
   shortfall: HistoryShortfall = { security: 0, routine: 0 };
+  /** The partitions in which updates must give way to logins. */
+  readonly costlyUpdates = new Set<number>();
   readonly #options: TrimmerOptions;
   /** The latest reading of the clock behind each partition. */
   readonly #readings = new Map<number, ClockReading>();
@@ -72,19 +75,21 @@ export class HistoryTrimmer {
     if (systemClock.monotonicMs() < this.#retriesFromMs) return undefined;
     return (this.#roundForRetries ??= this.trim().then(() => {
       this.#roundForRetries = undefined;
-      this.#retriesFromMs = systemClock.monotonicMs() + RETRY_SPACING_MS;
     }));
   }
 
   async #trimNodes(): Promise<void> {
     const nowMs = this.#options.clock.monotonicMs();
     const isForecastDue = nowMs >= this.#forecastAtMs;
-    // `AvailabilityLog` reports failures, and one node's must not stop the others.
-    const results = await Promise.allSettled(
+    const nodes = await successesOf(
       this.#partitionsByNode().map((partitions) => this.#trimNode(partitions, isForecastDue)),
     );
-    const nodes = results.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
-    if (!isForecastDue || nodes.length === 0) return;
+    const isFull = nodes.some((node) => isUnderPressure(node, ROOM_FOR_ANONYMOUS));
+    this.#retriesFromMs = isFull ? systemClock.monotonicMs() + RETRY_SPACING_MS : -Infinity;
+    this.costlyUpdates.clear();
+    for (const { partition } of nodes.filter(hasCostlyUpdates).flat())
+      this.costlyUpdates.add(partition);
+    if (!isForecastDue || nodes.flat().length === 0) return;
     this.#forecastAtMs = nowMs + FORECAST_INTERVAL_MS;
     const forecasts = nodes.map((node) => forecastShortfall(node, this.#options.runner));
     this.shortfall = {
@@ -110,14 +115,14 @@ export class HistoryTrimmer {
   }
 
   async #trimNode(partitions: readonly number[], measuresAll: boolean): Promise<NodeMemory> {
-    const first = await this.#measureWithClock(partitions[0] ?? 0);
-    if (!measuresAll && !isUnderPressure([first])) return [first];
+    const first = await successesOf([this.#measureWithClock(partitions[0] ?? 0)]);
+    if (!measuresAll && first.length > 0 && !isUnderPressure(first)) return first;
     const measureAll = (): Promise<NodeMemory> =>
-      Promise.all(partitions.map((partition) => this.#measure(partition)));
+      successesOf(partitions.map((partition) => this.#measure(partition)));
     let node = await measureAll();
     for (const tier of TIERS) {
       let evicted = 0;
-      for (const cut of planCuts(node, tier)) evicted += await this.#cut(cut);
+      for (const cut of planCuts(node, tier)) evicted += await this.#cut(cut).catch(() => 0);
       if (evicted === 0) continue;
       this.#warn(
         tier.name,
@@ -167,4 +172,10 @@ export class HistoryTrimmer {
     this.#warnedAtMs.set(topic, nowMs);
     log.warn({}, message);
   }
+}
+
+/** A failure in one partition, such as a moving slot, must not stop the others. A metric counts it. */
+async function successesOf<Value>(promises: readonly Promise<Value>[]): Promise<Value[]> {
+  const results = await Promise.allSettled(promises);
+  return results.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
 }

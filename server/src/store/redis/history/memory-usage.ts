@@ -11,6 +11,8 @@ export interface PartSize {
   readonly spare: number;
   /** The age of an audit trail's oldest entry. */
   readonly ageMs?: number;
+  /** The number of an audit trail's entries from the last 24 hours. */
+  readonly lastDay?: number;
 }
 
 /** The reply of `lua/measure_memory.lua`. */

@@ -423,3 +423,14 @@ describe("the measured delay of the event loop", () => {
     expect(samples()).toBe(2);
   });
 });
+
+it("leaves the last tenth of a caller's limit to its logins", () => {
+  const shedder = createShedder({ callsPerCallerMax: 20 });
+  function enterRoutine(): void {
+    shedder.enter(PATHS.create, "shop", 1, true);
+  }
+  for (let call = 0; call < 18; call += 1) enterRoutine();
+
+  expect(enterRoutine).toThrow(expect.objectContaining({ reason: "RATE_LIMITED" }));
+  expect(refusal(shedder, "create", "shop")).toBeUndefined();
+});
