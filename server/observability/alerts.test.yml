@@ -317,11 +317,11 @@ tests:
                 authority reloads them without a restart.
               runbook: docs/operations/runbook.md#coatcheckcertificateexpiring
 
-  - name: "CoatcheckRedisMemoryHigh: 80 %, then 81 %, beside a node without a limit"
+  - name: "CoatcheckRedisMemoryHigh: 78 %, then 79 %, beside a node without a limit"
     interval: 1m
     input_series:
       - series: coatcheck_store_memory_used_bytes{job="coatcheck", instance="a", partition="3"}
-        values: 80x10 81x9
+        values: 78x10 79x9
       - series: coatcheck_store_memory_limit_bytes{job="coatcheck", instance="a", partition="3"}
         values: 100x20
       - series: coatcheck_store_memory_used_bytes{job="coatcheck", instance="a", partition="4"}
@@ -335,11 +335,31 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: coatcheck }
             exp_annotations:
-              summary: Redis uses more than 80 % of its maxmemory
+              summary: Redis uses more than 78 % of its maxmemory
               description: >-
-                Logins are refused from 85 %. Raise maxmemory, or set max_live_sessions for the
-                tenant that is growing. Never turn on eviction.
+                History has already given way. Anonymous sessions are refused from 80 %, and logins
+                from 85 %. Run coatcheck doctor to see what uses the memory. Never turn on eviction.
               runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
+
+  - name: "CoatcheckAuditRetentionShort: routine history alone, then security history"
+    interval: 1m
+    input_series:
+      - series: coatcheck_audit_shortfall_bytes{job="coatcheck", instance="a", class="routine"}
+        values: 1000x300
+      - series: coatcheck_audit_shortfall_bytes{job="coatcheck", instance="a", class="security"}
+        values: 0x150 1000x149
+    alert_rule_test:
+      - { alertname: CoatcheckAuditRetentionShort, eval_time: 150m, exp_alerts: [] }
+      - alertname: CoatcheckAuditRetentionShort
+        eval_time: 280m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: coatcheck }
+            exp_annotations:
+              summary: Redis is too small to keep security history for its retention
+              description: >-
+                At the current rate, entries such as logins will be evicted early. Logins are not
+                affected. Raise maxmemory, or export the audit trail and lower audit_retention.
+              runbook: docs/operations/runbook.md#coatcheckauditretentionshort
 
   - name: "CoatcheckRedisSlow: 0.5 %, then 5 %"
     interval: 1m

@@ -168,15 +168,26 @@ groups:
 
       - alert: CoatcheckRedisMemoryHigh
         expr: >-
-          max by (job) (coatcheck_store_memory_used_bytes / (coatcheck_store_memory_limit_bytes > 0)) > 0.8
+          max by (job) (coatcheck_store_memory_used_bytes / (coatcheck_store_memory_limit_bytes > 0)) > 0.78
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Redis uses more than 80 % of its maxmemory
+          summary: Redis uses more than 78 % of its maxmemory
           description: >-
-            Logins are refused from 85 %. Raise maxmemory, or set max_live_sessions for the tenant
-            that is growing. Never turn on eviction.
+            History has already given way. Anonymous sessions are refused from 80 %, and logins from
+            85 %. Run coatcheck doctor to see what uses the memory. Never turn on eviction.
           runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
+
+      - alert: CoatcheckAuditRetentionShort
+        expr: max by (job) (coatcheck_audit_shortfall_bytes{class="security"}) > 0
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: Redis is too small to keep security history for its retention
+          description: >-
+            At the current rate, entries such as logins will be evicted early. Logins are not
+            affected. Raise maxmemory, or export the audit trail and lower audit_retention.
+          runbook: docs/operations/runbook.md#coatcheckauditretentionshort
 
       - alert: CoatcheckRedisSlow
         expr: >-
