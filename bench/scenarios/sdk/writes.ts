@@ -16,6 +16,8 @@ import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { APPEND_ONLY, profileFlags, startRedis } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
+/** The latest release, than which no write may be slower. */
+const LATEST = "e436f6c3";
 const CONCURRENCY = 64;
 const WRITES = ["create", "update", "revoke"] as const;
 const CALLS = [...WRITES, "echo"] as const;
@@ -49,11 +51,17 @@ export const scenario: Scenario = {
     const count = bench.quick ? 512 : 5_120;
     const current = await startWriter(bench, { count });
     const release = await startWriter(bench, { count, build: RELEASE });
-    const rounds = await interleave(bench, 7, { current: current.round, release: release.round });
+    const latest = await startWriter(bench, { count, build: LATEST });
+    const rounds = await interleave(bench, 7, {
+      current: current.round,
+      release: release.round,
+      latest: latest.round,
+    });
     const sides: Record<string, Throughput[]> = { echo: rounds.current.map(({ echo }) => echo) };
     for (const write of WRITES) {
       sides[write] = rounds.current.map((round) => round[write]);
       sides[`${write} at ${RELEASE}`] = rounds.release.map((round) => round[write]);
+      sides[`${write} at ${LATEST}`] = rounds.latest.map((round) => round[write]);
     }
     function inEchoes(side: string): Figure {
       return ratio(`CPU per ${side}, in unary echoes`, [totalCpu(side), totalCpu("echo")]);
@@ -74,6 +82,13 @@ export const scenario: Scenario = {
             `Redis CPU per ${write}, relative to ${RELEASE}`,
             [redisCpu(write), redisCpu(`${write} at ${RELEASE}`)],
             { atMost: 0.5 },
+          ),
+        ),
+        ...WRITES.map((write) =>
+          ratio(
+            `CPU per ${write}, relative to ${LATEST}`,
+            [totalCpu(write), totalCpu(`${write} at ${LATEST}`)],
+            { atMost: 1.05 },
           ),
         ),
         ...WRITES.map((write) => inEchoes(`${write} at ${RELEASE}`)),

@@ -9,8 +9,8 @@ const MESSAGES_PER_SECOND = 4;
 const UTILISATION = 0.6;
 /** The retention of an idempotency record, and by default of an ended session. */
 const RETENTION_SECONDS = 600;
-/** The default of `audit_events`, in 16 partitions, for changes and for expiries. */
-const AUDIT_ENTRIES = 20_000 * 16 * 2;
+/** The share of `maxmemory` for sessions: logins stop at 85 %, and history keeps 6 % and a margin. */
+const SESSIONS_SHARE = 0.75;
 
 /** The default bound L. */
 export const BOUND_SECONDS = 3;
@@ -18,12 +18,10 @@ export const BOUND_SECONDS = 3;
 export function redisBytes(
   c: Constants,
   sessions: number,
-): Record<"live" | "temporary" | "audit", number> {
-  return {
-    live: sessions * c.session,
-    temporary: (sessions / SESSION_SECONDS) * RETENTION_SECONDS * (c.session + c.request),
-    audit: AUDIT_ENTRIES * c.audit,
-  };
+): Record<"live" | "temporary" | "maxmemory", number> {
+  const live = sessions * c.session;
+  const temporary = (sessions / SESSION_SECONDS) * RETENTION_SECONDS * (c.session + c.request);
+  return { live, temporary, maxmemory: (live + temporary) / SESSIONS_SHARE };
 }
 
 /** Returns a deployment's calls and Syncs per second, and the resources that they need. */

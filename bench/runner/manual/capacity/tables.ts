@@ -44,14 +44,11 @@ function constantsTable(results: Results, c: Constants): string {
 
 function memoryTable(c: Constants): string {
   const rows = [1e4, 1e5, 1e6, 1e7].map((sessions) => {
-    const { live, temporary, audit } = redisBytes(c, sessions);
-    return [
-      sessions,
-      ...[live, temporary, audit, live + temporary + audit].map((bytes) => bytes / 1e6),
-    ];
+    const { live, temporary, maxmemory } = redisBytes(c, sessions);
+    return [sessions, ...[live, temporary, maxmemory].map((bytes) => bytes / 1e6)];
   });
   return table(
-    ["Live sessions", "`live` (MB)", "`temporary` (MB)", "`trails` (MB)", "Total (MB)"],
+    ["Live sessions", "`live` (MB)", "`temporary` (MB)", "Smallest `maxmemory` (MB)"],
     rows,
   );
 }
