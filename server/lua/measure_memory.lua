@@ -12,7 +12,7 @@
 -- security history must not fall short.
 
 -- luacheck: read globals load_head text prefix now clock read_memory trail_key is_routine PLACES_PER_MS
--- luacheck: read globals count_spare_events archive_key ARCHIVE_WAITING_MIN
+-- luacheck: read globals count_spare_events has_room archive_key ARCHIVE_WAITING_MIN
 
 -- @include lib/base.lua
 -- @include lib/trail.lua
@@ -22,6 +22,8 @@
 
 local SAMPLES = 16
 local DAY_MS = 86400000
+-- Unless sessions are about to be refused, exporters and watchers get this long to read an entry.
+local UNREAD_MS, ROOM_FOR_UNREAD = 5000, 0.79
 local AUDIT_ENTRY_OVERHEAD = 100
 local STREAM_ENTRY_OVERHEAD = 16
 local ARCHIVE_ENTRY_OVERHEAD = 250
@@ -44,6 +46,10 @@ local function measure_set(key, samples, size_of)
   return { entries = entries, bytes = math.floor(entries * bytes / math.max(1, measured)), spare = entries }
 end
 
+local function count_since(key, age)
+  return redis.call('ZCOUNT', key, text((now - age) * PLACES_PER_MS), '+inf')
+end
+
 local function measure_trail(trail)
   local key = trail_key(trail)
   local part = measure_set(key, SAMPLES, function(entry)
@@ -51,9 +57,13 @@ local function measure_trail(trail)
   end)
   local oldest = redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2]
   part.ageMs = oldest and math.max(0, now - math.floor(oldest / PLACES_PER_MS)) or 0
-  part.lastDay = redis.call('ZCOUNT', key, text((now - DAY_MS) * PLACES_PER_MS), '+inf')
-  -- Every release's doctor takes a missing newest entry for tampering.
-  part.spare = is_routine(trail) and part.entries or math.max(0, part.entries - 1)
+  part.lastDay = count_since(key, DAY_MS)
+  if not is_routine(trail) then
+    -- Every release's doctor takes a missing newest entry for tampering.
+    part.spare = math.max(0, part.entries - 1)
+  elseif has_room(ROOM_FOR_UNREAD) then
+    part.spare = part.entries - count_since(key, UNREAD_MS)
+  end
   return part
 end
 
@@ -79,7 +89,10 @@ local function size_of_archived(id)
   return #(redis.call('HGET', archive_key .. ':r', id) or '') + ARCHIVE_ENTRY_OVERHEAD
 end
 
+local sampled, anonymous = 0, 0
+
 local function size_of_session(member)
+  sampled, anonymous = sampled + 1, anonymous + (string.find(member, '^[^:]*:[^:]') and 0 or 1)
   local key = prefix .. 's:' .. string.match(member, '^[^:]*')
   -- HSCAN ignores COUNT in the compact encoding.
   local is_compact = redis.call('HSCAN', key, 0, 'COUNT', 1)[1] == '0'
@@ -98,6 +111,7 @@ local parts = {
   archive = measure_set(archive_key .. ':q', SAMPLES, size_of_archived),
   sessions = measure_set(prefix .. 'x', tonumber(ARGV[1]), size_of_session),
 }
+parts.sessions.anonymous = parts.sessions.entries * anonymous / math.max(1, sampled)
 parts.log.spare = count_spare_events()
 parts.archive.spare = math.max(0, parts.archive.entries - ARCHIVE_WAITING_MIN)
 for _, trail in ipairs({ 'audit', 'denied', 'expired', 'routine', 'routine_expired' }) do

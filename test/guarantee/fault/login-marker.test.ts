@@ -19,6 +19,7 @@ import { backUp } from "../../kit/redis/snapshots.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const UNCHECKED = { reason: "behind", metadata: new Map([["login_marker", "unchecked"]]) };
+const REVOKED = { reason: "session-not-live", metadata: new Map([["login_marker", "revoked"]]) };
 
 async function startInstance(redisUrl: string, env: Record<string, string> = {}) {
   const instance = await deployment.startAuthorityProcess({ redisUrl, env });
@@ -145,10 +146,12 @@ describe("a login in progress of a subject without sessions", () => {
     });
     redis.redirectEndpoint();
     await eventually(() => sessions.list("ada"));
+    // This reads the new log. Until then, the instance still knows of the reset.
+    const newMarker = await sessions.beginLogin();
 
     await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(UNCHECKED);
     expect((await sessions.list("ada")).sessions).toEqual([]);
-    await sessions.create({ subject: "ada", loginMarker: await sessions.beginLogin() });
+    await sessions.create({ subject: "ada", loginMarker: newMarker });
   });
 
   it("is unavailable after a restore and a replay of the journal", async () => {
@@ -170,7 +173,7 @@ describe("a login in progress of a subject without sessions", () => {
     await sessions.create({ subject: "ada", loginMarker: await sessions.beginLogin() });
   });
 
-  it("is unavailable if the log no longer has the reset", async () => {
+  it("is refused if the log no longer has the reset, and unavailable where it was never read", async () => {
     const redis = await deployment.startRedis();
     const { sessions } = await startInstance(redis.url);
     const loginMarker = await sessions.beginLogin();
@@ -180,6 +183,23 @@ describe("a login in progress of a subject without sessions", () => {
     await redis.admin.del(logs);
 
     expect([logs.length, revision?.sequence]).toEqual([1, 1]);
-    await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(UNCHECKED);
+    const login = { subject: "ada", loginMarker };
+    await expect(sessions.create(login)).rejects.toMatchObject(REVOKED);
+    await expect((await startInstance(redis.url)).sessions.create(login)).rejects.toMatchObject(
+      UNCHECKED,
+    );
+  });
+
+  it("is checked by an instance that started after its marker", async () => {
+    const { url } = await deployment.startRedis();
+    const env = { COATCHECK_MAX_STALENESS: "30s" };
+    const { sessions: first } = await startInstance(url, env);
+    const loginMarker = await first.beginLogin();
+    await first.revokeSubject("ada");
+
+    const { sessions } = await startInstance(url, env);
+
+    await expect(sessions.create({ subject: "ada", loginMarker })).rejects.toMatchObject(REVOKED);
+    await sessions.create({ subject: "bob", loginMarker });
   });
 });

@@ -56,12 +56,12 @@ async function appendLegacy(atMs: number, subject: string): Promise<void> {
 
 async function appendCurrent(atMs: number): Promise<void> {
   await world.setTime(atMs);
-  await world.create({ subject: "", audit: AUDIT });
+  await world.create({ subject: "now", audit: AUDIT });
 }
 
 /**
  * Lists the subjects of the audit entries on all pages, newest first. An entry in the current
- * format has no subject in these tests, and appears as "now".
+ * format has the subject "now" in these tests.
  */
 async function list(request: Partial<ListAuditEventsRequest> = {}): Promise<readonly string[]> {
   const subjects: string[] = [];
@@ -72,7 +72,7 @@ async function list(request: Partial<ListAuditEventsRequest> = {}): Promise<read
       ListAuditEventsRequest.fromPartial({ ...request, pageToken }),
       { check: () => undefined },
     );
-    subjects.push(...page.events.map(({ subject }) => (subject === "" ? "now" : subject)));
+    subjects.push(...page.events.map(({ subject }) => subject));
     pageToken = page.nextPageToken;
   } while (pageToken !== "");
   return subjects;
@@ -85,7 +85,7 @@ async function exportAfter(batch?: ExportBatch, limit = 2): Promise<ExportBatch 
 }
 
 function subjectsOf(batch: ExportBatch | undefined): readonly string[] | undefined {
-  return batch?.entries.map(({ subject }) => (subject === "" ? "now" : subject));
+  return batch?.entries.map(({ subject }) => subject);
 }
 
 describe("listing an audit trail that has legacy entries", () => {

@@ -156,6 +156,19 @@ describe("history on a Redis that runs short of memory", () => {
     ]);
   });
 
+  it("keeps the routine entries of the last seconds for their readers, at no other's cost", async () => {
+    await change(5_000);
+    await change(1_000, { audit: UPDATE });
+    await world.setTime(5_001);
+    await change(1_500, { audit: UPDATE });
+    await fillTo(harness.redis, LIMIT, 0.772);
+
+    await runRounds();
+
+    const { sum } = await sizes();
+    expect([sum("routine"), sum("audit")]).toEqual([1_500, 5_000]);
+  });
+
   it("keeps the log's last ten minutes", async () => {
     await change(3_000, { invalidateCaches: true });
     await world.setTime(599_000);
@@ -216,6 +229,7 @@ describe("history on a Redis that runs short of memory", () => {
 
   it("loses nothing to a flood of denied calls, which keep a small reserve", async () => {
     await change(2_000, { audit: UPDATE });
+    await world.setTime(60_000);
     await fillTo(harness.redis, LIMIT, 0.73);
     const ids = Array.from({ length: 64 }, () => randomUUID());
     for (let batch = 0; batch < 150; batch += 1) await appendDenied(world, ids);

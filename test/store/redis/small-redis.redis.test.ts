@@ -74,7 +74,7 @@ it("accepts logins after 45,000 updates on 30 MB, and keeps the users' entries",
   expect(stdout.match(/"method": ?"\w+"/g)).toHaveLength(600);
   expect(await doctor()).toMatchObject({
     capacity: expect.stringMatching(
-      /^ok: 600 sessions use .* About \d+ more sessions fit/,
+      /^ok: 600 stored sessions \(about 0 anonymous\) use .* About \d+ more sessions fit/,
     ) as string,
     "audit-chain": expect.stringMatching(/^ok/) as string,
   });
@@ -104,7 +104,7 @@ it.each(["2048", "64"])(
       reason: "store-full",
       message: expect.stringContaining("sessions or other keys fill it") as string,
     });
-    expect((await doctor())["maxmemory"]).toMatch(/^warn/);
+    expect((await doctor())["capacity"]).toMatch(/^warn: .* Raise maxmemory/);
     await expect(sessions.revoke({ sessionId: ids[0] ?? "" })).resolves.toMatchObject({
       found: true,
     });
@@ -112,9 +112,12 @@ it.each(["2048", "64"])(
 );
 
 it("opens the console on the logins, behind 7,500 cart writes and 3,000 visits", async () => {
-  const { authority, sessions } = await start(0);
+  const { authority, sessions, doctor } = await start(0);
   await writeCarts(sessions, await logIn(sessions, 200), 7_500);
   await times(3_000, () => sessions.create());
+  expect((await doctor())["capacity"]).toMatch(
+    /3200 stored sessions \(about (?:2[89]|3[0-2])\d\d anonymous/,
+  );
   const { call } = await open(await startConsole([], { COATCHECK_TARGET: authority.address }));
 
   const search = { tenant: "", subject: "", sessionId: "", maxAgeMs: 0, cursor: "" };

@@ -154,8 +154,8 @@ function fromStore(error: unknown): RpcError | undefined {
     return new RpcError(
       "STORE_FULL",
       "The session store is full; nothing was applied. History is evicted first, so if this " +
-        "lasts, sessions or other keys fill it; coatcheck doctor shows which. Redis refuses " +
-        "anonymous sessions and a flood of updates before logins, which stop at 85 % of maxmemory",
+        "lasts, sessions or other keys fill it; coatcheck doctor shows which. Anonymous " +
+        "sessions are refused from 80 % of maxmemory, and logins from 85 %",
     );
   }
   if (error instanceof StoreBehindError) {

@@ -21,8 +21,8 @@ import { isRefusal } from "./redis-error.js";
 /** The script whose success shows that a partition is healthy. */
 const PULL: ScriptName = "pull_revocations";
 
-/** Transient script errors that are not logged, because a retry or a pull follows immediately. */
-const TRANSIENT_CODES = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY"]);
+/** Script errors that are not logged: a retry or a pull follows, or only routine calls are refused. */
+const TRANSIENT_CODES = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY", "RESERVED"]);
 
 /** Call failures that may only be symptoms of a connection error, which is then logged instead. */
 const SECONDARY_CODES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);

@@ -68,9 +68,6 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   READONLY:
     "this Redis node is a read-only replica. Unless a failover is in progress, point the " +
     "Redis URL at the primary",
-  RESERVED:
-    "anonymous sessions or updates are refused, because the rest of Redis's memory is for " +
-    "logins. See coatcheck doctor, and raise maxmemory",
   RESET_BEFORE_REPLY:
     "the server reset the connection before its first reply. If Redis requires TLS, use a " +
     "rediss:// URL",

@@ -2,7 +2,7 @@ import type { Redis } from "ioredis";
 
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import { AUDIT_STREAMS, type AuditLimits } from "../../audit-trail.js";
-import { ROOM_FOR_LOGINS, SECURITY_RESERVE } from "../../memory-order.js";
+import { ROOM_FOR_ANONYMOUS, ROOM_FOR_LOGINS, SECURITY_RESERVE } from "../../memory-order.js";
 import { replyCode } from "../connection/redis-error.js";
 import { evictableBytes, SECURITY_PARTS, TIERS } from "../history/eviction-plan.js";
 import { explainShortfall, forecastShortfall } from "../history/forecast.js";
@@ -72,9 +72,10 @@ function describeMemory(node: NodeMemory): Finding {
   const sessions = sumOf(node, ["sessions"]);
   const log = sumOf(node, ["log"]);
   const history = log + sumOf(node, [...AUDIT_STREAMS, "legacy", "archive"]);
+  const anonymous = Math.round(sumOf(node, ["sessions"], (size) => size.anonymous ?? 0));
   const usage =
-    `${count} sessions use about ${formatBytes(sessions)}, history ${formatBytes(history)} ` +
-    `(of which the revocation log ${formatBytes(log)}), and other keys, such as idempotency records, and Redis itself ` +
+    `${count} stored sessions (about ${anonymous} anonymous) use about ${formatBytes(sessions)}, ` +
+    `history ${formatBytes(history)} (of which the revocation log ${formatBytes(log)}), and other keys, such as idempotency records, and Redis itself ` +
     formatBytes(Math.max(0, usedBytes - sessions - history));
   if (limitBytes === 0) return ok("capacity", usage);
   const evictable = TIERS.reduce((sum, tier) => sum + evictableBytes(node, tier), 0);
@@ -83,9 +84,15 @@ function describeMemory(node: NodeMemory): Finding {
   // Each login also adds security history, which stays until it has filled its reserve.
   const unusedReserve = Math.max(0, SECURITY_RESERVE * limitBytes - sumOf(node, SECURITY_PARTS));
   const more = Math.floor(Math.max((free - unusedReserve) / each, free / (each + ENTRY_BYTES)));
-  return more > 0
-    ? ok("capacity", `${usage}. About ${more} more sessions fit, because history gives way`)
-    : warn("capacity", `${usage}. No more sessions fit, so logins are refused. Raise maxmemory`);
+  const fit =
+    more > 0 ? `About ${more} more sessions fit` : "No more sessions fit, so logins are refused";
+  if (usedBytes - evictable < (ROOM_FOR_ANONYMOUS - 0.01) * limitBytes)
+    return ok("capacity", `${usage}. ${fit}`);
+  return warn(
+    "capacity",
+    `${usage}. ${fit}. There is little or no memory for anonymous sessions, which a login form may ` +
+      "need. Raise maxmemory, or create fewer of them, as with saveUninitialized: false",
+  );
 }
 
 function checkHistory(node: NodeMemory, limits: AuditLimits): Finding {

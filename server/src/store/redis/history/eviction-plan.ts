@@ -24,6 +24,8 @@ export interface Tier {
   readonly reservedWith?: readonly HistoryPart[];
   /** True if a partition loses all its spare entries at once. */
   readonly isWhole?: boolean;
+  /** True if even the entries that stay must not cause the eviction of a later tier. */
+  readonly displacesNothing?: boolean;
 }
 
 /** A part of one partition, and the number of entries to leave in it. */
@@ -39,12 +41,10 @@ export const ROUTINE_PARTS: readonly HistoryPart[] = ["routine", "routine_expire
 /** The size of an update's log event and idempotency record. */
 const UPDATE_BYTES = 400;
 
-const DENIED: Tier = { name: "denied calls", parts: ["denied"], reserve: DENIED_RESERVE };
-
 /** The order of eviction. The archive's queue is last, because nothing else has its data. */
 export const TIERS: readonly Tier[] = [
-  DENIED,
-  { name: "routine history", parts: ROUTINE_PARTS },
+  { name: "denied calls", parts: ["denied"], reserve: DENIED_RESERVE, displacesNothing: true },
+  { name: "routine history", parts: ROUTINE_PARTS, displacesNothing: true },
   { name: "revocation events older than ten minutes", parts: ["log"], isWhole: true },
   {
     name: "the first release's audit entries",
@@ -84,8 +84,7 @@ export function planCuts(node: NodeMemory, tier: Tier): readonly Cut[] {
   const { usedBytes, limitBytes } = totalsOf(node);
   let excess = usedBytes - ROOM_FOR_HISTORY * limitBytes;
   for (const earlier of TIERS.slice(0, TIERS.indexOf(tier))) {
-    // Even within their reserve, denied calls must not evict anything else.
-    excess -= earlier === DENIED ? sumOf(node, DENIED.parts) : evictableBytes(node, earlier);
+    excess -= earlier.displacesNothing ? sumOf(node, earlier.parts) : evictableBytes(node, earlier);
   }
   const evictable = evictableBytes(node, tier);
   if (limitBytes === 0 || excess <= 0 || evictable === 0) return [];

@@ -41,8 +41,8 @@ export function explainShortfall({ security, routine }: HistoryShortfall): strin
   if (security + routine === 0) return undefined;
   const affected = security > 0 ? "security history, such as logins," : "routine history";
   return (
-    `at the current rate, ${affected} will be evicted before it reaches audit_retention or ` +
-    `audit_events. Raise maxmemory by ${formatBytes((security + routine) / ROOM_FOR_HISTORY)}, ` +
-    "or export the trail with COATCHECK_AUDIT_FILE and lower those limits"
+    `at its rate so far, ${affected} will be evicted before it reaches audit_retention or ` +
+    `audit_events. Raise maxmemory by ${formatBytes((security > 0 ? security : routine) / ROOM_FOR_HISTORY)}, ` +
+    "or lower those limits and rely on an export of the trail"
   );
 }

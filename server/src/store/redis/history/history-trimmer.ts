@@ -25,6 +25,10 @@ const RETRY_SPACING_MS = 500;
 const FORECAST_INTERVAL_MS = 60_000;
 const WARNING_INTERVAL_MS = 3_600_000;
 
+const FULL_WARNING =
+  "Redis uses more than 80 % of maxmemory, so anonymous sessions are refused, and logins will be " +
+  "from 85 %. coatcheck doctor shows what uses the memory";
+
 interface TrimmerOptions {
   readonly runner: ScriptRunner;
   readonly clock: Clock;
@@ -86,6 +90,7 @@ export class HistoryTrimmer {
     );
     const isFull = nodes.some((node) => isUnderPressure(node, ROOM_FOR_ANONYMOUS));
     this.#retriesFromMs = isFull ? systemClock.monotonicMs() + RETRY_SPACING_MS : -Infinity;
+    if (isFull) this.#warn("full", FULL_WARNING);
     this.costlyUpdates.clear();
     for (const { partition } of nodes.filter(hasCostlyUpdates).flat())
       this.costlyUpdates.add(partition);

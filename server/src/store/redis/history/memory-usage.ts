@@ -13,6 +13,8 @@ export interface PartSize {
   readonly ageMs?: number;
   /** The number of an audit trail's entries from the last 24 hours. */
   readonly lastDay?: number;
+  /** The number of sessions that have no user. */
+  readonly anonymous?: number;
 }
 
 /** The reply of `lua/measure_memory.lua`. */

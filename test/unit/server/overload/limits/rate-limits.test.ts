@@ -1,3 +1,5 @@
+import { randomUUID } from "node:crypto";
+
 import { type Caller, LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import { LIMITS } from "#server/configuration/limits.js";
 import { callerKey, streamKey } from "#server/overload/limits/caller-key.js";
@@ -48,7 +50,8 @@ describe("session creations", () => {
   it.each([
     ["createsPerCallerMax", { subject: "bob" }, { caller: "desk" }],
     ["createsPerTenantMax", { subject: "bob" }, { tenantId: "globex" }],
-    ["createsPerTenantMax", { subject: "" }, { caller: "desk" }],
+    ["createsPerTenantMax", { subject: "bob" }, { caller: "desk" }],
+    ["createsPerTenantMax", { subject: "bob" }, { subject: "" }],
     ["createsPerSubjectMax", { caller: "desk" }, { subject: "bob" }],
     ["createsPerSubjectMax", { caller: "desk" }, { tenantId: "globex" }],
   ] as const)(
@@ -101,9 +104,11 @@ describe("session creations", () => {
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(2);
 
-    const other = { ...attempt, subject: "" };
-    expect(await countAdmitted(5, () => rates.admitCreate(other))).toBe(2);
-    expect(await countAdmitted(5, () => rates.admitCreate({ ...other, tenantId: "b" }))).toBe(1);
+    function admitOther(tenantId: string): Promise<void> {
+      return rates.admitCreate({ ...attempt, tenantId, subject: randomUUID() });
+    }
+    expect(await countAdmitted(5, () => admitOther("acme"))).toBe(2);
+    expect(await countAdmitted(5, () => admitOther("b"))).toBe(1);
   });
 
   it("for anonymous sessions count towards the caller's limit, but not the per-subject limit", async () => {
