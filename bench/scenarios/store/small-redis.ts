@@ -49,13 +49,14 @@ export const scenario: Scenario = {
 
 /** Fills Redis with history, and then runs the capacity page's traffic for two hours. */
 async function holdSessions(bench: Bench): Promise<Findings> {
-  const scale = bench.quick ? 0.05 : 1;
-  const site = await startSite(bench, 256e6 * scale);
+  // Redis's own memory does not shrink with the number of sessions.
+  const [limitBytes, sessions] = bench.quick ? [10e6, 1_000] : [256e6, 100_000];
+  const site = await startSite(bench, limitBytes);
   const { sdk, logIn } = site;
-  const perMinute = Math.ceil((100_000 * scale) / 60);
+  const perMinute = Math.ceil(sessions / 60);
   let entries = 0;
+  bench.progress("filling the trails");
   while (!(await site.hasEvicted())) {
-    bench.progress(`filling the trails: ${entries} entries`);
     await times(perMinute, async (index) => {
       const created = await logIn(`early-${entries + index}`, 60_000);
       for (const cart of created ? "ab" : "")
@@ -66,7 +67,7 @@ async function holdSessions(bench: Bench): Promise<Findings> {
   }
   const tokens: (string | undefined)[][] = [];
   for (let minute = 0; minute < 120; minute += 1) {
-    bench.progress(`minute ${minute} of 120`);
+    if (minute % 20 === 0) bench.progress(`minute ${minute} of 120`);
     await site.passMinute();
     const leaving = tokens[minute - 59]?.filter((_, index) => index % 4 === 0) ?? [];
     await times(leaving.length, (index) => sdk.revoke({ token: leaving[index] ?? "" }));
@@ -77,7 +78,7 @@ async function holdSessions(bench: Bench): Promise<Findings> {
     });
   }
   return await site.conclude("sessions", [
-    `**256 MB.** \`maxmemory\` is ${formatNumber(256e6 * scale)} bytes. Short sessions, each with two updates, first write ${formatNumber(entries)} audit entries, until Redis evicts history. Then ${formatNumber(perMinute)} users log in per minute for two hours, with a device and 200 bytes of attributes. Each session lasts an hour, and a quarter end with a logout. It is touched twice instead of twelve times, which makes no difference to its size.`,
+    `**256 MB.** \`maxmemory\` is ${formatNumber(limitBytes)} bytes. Short sessions, each with two updates, first write ${formatNumber(entries)} audit entries, until Redis evicts history. Then ${formatNumber(perMinute)} users log in per minute for two hours, with a device and 200 bytes of attributes. Each session lasts an hour, and a quarter end with a logout. It is touched twice instead of twelve times, which makes no difference to its size.`,
   ]);
 }
 
@@ -88,11 +89,11 @@ async function surviveCrawlers(bench: Bench): Promise<Findings> {
   await times(USERS, async (index) => {
     await sdk.revoke({ token: (await logIn(`user-${index}`))?.token ?? "" });
   });
-  const minutes = bench.quick ? 30 : 834;
+  const minutes = bench.quick ? 5 : 834;
   const shoppers: (string | undefined)[] = [];
   let refusedVisits = 0;
   for (let minute = 0; minute < minutes; minute += 1) {
-    bench.progress(`minute ${minute} of ${minutes}`);
+    if (minute % 60 === 0) bench.progress(`minute ${minute} of ${minutes}`);
     // One login a minute, whose user then shops for twenty minutes.
     shoppers[minute % 20] = (await logIn(`shopper-${minute}`))?.session.sessionId;
     await times(1_200, async (index) => {
@@ -141,9 +142,9 @@ async function startSite(bench: Bench, limitBytes: number) {
   async function touch(tokens: readonly (string | undefined)[]): Promise<void> {
     await times(Math.ceil(tokens.length / 100), async (page) => {
       const some = tokens.slice(100 * page, 100 * page + 100).flatMap((token) => token ?? []);
-      const { results } = await api.batch(some.map((token) => ({ token, tenantId: TENANT })));
+      const { items = [] } = await api.batch(some.map((token) => ({ token, tenantId: TENANT })));
       assert(
-        results.every(({ session }) => session !== undefined),
+        items.every(({ result }) => result?.$case === "response" && result.value.session),
         "A live session is invalid",
       );
     });

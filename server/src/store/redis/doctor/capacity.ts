@@ -75,7 +75,8 @@ function describeMemory(node: NodeMemory): Finding {
   const anonymous = Math.round(sumOf(node, ["sessions"], (size) => size.anonymous ?? 0));
   const usage =
     `${count} stored sessions (about ${anonymous} anonymous) use about ${formatBytes(sessions)}, ` +
-    `history ${formatBytes(history)} (of which the revocation log ${formatBytes(log)}), and other keys, such as idempotency records, and Redis itself ` +
+    `history ${formatBytes(history)} (of which the revocation log ${formatBytes(log)}), and ` +
+    "other keys, such as idempotency records, and Redis itself " +
     formatBytes(Math.max(0, usedBytes - sessions - history));
   if (limitBytes === 0) return ok("capacity", usage);
   const evictable = TIERS.reduce((sum, tier) => sum + evictableBytes(node, tier), 0);
