@@ -1,4 +1,4 @@
-import { cpSync, readdirSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
 import { type Child, ROOT, type startChild, startProcess } from "../../test/kit/process/child.js";
@@ -62,14 +62,21 @@ export function startBuilt(
   options: Parameters<typeof startChild>[1] & BuildOptions = {},
 ): Child {
   const { args = [], nodeArgs = [], build = "current" } = options;
-  const file = compiledEntry((roots[build] ??= addBenchmarks(compileBuild(build))), entry);
+  const file = compiledEntry(rootOf(build), entry);
   const child = startProcess(process.execPath, [...nodeArgs, file, ...args], options);
   bench.defer(async () => await child.kill());
   return child;
 }
 
+function rootOf(build: Build): string {
+  return (roots[build] ??= addBenchmarks(compileBuild(build)));
+}
+
 function addBenchmarks(root: string): string {
   for (const folder of ["bench", "test/kit"]) compile(ROOT + folder, join(root, folder));
+  // The benchmarks use the workloads of `coatcheck load-test`, which older releases lack.
+  const load = "server/dist/cli/load";
+  if (!existsSync(join(root, load))) symlinkSync(join(rootOf("current"), load), join(root, load));
   // The comparison apps are JavaScript already, and have their own dependencies.
   for (const name of readdirSync(`${ROOT}bench/compare`).filter((each) => each.endsWith(".mjs"))) {
     cpSync(`${ROOT}bench/compare/${name}`, join(root, "bench/compare", name));
