@@ -56,7 +56,7 @@ async function appendLegacy(atMs: number, subject: string): Promise<void> {
 
 async function appendCurrent(atMs: number): Promise<void> {
   await world.setTime(atMs);
-  await world.create({ subject: "now", audit: AUDIT });
+  await world.create({ subject: "now", audit: AUDIT, policy: { maxSessionsPerSubject: 0 } });
 }
 
 /**

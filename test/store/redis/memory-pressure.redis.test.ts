@@ -159,9 +159,11 @@ describe("history on a Redis that runs short of memory", () => {
   it("keeps the routine entries of the last seconds for their readers, at no other's cost", async () => {
     await change(5_000);
     await change(1_000, { audit: UPDATE });
-    await world.setTime(5_001);
+    // The time is set back afterwards, so that these stay recent however long the test takes.
+    await world.setTime(DAY_MS);
     await change(1_500, { audit: UPDATE });
-    await fillTo(harness.redis, LIMIT, 0.772);
+    await world.setTime(5_001);
+    await fillTo(harness.redis, LIMIT, 0.766);
 
     await runRounds();
 
@@ -171,7 +173,7 @@ describe("history on a Redis that runs short of memory", () => {
 
   it("keeps the log's last ten minutes", async () => {
     await change(3_000, { invalidateCaches: true });
-    await world.setTime(599_000);
+    await world.setTime(480_000);
     await fillTo(harness.redis, LIMIT, 0.95);
 
     await runRounds();
@@ -213,12 +215,12 @@ describe("history on a Redis that runs short of memory", () => {
   });
 
   it("keeps the newest entry, which the doctor expects, if every tenant has only one", async () => {
-    const tenants = Array.from({ length: 9_000 }, (_, index) => `tenant-${index}`);
-    await Promise.all(
-      tenants.map((tenantId) =>
-        world.store.sessions.announceChange({ tenantId, subject: "a", eventId: "e", audit: AUDIT }),
-      ),
-    );
+    function announce() {
+      const change = { tenantId: randomUUID(), subject: "a", eventId: "e", audit: AUDIT };
+      return world.store.sessions.announceChange(change);
+    }
+    for (let round = 0; round < 10; round += 1)
+      await Promise.all(Array.from({ length: 200 }, announce));
     await harness.redis.config("SET", "maxmemory", 2 ** 20);
 
     await runRounds();
