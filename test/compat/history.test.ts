@@ -4,23 +4,22 @@ import type { SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
 import { deployment } from "../kit/deployment/vitest.js";
-import { fillTo } from "../kit/redis/memory.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
 
 const LIMIT = 16 * 2 ** 20;
 
-async function writeCarts(
-  client: SessionClient,
-  sessionIds: string[],
-  cart: string,
-): Promise<void> {
-  await Promise.all(sessionIds.map((id) => client.update(id, { set: { cart } })));
+/** Updates the sessions until Redis is so full that it refuses that too. */
+async function writeCarts(client: SessionClient, sessionIds: string[]): Promise<void> {
+  for (let round = 0; round < 1_000; round += 1) {
+    const change = { set: { cart: String(round) }, invalidateCaches: true };
+    await Promise.all(sessionIds.map((id) => client.update(id, change)));
+  }
 }
 
 it("accepts logins where release e436f6c3 had stopped, and leaves every doctor a whole chain", async () => {
-  const { url, admin } = await deployment.startRedis({
+  const { url } = await deployment.startRedis({
     config: { appendonly: "yes", maxmemory: String(LIMIT) },
   });
   const release = new Build("e436f6c3");
@@ -28,8 +27,7 @@ it("accepts logins where release e436f6c3 had stopped, and leaves every doctor a
   const before = deployment.sdk(older);
   const logins = Array.from({ length: 100 }, (_, index) => before.create({ subject: `u${index}` }));
   const ids = (await Promise.all(logins)).map(({ session }) => session.sessionId);
-  for (let round = 0; round < 100; round += 1) await writeCarts(before, ids, String(round));
-  await fillTo(admin, LIMIT, 0.98);
+  await expect(writeCarts(before, ids)).rejects.toMatchObject({ reason: "store-full" });
   await expect(before.create({ subject: "ada" })).rejects.toMatchObject({ reason: "store-full" });
   await older.child.kill("SIGTERM");
 
