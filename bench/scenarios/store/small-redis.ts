@@ -128,7 +128,11 @@ async function startSite(bench: Bench, limitBytes: number) {
   const seen = { logins: 0, refused: 0, peakBytes: 0 };
 
   async function logIn(subject: string, absoluteTimeoutMs?: number) {
-    const options = { ...SESSION, subject, ...(absoluteTimeoutMs && { absoluteTimeoutMs }) };
+    const options = {
+      ...SESSION,
+      subject,
+      ...(absoluteTimeoutMs !== undefined && { absoluteTimeoutMs }),
+    };
     const created = await sdk.create(options).catch(ifFull);
     seen.logins += 1;
     if (created === undefined) seen.refused += 1;
@@ -142,9 +146,11 @@ async function startSite(bench: Bench, limitBytes: number) {
   async function touch(tokens: readonly (string | undefined)[]): Promise<void> {
     await times(Math.ceil(tokens.length / 100), async (page) => {
       const some = tokens.slice(100 * page, 100 * page + 100).flatMap((token) => token ?? []);
-      const { items = [] } = await api.batch(some.map((token) => ({ token, tenantId: TENANT })));
+      const { items } = await api.batch(some.map((token) => ({ token, tenantId: TENANT })));
       assert(
-        items.every(({ result }) => result?.$case === "response" && result.value.session),
+        items.every(
+          ({ result }) => result?.$case === "response" && result.value.session !== undefined,
+        ),
         "A live session is invalid",
       );
     });

@@ -80,7 +80,7 @@ it("an instance under load sheds anonymous creations and updates before logins",
     return authority.api.create({ tenantId: "acme", subject });
   }
 
-  await eventually(async () => /overloaded/.test(await create("").then(() => "", String)));
+  await eventually(async () => (await create("").then(() => "", String)).includes("overloaded"));
 
   const { sessionId = "" } = (await create("ada")).session ?? {};
   await expect(authority.api.update({ sessionId, set: new Map([["a", "b"]]) })).rejects.toThrow(

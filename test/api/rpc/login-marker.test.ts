@@ -175,7 +175,7 @@ describe("a login marker", () => {
     const { revision } = await sessions.create({ subject: "ada", loginMarker });
 
     // One attempt, which leaves the store no event to read.
-    expect(checked.map((each) => each?.sequence)).toEqual([Number(revision.sequence)]);
+    expect(checked.map((each) => each?.sequence)).toEqual([revision.sequence]);
     expect(reads).toBe(0);
     await sessions.updateSubject("ada", { remove: ["role"] });
     await appendEvents(sessions, 150);

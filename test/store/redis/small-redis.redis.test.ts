@@ -8,8 +8,8 @@ import { expect, it } from "vitest";
 
 import { startApplication } from "../../adapters/express-session/application.js";
 import { Visitor } from "../../adapters/express-session/visitor.js";
-import { open } from "../../api/console/http.js";
 import { startConsole } from "../../api/console/deployment.js";
+import { open } from "../../api/console/http.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { bytesOfKeys, fillTo } from "../../kit/redis/memory.js";

@@ -113,10 +113,10 @@ export class LoadShedder {
 
   /**
    * Admits a call, or throws OVERLOADED or RATE_LIMITED. Every admitted call must later call
-   * `leave` with the same weight. A routine call gives way to the logins in its class.
+   * `leave` with the same weight.
    */
-  enter(path: string, caller: string, weight: number, isRoutine = false): void {
-    this.requireCapacity(path, caller, isRoutine);
+  enter(path: string, caller: string, weight: number): void {
+    this.requireCapacity(path, caller);
     this.#inFlight += 1;
     this.#weight += weight;
     if (this.#limits.callsPerCallerMax > 0) {
@@ -125,7 +125,10 @@ export class LoadShedder {
     }
   }
 
-  /** Throws OVERLOADED or RATE_LIMITED if there is currently no capacity for the call. */
+  /**
+   * Throws OVERLOADED or RATE_LIMITED if there is currently no capacity for the call. A routine call
+   * gives way to the logins in its class.
+   */
   requireCapacity(path: string, caller: string, isRoutine = false): void {
     this.update();
     const sheddingClass = classOf(path);

@@ -7,7 +7,7 @@ import { PULL_MAX, type RevocationLog } from "../../store/revocation-log.js";
 const READS_MAX = 16;
 
 /** The events about more than one session in a range of a partition's log. */
-export interface GroupEventRange {
+interface GroupEventRange {
   /** Oldest first. */
   readonly events: readonly RevocationEvent[];
   /** The end of the range. */

@@ -79,7 +79,8 @@ export class AdmissionControl {
   /** Checks the load and returns the call's weight, which counts until `releaseCapacity`. */
   acquireCapacity(methodPath: string, request: unknown, callerKey: string): number {
     const weight = callWeight(methodPath, request);
-    this.#shedder.enter(methodPath, callerKey, weight, isRoutine(methodPath, request));
+    if (isRoutine(methodPath, request)) this.#shedder.requireCapacity(methodPath, callerKey, true);
+    this.#shedder.enter(methodPath, callerKey, weight);
     return weight;
   }
 

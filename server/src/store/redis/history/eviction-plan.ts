@@ -14,7 +14,7 @@ import {
 } from "./memory-usage.js";
 
 /** A kind of history that is evicted together. */
-export interface Tier {
+interface Tier {
   /** Its name in the log. */
   readonly name: string;
   readonly parts: readonly HistoryPart[];
@@ -84,7 +84,10 @@ export function planCuts(node: NodeMemory, tier: Tier): readonly Cut[] {
   const { usedBytes, limitBytes } = totalsOf(node);
   let excess = usedBytes - ROOM_FOR_HISTORY * limitBytes;
   for (const earlier of TIERS.slice(0, TIERS.indexOf(tier))) {
-    excess -= earlier.displacesNothing ? sumOf(node, earlier.parts) : evictableBytes(node, earlier);
+    excess -=
+      earlier.displacesNothing === true
+        ? sumOf(node, earlier.parts)
+        : evictableBytes(node, earlier);
   }
   const evictable = evictableBytes(node, tier);
   if (limitBytes === 0 || excess <= 0 || evictable === 0) return [];

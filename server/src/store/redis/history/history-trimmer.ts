@@ -122,9 +122,7 @@ export class HistoryTrimmer {
   async #trimNode(partitions: readonly number[], measuresAll: boolean): Promise<NodeMemory> {
     const first = await successesOf([this.#measureWithClock(partitions[0] ?? 0)]);
     if (!measuresAll && first.length > 0 && !isUnderPressure(first)) return first;
-    const measureAll = (): Promise<NodeMemory> =>
-      successesOf(partitions.map((partition) => this.#measure(partition)));
-    let node = await measureAll();
+    let node = await this.#measureAll(partitions);
     for (const tier of TIERS) {
       let evicted = 0;
       for (const cut of planCuts(node, tier)) evicted += await this.#cut(cut).catch(() => 0);
@@ -134,9 +132,13 @@ export class HistoryTrimmer {
         `Evicting ${tier.name} before the end of the retention, to leave Redis's memory to ` +
           "sessions. coatcheck doctor shows what uses the memory",
       );
-      node = await measureAll();
+      node = await this.#measureAll(partitions);
     }
     return node;
+  }
+
+  #measureAll(partitions: readonly number[]): Promise<NodeMemory> {
+    return successesOf(partitions.map((partition) => this.#measure(partition)));
   }
 
   async #measureWithClock(partition: number): Promise<PartitionMemory> {

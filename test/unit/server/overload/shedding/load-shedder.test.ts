@@ -427,7 +427,8 @@ describe("the measured delay of the event loop", () => {
 it("leaves the last tenth of a caller's limit to its logins", () => {
   const shedder = createShedder({ callsPerCallerMax: 20 });
   function enterRoutine(): void {
-    shedder.enter(PATHS.create, "shop", 1, true);
+    shedder.requireCapacity(PATHS.create, "shop", true);
+    shedder.enter(PATHS.create, "shop", 1);
   }
   for (let call = 0; call < 18; call += 1) enterRoutine();
 

@@ -17,7 +17,7 @@ it.each([
   ],
   ["a jump forward", [0, 0, 1], [HOUR_MS + 1_000, 1_000, 1_001], "jumped forward by 1h"],
   ["a jump back", [HOUR_MS, 0, 1], [1_000, 1_000, 1_001], "jumped back by 1h"],
-] as const)("judges %s", (_name, before, after, expected) => {
+] as const)("judges %s", (...[, before, after, expected]) => {
   const log = new CollectedLog();
   function reading([clockMs, sentAtMs, receivedAtMs]: readonly [number, number, number]) {
     return { clockMs, sentAtMs, receivedAtMs };
