@@ -12,13 +12,14 @@
 -- security history must not fall short.
 
 -- luacheck: read globals load_head text prefix now clock read_memory trail_key is_routine PLACES_PER_MS
--- luacheck: read globals count_spare_events has_room archive_key ARCHIVE_WAITING_MIN
+-- luacheck: read globals count_spare_events recent_updates has_room archive_key ARCHIVE_WAITING_MIN
 
 -- @include lib/base.lua
 -- @include lib/trail.lua
 -- @include lib/room.lua
 -- @include lib/archive.lua
 -- @include lib/log_ageing.lua
+-- @include lib/update_count.lua
 
 local SAMPLES = 16
 local DAY_MS = 86400000
@@ -117,4 +118,6 @@ parts.archive.spare = math.max(0, parts.archive.entries - ARCHIVE_WAITING_MIN)
 for _, trail in ipairs({ 'audit', 'denied', 'expired', 'routine', 'routine_expired' }) do
   parts[trail] = measure_trail(trail)
 end
-return cjson.encode({ usedBytes = memory.used, limitBytes = memory.max, clockMs = clock, parts = parts })
+return cjson.encode({
+  usedBytes = memory.used, limitBytes = memory.max, clockMs = clock, updates = recent_updates(), parts = parts,
+})

@@ -43,6 +43,7 @@ local command
 -- @include lib/end.lua
 -- @include lib/changed.lua
 -- @include lib/request.lua
+-- @include lib/update_count.lua
 
 -- Returns the history with the current facts first, and without the oldest beyond `most`. An
 -- entry is its version, its instant, the length of its facts, and these.
@@ -140,9 +141,10 @@ local function update_session(item, key)
   end
   keep_time(0)
   remember('update', { revision })
+  count_update()
   return updated(s, e, revision, command.presented)
 end
 
-require_head({ 'newest:audit', 'newest:routine', 'ends:routine' })
+require_head({ 'newest:audit', 'newest:routine', 'ends:routine', 'updates:0', 'updates:1' })
 require_same_run()
 return run_batch(KEYS, ARGV, update_session)

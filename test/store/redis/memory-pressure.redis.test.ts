@@ -334,26 +334,41 @@ describe("sessions on a Redis that they fill", () => {
     expect((await world.revoke(user)).kind).toBe("revoked");
   });
 
-  it("get the memory that a flood of users' updates would take", async () => {
-    await change(5_000, { invalidateCaches: true });
-    await fillTo(harness.redis, LIMIT, 0.72);
+  it.each([true, false])(
+    "get the memory that a flood of updates with invalidateCaches %s would take",
+    async (invalidateCaches) => {
+      await change(5_000, { invalidateCaches });
+      await fillTo(harness.redis, LIMIT, 0.72);
+      const { store } = await startTrimming();
+      const busy = await World.join(harnessOf(store));
+      const user = await busy.create();
+      const cart = { data: undefined, idleTimeoutMs: 3_600_000, invalidateCaches };
+      function update() {
+        return busy.update(user, { ...cart, request: request(randomUUID()) });
+      }
+
+      async function flood(): Promise<void> {
+        for (let round = 0; round < 400; round += 1)
+          await Promise.all(Array.from({ length: 100 }, update));
+      }
+      await expect(flood()).rejects.toBeInstanceOf(StoreFullError);
+
+      expect((await busy.tryCreate()).kind).toBe("created");
+      const demotion = await busy.update(user, { includesRecoverable: true });
+      expect(demotion.kind).toBe("updated");
+    },
+  );
+
+  it("do not cost a user an update if the flood was long ago", async () => {
+    await change(5_000);
+    await world.setTime(1_200_000);
+    const user = await world.create();
+    await fillTo(harness.redis, LIMIT, 0.9);
     const { store } = await startTrimming();
-    const busy = await World.join(harnessOf(store));
-    const user = await busy.create();
-    const cart = { data: undefined, idleTimeoutMs: 3_600_000, invalidateCaches: true };
-    function update() {
-      return busy.update(user, { ...cart, request: request(randomUUID()) });
-    }
+    const initial = store.health().historyShortfall;
+    await eventually(() => store.health().historyShortfall !== initial);
 
-    async function flood(): Promise<void> {
-      for (let round = 0; round < 400; round += 1)
-        await Promise.all(Array.from({ length: 100 }, update));
-    }
-    await expect(flood()).rejects.toBeInstanceOf(StoreFullError);
-
-    expect((await busy.tryCreate()).kind).toBe("created");
-    const demotion = await busy.update(user, { includesRecoverable: true });
-    expect(demotion.kind).toBe("updated");
+    expect((await (await World.join(harnessOf(store))).update(user)).kind).toBe("updated");
   });
 
   it("are refused in a batch only if they are anonymous", async () => {

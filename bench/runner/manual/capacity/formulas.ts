@@ -9,8 +9,8 @@ const MESSAGES_PER_SECOND = 4;
 const UTILISATION = 0.6;
 /** The retention of an idempotency record, and by default of an ended session. */
 const RETENTION_SECONDS = 600;
-/** The share of `maxmemory` for sessions: logins stop at 85 %, and history keeps 6 % and a margin. */
-const SESSIONS_SHARE = 0.75;
+/** The share of `maxmemory` for sessions: history keeps 6 %, and the alert fires at 78 %. */
+const SESSIONS_SHARE = 0.7;
 
 /** The default bound L. */
 export const BOUND_SECONDS = 3;

@@ -63,10 +63,9 @@ export function isUnderPressure(node: NodeMemory, share = ROOM_FOR_HISTORY): boo
 
 /** True if recent updates hold much of the memory, which nothing can evict for ten minutes. */
 export function hasCostlyUpdates(node: NodeMemory): boolean {
-  const recentEvents = sumOf(node, ["log"], ({ entries, spare }) => entries - spare);
+  const count = node.reduce((sum, { updates }) => sum + updates, 0);
   return (
-    isUnderPressure(node) &&
-    recentEvents * UPDATE_BYTES > ROOM_FOR_UPDATES * totalsOf(node).limitBytes
+    isUnderPressure(node) && count * UPDATE_BYTES > ROOM_FOR_UPDATES * totalsOf(node).limitBytes
   );
 }
 

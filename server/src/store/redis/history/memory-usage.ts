@@ -26,6 +26,8 @@ export interface PartitionMemory {
   readonly limitBytes: number;
   /** The node's clock. */
   readonly clockMs: number;
+  /** The number of updates in the last ten to twenty minutes. */
+  readonly updates: number;
   readonly parts: Readonly<Record<HistoryPart | "sessions", PartSize>>;
 }
 
