@@ -49,7 +49,11 @@ describe("the capacity page", () => {
       instances: 8,
       redisCores: 3.325,
     });
-    expect(redisBytes(constants, 3_600)).toEqual({ live: 360e3, temporary: 120e3, audit: 64e6 });
+    expect(redisBytes(constants, 3_600)).toEqual({
+      live: 360e3,
+      temporary: 120e3,
+      maxmemory: 480e3 / 0.7,
+    });
   });
 
   it("names the benchmark to run if its results are missing", () => {

@@ -63,9 +63,14 @@ describe("the memory store", () => {
     const { store } = open({ sessionsMax: 2 });
     const first = createCommand();
     await store.sessions.create(first);
-    await store.sessions.create(createCommand({ sessionId: mintSessionId(PARTITION + 1) }));
-
+    // The last place is for a login.
     await expect(store.sessions.create(createCommand())).rejects.toThrow(StoreFullError);
+    const sessionId = mintSessionId(PARTITION + 1);
+    await store.sessions.create(createCommand({ sessionId, subject: "ada" }));
+
+    await expect(store.sessions.create(createCommand({ subject: "bob" }))).rejects.toThrow(
+      StoreFullError,
+    );
     expect((await store.sessions.read(first.sessionId))?.state).toBe("active");
   });
 
