@@ -658,7 +658,8 @@ describe("a support case", () => {
     );
     await shop.revokeSubject("ada");
     for (let batch = 0; batch < 10; batch += 1) {
-      await Promise.all(Array.from({ length: 210 }, () => shop.create({})));
+      const change = { remove: ["role"] };
+      await Promise.all(Array.from({ length: 210 }, () => shop.updateSubject("bob", change)));
     }
     const tab = await openConsole(backend.authority);
 
