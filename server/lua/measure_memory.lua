@@ -8,7 +8,7 @@
 -- Returns `PartitionMemory` of store/redis/history/memory-usage.ts, as JSON.
 --
 -- The documented ACL does not allow MEMORY USAGE, so sizes are calculated from samples. The overheads
--- below were measured on Redis 7.0. That of an audit entry is rounded down, because the reserve for
+-- below are estimates for Redis 7.0. That of an audit entry is low on purpose, because the reserve for
 -- security history must not fall short.
 
 -- luacheck: read globals load_head text prefix now clock read_memory trail_key is_routine PLACES_PER_MS

@@ -49,7 +49,7 @@ export function addDoctorCommand(program: Command, printer: () => Printer): void
     });
 }
 
-/** The doctor must also work where the authority's configuration file, or one that it names, is not. */
+/** The doctor must also work on a machine that lacks the authority's configuration files. */
 function readAuditLimits(settings: RedisSettings): Partial<AuditLimits> {
   try {
     const { auditEvents, auditRetentionMs } = readLimits(settings);
