@@ -23,14 +23,16 @@ const TABLE = {
     "store/redis/connection": `base session session/rules store/commands telemetry/tracing store
       store/redis/scripts store/redis/failover/state`,
     "store/redis/history": "base session store store/redis/connection",
-    "store/redis/doctor": `base session store store/redis/scripts store/redis/connection
-      store/redis/history`,
     "store/redis/journal": "base session store store/redis/failover/state",
+    "store/redis/votes":
+      "base session store/redis/scripts store/redis/connection store/redis/journal",
+    "store/redis/doctor": `base session store store/redis/scripts store/redis/connection
+      store/redis/history store/redis/votes`,
     "store/redis/failover": `base session store/commands store store/redis/scripts
       store/redis/failover/state store/redis/connection store/redis/journal`,
     "store/redis": `base session session/rules store/commands telemetry/tracing store
       store/redis/scripts store/redis/failover/state store/redis/connection store/redis/doctor
-      store/redis/journal store/redis/failover store/redis/history`,
+      store/redis/journal store/redis/failover store/redis/history store/redis/votes`,
     "revocations/log": "base session store",
     "revocations/stream": "base session store revocations/log",
     "revocations/sync": "base session store revocations/log revocations/stream",

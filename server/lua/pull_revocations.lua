@@ -4,7 +4,8 @@
 -- KEYS[1]  head
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3]  JSON: partition, lmax (the staleness bound of the calling replica), above (a new
---          generation is later than this one),
+--          generation is later than this one), lowest (a lower generation is replaced by a new
+--          one), window (optional, see lib/history.lua),
 --          deployment (a name for the data where it has none; partition 0 only),
 --          limit, and gen, seq (the position) unless the head alone is asked for; rid,
 --          unseen and left, as lib/history.lua says; and from a replica that has not
@@ -21,7 +22,7 @@
 --             the replication id, and what there is to tell of the history: "elsewhere",
 --             "begun", "restored", "returned", "unfollowed" or nothing; the incident's rank and
 --             stored mode; the longest session lifetime; and, if Redis was restarted or promoted
---             since the last pull, the latest time in its data
+--             since the last pull, the latest time in its data; the latest probe for votes
 --
 -- The only way anything reads the log. It is not `no-writes` on purpose: Redis then
 -- refuses it on a replica, and a replica's history proves nothing.
@@ -43,6 +44,7 @@ if schema and tonumber(schema) > SCHEMA then
 end
 load_head({})
 local has_changed, found = compare_history(command)
+has_changed = has_changed or head.gen < (command.lowest or 0)
 local data_until = has_changed and head.gen and head.rid ~= replication_id() and text(head.now) or ''
 if not has_changed and command.asked and not was_idle(command.pulled) then
   local number = ask_witness(command.asked)
@@ -80,7 +82,7 @@ if command.gen then
     end
   end
 end
-local stored = redis.call('HMGET', head_key, 'incident_rank', 'incident', 'amax')
+local stored = redis.call('HMGET', head_key, 'incident_rank', 'incident', 'amax', 'probe')
 local rank, mode = stored[1] or '0', stored[2] or ''
 if command.incident and command.incident.rank > tonumber(rank) then
   rank, mode = text(command.incident.rank), command.incident.mode
@@ -94,5 +96,5 @@ local left = ends_at and tonumber(ends_at) - now or 0
 return {
   'PULLED', place(), verdict, through, deployment, entries,
   left > 0 and text(left) .. ' ' .. incident or '', head.rid, found,
-  rank, mode, stored[3] or '0', data_until,
+  rank, mode, stored[3] or '0', data_until, stored[4] or '0',
 }

@@ -42,6 +42,8 @@ end
 -- - The Redis seen last had nothing of the log before it, so it replaced nobody: a name led
 --   to the wrong one. Two that take turns under one name would both be answered for, so
 --   the replica returns only once it has heard nothing of the other for a while.
+-- - The instance relies on votes, and has not seen the newer log for `window` ms. That log may
+--   never have had a majority, so the voters decide.
 local function compare_history(seen)
   local info = redis.call('INFO', 'replication')
   local own, former = info_field(info, 'master_replid:'), info_field(info, 'master_replid2:')
@@ -58,6 +60,9 @@ local function compare_history(seen)
   -- By the machine's clock alone: `now` may be far ahead of one that is slow.
   local age = clock - tonumber(redis.call('HGET', head_key, 'opened') or 0)
   if seen.rid == former or (age >= 0 and age < seen.unseen) then
+    return true, ''
+  end
+  if seen.window and seen.unseen >= seen.window then
     return true, ''
   end
   local left = seen.left

@@ -17,7 +17,10 @@ export function createMetricsSource(context: AuthorityContext): MetricsSource {
     read: async () => {
       // If the store is unreachable, omit its sizes but still report the other metrics, because
       // operators need them most during an outage.
-      const sizes = await context.store.measure().catch(() => []);
+      const [sizes, missingVoters = []] = await Promise.all([
+        context.store.measure().catch(() => []),
+        context.store.missingVoters?.().catch(() => []),
+      ]);
       const before = eventLoop;
       eventLoop = performance.eventLoopUtilization();
       return {
@@ -26,6 +29,7 @@ export function createMetricsSource(context: AuthorityContext): MetricsSource {
         ...readProcess(),
         eventLoopUtilization: performance.eventLoopUtilization(eventLoop, before).utilization,
         sizes,
+        missingVoters,
       };
     },
   };
@@ -44,7 +48,10 @@ type ProcessKey = "memory" | "cpuSeconds" | "logLinesDropped";
 
 function readCounters(
   context: AuthorityContext,
-): Omit<MetricsSnapshot, WatchKey | ProcessKey | "sizes" | "eventLoopUtilization"> {
+): Omit<
+  MetricsSnapshot,
+  WatchKey | ProcessKey | "sizes" | "missingVoters" | "eventLoopUtilization"
+> {
   const { counters, revocationCounters, latencyMetrics, store } = context;
   const storeHealth = store.health();
   return {

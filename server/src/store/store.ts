@@ -59,6 +59,8 @@ export interface Store {
   stalePrimaryWindowMs(): number;
   /** Returns the size of each partition, omitting those that do not respond in time. */
   measure(): Promise<readonly PartitionSize[]>;
+  /** Returns for each voter whether it is missing, or nothing if the store does not vote. */
+  missingVoters?(): Promise<readonly boolean[]>;
   /** Closes all connections. Calls in flight fail. */
   close(): Promise<void>;
 }

@@ -591,6 +591,16 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     read: ({ journal }) => [[journal?.bytes ?? 0]],
   },
   {
+    name: "coatcheck_store_voter_missing",
+    kind: "gauge",
+    unit: "1",
+    labels: ["voter"],
+    meaning:
+      "1 if the voter has not voted for 5 s on this instance's Redis primary. Only an instance that votes or relies on votes reports it",
+    read: ({ missingVoters }) =>
+      missingVoters.map((isMissing, voter) => [Number(isMissing), String(voter)]),
+  },
+  {
     name: "coatcheck_store_unfit_checks",
     kind: "gauge",
     unit: "{check}",

@@ -78,6 +78,8 @@ export interface MetricsSnapshot {
   readonly storeEventsReasserted: number;
   readonly storeFailedChecks: readonly string[];
   readonly rollbackEvidence: readonly RollbackEvidence[];
+  /** For each voter, whether it is missing. It is empty without votes or without Redis. */
+  readonly missingVoters: readonly boolean[];
   /** Undefined without a revocation journal. */
   readonly journal: JournalHealth | undefined;
   readonly memory: Counts;

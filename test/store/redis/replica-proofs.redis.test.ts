@@ -5,9 +5,10 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { connectOnce } from "#server/store/redis/connection/connect-once.js";
 import { createScriptClient } from "#server/store/redis/connection/create-client.js";
+import { PrimaryProofs } from "#server/store/redis/connection/primary-proofs.js";
 import { UnverifiedPrimaryError } from "#server/store/redis/connection/redis-error.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { PROBE_GAP_MS, ReplicaProofs } from "#server/store/redis/connection/replica-proofs.js";
+import { PROBE_GAP_MS, replicaProofs } from "#server/store/redis/connection/replica-proofs.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
@@ -26,12 +27,9 @@ describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis
     const target = parseRedisUrl(withLogin(redis.url, "app:pw"));
     const client = createScriptClient(target, { name: "test", commandTimeoutMs: 30_000 });
     const keys = createKeySpace("cc:");
-    const proofs = new ReplicaProofs({
-      client,
-      keys,
-      timeoutMs: waitMaxMs,
-      declaration: undefined,
-    });
+    const proofs = new PrimaryProofs(
+      replicaProofs({ client, keys, timeoutMs: waitMaxMs, declaration: undefined }),
+    );
     onTestFinished(() => {
       proofs.reset();
       client.disconnect();

@@ -120,6 +120,8 @@ const schema = z.strictObject({
   COATCHECK_REDIS_MAX_LAG: z.string().optional(),
   COATCHECK_REDIS_TEMPORARY_REPLICAS: z.string().optional(),
   COATCHECK_REDIS_DURABILITY: z.string().optional(),
+  COATCHECK_VOTER: z.string().optional(),
+  COATCHECK_REQUIRE_VOTES: flag,
   COATCHECK_REDIS_SKIP_CHECKS: z.string().optional(),
   COATCHECK_CONFIG: path,
 } satisfies Record<VariableName, z.ZodType>);

@@ -1,6 +1,7 @@
 import { parseDuration } from "../../base/duration.js";
 
 const REPLICAS_MAX = 100;
+const VOTER_COUNT = 3;
 const MAX_LAG_MS = { min: 1_000, max: 60_000 };
 const NEED_REPLICAS = [
   "COATCHECK_REDIS_MIN_REPLICAS",
@@ -37,6 +38,17 @@ export const REDIS_SAFETY_VARIABLES = {
     meaning:
       "Declares that the service keeps every acknowledged write through a failover and never serves outdated reads from a primary, as MemoryDB does. The authority then does not check the replicas. Never set it for an ordinary Redis",
   },
+  COATCHECK_VOTER: {
+    bound: "a whole number, or a name that ends in a hyphen and a whole number",
+    meaning:
+      "0, 1 or 2 makes this instance one of the three [voters](../operations/voters.md). A higher number makes no voter, so that every pod of a StatefulSet can pass its name. It needs `COATCHECK_JOURNAL_DIR`. If unset, the instance does not vote",
+  },
+  COATCHECK_REQUIRE_VOTES: {
+    default: "0",
+    bound: "0 or 1, false or true, no or yes, off or on",
+    meaning:
+      "Uses a Redis primary only while two voters vote for it, whether or not it has a Redis replica. The staleness bound grows by 5 s",
+  },
   COATCHECK_REDIS_SKIP_CHECKS: {
     bound: `a comma-separated list of ${SKIPPABLE_CHECKS.join(", ")}`,
     meaning:
@@ -58,10 +70,15 @@ export interface RedisSafety {
       }
     | undefined;
   readonly skippedChecks: readonly string[];
+  /** The instance's name as a voter, from 0 to 2, if it is one. */
+  readonly voter?: number;
+  readonly needsVotes?: boolean;
 }
 
+type TextVariable = Exclude<RedisSafetyVariable, "COATCHECK_REQUIRE_VOTES"> | "COATCHECK_REDIS_URL";
+
 type Variables = Readonly<
-  Partial<Record<RedisSafetyVariable | "COATCHECK_REDIS_URL", string | undefined>>
+  Partial<Record<TextVariable, string | undefined>> & { COATCHECK_REQUIRE_VOTES?: boolean }
 >;
 
 /** Rejects a variable's value. `bound` replaces the variable's own list of allowed values. */
@@ -76,7 +93,22 @@ export function readRedisSafety(variables: Variables, refuse: Refuse): RedisSafe
   if (skippedChecks.some((check) => !SKIPPABLE_CHECKS.includes(check))) {
     refuse("COATCHECK_REDIS_SKIP_CHECKS");
   }
-  return { replicas: readReplicas(variables, refuse), skippedChecks };
+  const replicas = readReplicas(variables, refuse);
+  return { replicas, skippedChecks, ...readVotes(variables, refuse) };
+}
+
+function readVotes(
+  variables: Variables,
+  refuse: Refuse,
+): Pick<RedisSafety, "voter" | "needsVotes"> {
+  const { COATCHECK_VOTER: name, COATCHECK_REQUIRE_VOTES: needsVotes = false } = variables;
+  const voter = name === undefined ? Infinity : Number(/^(?:.+-)?(\d+)$/.exec(name)?.[1]);
+  if (Number.isNaN(voter)) refuse("COATCHECK_VOTER");
+  if (variables.COATCHECK_REDIS_URL === undefined) {
+    if (name !== undefined) refuse("COATCHECK_VOTER", "set together with COATCHECK_REDIS_URL");
+    if (needsVotes) refuse("COATCHECK_REQUIRE_VOTES", "set together with COATCHECK_REDIS_URL");
+  }
+  return { ...(voter < VOTER_COUNT && { voter }), ...(needsVotes && { needsVotes }) };
 }
 
 function readReplicas(variables: Variables, refuse: Refuse): RedisSafety["replicas"] {

@@ -3,6 +3,7 @@ import type { IncidentMode } from "../incident.js";
 import { PULL_MAX, type PullResult, type ResumeVerdict } from "../revocation-log.js";
 import { UnsupportedSchemaError } from "../store-error.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
+import { VOTE_WINDOW_MS } from "./connection/vote-proofs.js";
 import type { PullFindings } from "./failover/loss-repair.js";
 import { decodeEvents } from "./scripts/decode-event.js";
 import { SCHEMA } from "./scripts/keys.js";
@@ -25,6 +26,8 @@ export interface PullCommand {
    * Set if this instance has not read the log recently, and needs a witness to rule out a restore.
    */
   readonly search: WitnessSearch | undefined;
+  /** If the log's generation is lower than this, the pull opens a higher one. */
+  readonly lowestGeneration: number;
 }
 
 /**
@@ -40,6 +43,8 @@ export interface WitnessSearch {
 
 interface CompletedPull extends PullFindings {
   readonly kind: "pulled";
+  /** The number of the latest probe for votes, or 0. */
+  readonly probe: number;
 }
 
 /** The pull returned no events because no witness has responded yet. */
@@ -67,7 +72,9 @@ export async function pullRevocations(
         ...runner.logArguments,
         JSON.stringify({
           partition,
-          above: runner.state.newGenerationFloor(partition),
+          above: Math.max(runner.state.newGenerationFloor(partition), command.lowestGeneration),
+          lowest: command.lowestGeneration,
+          window: runner.needsVotes ? VOTE_WINDOW_MS : undefined,
           lmax: command.leaseMaxMs,
           limit: Math.min(Math.max(command.limit, 1), PULL_MAX),
           gen: from?.generation,
@@ -108,6 +115,7 @@ export async function pullRevocations(
     deploymentId: reply.text(4),
     found: history.logContinuity,
     lifetimeMs: reply.number(11),
+    probe: reply.number(13),
     restart:
       reply.text(12) === ""
         ? undefined

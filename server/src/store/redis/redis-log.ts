@@ -14,6 +14,7 @@ import type { LossRepair } from "./failover/loss-repair.js";
 import { preloadEvents } from "./failover/replay-events.js";
 import { PauseGate } from "./pause-gate.js";
 import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
+import type { Voter } from "./votes/voter.js";
 
 const DEPLOYMENT_ID_PARTITION = 0;
 
@@ -46,6 +47,10 @@ interface LogOptions {
   readonly pubSub: boolean;
   /** Overrides `CALLS_FIRST_MS`. */
   readonly callsFirstMs: number | undefined;
+  /** Undefined if this instance is no voter. */
+  readonly voter: Voter | undefined;
+  /** Returns the generation below which a pull opens a new one. */
+  readonly lowestGeneration: (partition: number) => number;
 }
 
 /**
@@ -69,6 +74,8 @@ export class RedisLog implements RevocationLog {
   readonly #leaseMaxMs: number;
   readonly #clock: Clock;
   readonly #repair: LossRepair;
+  readonly #voter: Voter | undefined;
+  readonly #lowestGeneration: LogOptions["lowestGeneration"];
   /**
    * For each partition, the monotonic time at which the `calls` connection was last seen working.
    */
@@ -80,7 +87,10 @@ export class RedisLog implements RevocationLog {
   #deploymentId = randomBase62(22);
   #hasDeploymentId = false;
 
-  constructor({ connections, leaseMaxMs, clock, repair, pubSub, callsFirstMs }: LogOptions) {
+  constructor(options: LogOptions) {
+    const { connections, leaseMaxMs, clock, repair, pubSub, callsFirstMs } = options;
+    this.#voter = options.voter;
+    this.#lowestGeneration = options.lowestGeneration;
     this.#connections = connections;
     this.#leaseMaxMs = leaseMaxMs;
     this.#clock = clock;
@@ -222,6 +232,7 @@ export class RedisLog implements RevocationLog {
         leaseMaxMs: this.#leaseMaxMs,
         deploymentId: storesDeploymentId ? this.#deploymentId : undefined,
         search,
+        lowestGeneration: this.#lowestGeneration(range.partition),
       });
       if (pulled.kind === "pulled") {
         this.#repair.recordPull(pulled, runner === this.#connections.revocations);
@@ -230,7 +241,11 @@ export class RedisLog implements RevocationLog {
           this.#hasDeploymentId = true;
         }
         if (runner === this.#connections.revocations) this.#remember(pulled.result);
-        if (this.#repair.isRepaired(pulled.result.head)) return pulled.result;
+        if (this.#repair.isRepaired(pulled.result.head)) {
+          this.#voter?.answer(runner, { head: pulled.result.head, probe: pulled.probe });
+          await runner.confirmPull(range.partition);
+          return pulled.result;
+        }
         // The log may lack events that this instance remembers. Replay them and pull again before
         // returning a result.
         await this.#repair.repair(runner, pulled.result.head);

@@ -18,16 +18,18 @@ import { measurePartitions, readStatistics, setIncident } from "./admin.js";
 import { createAuditTrail, exportArchive } from "./audit.js";
 import { catchUpOnAudit, eraseSession, reapSessions, sweepSessions } from "./cleanup.js";
 import { AvailabilityLog } from "./connection/availability-log.js";
-import { createPlainClient, sentinelsOf } from "./connection/create-client.js";
+import { createPlainClient, readReplication, sentinelsOf } from "./connection/create-client.js";
 import { failureReason } from "./connection/failure-reason.js";
 import type { RedisCredentials } from "./connection/login.js";
 import { disconnect, RedisConnections } from "./connection/redis-connections.js";
 import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.js";
 import { type DeclaredReplicas, ReplicaDeclaration } from "./connection/replica-declaration.js";
 import type { Sentinels } from "./connection/sentinels.js";
+import { VOTE_WINDOW_MS } from "./connection/vote-proofs.js";
 import { createBatchingCreator } from "./create-session.js";
 import { PermissionMonitor } from "./doctor/permission-monitor.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
+import type { VoteSettings } from "./doctor/voters.js";
 import { indexProvider, upsertImportMapping } from "./external-ids.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
@@ -48,6 +50,9 @@ import { createKeySpace } from "./scripts/keys.js";
 import type { ScriptClient } from "./scripts/script-loader.js";
 import { announceChange, createBatchingUpdater, rewriteSession } from "./update-session.js";
 import { createBatchingValidator, touchSessions } from "./validate-session.js";
+import { readVoters } from "./votes/elections.js";
+import { EndpointWatch } from "./votes/endpoint-watch.js";
+import { Voter } from "./votes/voter.js";
 
 /*
  * The production store. Each operation runs a script from `server/lua/`, and each script is one
@@ -59,7 +64,7 @@ import { createBatchingValidator, touchSessions } from "./validate-session.js";
  * restored in the background.
  */
 
-export interface RedisStoreOptions extends StoreOptions, RepairSources {
+export interface RedisStoreOptions extends StoreOptions, RepairSources, VoteSettings {
   /** `redis[s]://…`, `redis[s]+sentinel://…` or `redis[s]+cluster://…`. */
   readonly url: string;
   readonly clock: Clock;
@@ -78,6 +83,8 @@ export interface RedisStoreOptions extends StoreOptions, RepairSources {
   readonly skippedChecks?: readonly string[];
   /** The Redis replicas of each primary. @default read from Redis's settings */
   readonly replicas?: DeclaredReplicas | undefined;
+  /** Every partition gets a log generation of at least this. @default 0 */
+  readonly lowestGeneration?: number;
   /** The prefix of every key, so that deployments can share a Redis. @default "cc:" */
   readonly namespace?: string;
   /**
@@ -132,6 +139,8 @@ class RedisStore implements Store {
   readonly #sweeper: RevocationSweeper;
   readonly #held: HeldRecords;
   readonly #trimmer: HistoryTrimmer;
+  readonly #voter: Voter | undefined;
+  readonly #endpointWatch: EndpointWatch | undefined;
   #reapedInRound = 0;
   #reapTimer: Timer | undefined;
   #hasStarted = false;
@@ -148,13 +157,16 @@ class RedisStore implements Store {
     const { clock, log = silentLog, meter: command } = options;
     this.#repair = new LossRepair({ ...options, namespace, log });
     this.#state = new AvailabilityLog(clock, log, PARTITION_COUNT);
-    const { replicas, skippedChecks } = options;
+    const { replicas, skippedChecks, voter, needsVotes = false } = options;
+    const { directory } = this.#repair;
+    this.#voter = voter === undefined ? undefined : new Voter({ voter, directory, log });
     const declaration = replicas && new ReplicaDeclaration(replicas, this.#recheck);
     const sentinels = this.#createSentinels(target, log);
     const connection = { commandTimeoutMs, credentials, sentinels };
     this.#connections = new RedisConnections({
       target,
       declaration,
+      needsVotes,
       connection,
       keys,
       logRetention,
@@ -179,7 +191,15 @@ class RedisStore implements Store {
     const noAudit = options.auditLength === 0;
     const user = target.username;
     this.#permissions = new PermissionMonitor({ client, keys, user, noAudit, clock, log });
-    this.#preflight = new Preflight({ client, target, declaration, skippedChecks, clock, log });
+    this.#preflight = new Preflight({
+      client,
+      target,
+      declaration,
+      needsVotes,
+      skippedChecks,
+      clock,
+      log,
+    });
     this.audit = createAuditTrail(this.#connections.calls);
     this.#log = new RedisLog({
       connections: this.#connections,
@@ -188,6 +208,9 @@ class RedisStore implements Store {
       repair: this.#repair,
       pubSub,
       callsFirstMs: options.callsFirstMs,
+      voter: this.#voter,
+      lowestGeneration: (partition) =>
+        options.lowestGeneration ?? this.#voter?.lowestGeneration(partition) ?? 0,
     });
     this.log = this.#log;
     this.#subscriber = pubSub
@@ -196,12 +219,14 @@ class RedisStore implements Store {
     this.#replicaWaits = new ReplicaWaits({
       keys,
       declaration,
+      needsVotes,
       createClient: () => createPlainClient(target, { name: "waits", ...connection }),
     });
     // Without a listener, the driver would print errors. The other connections already log the same
     // failures.
     this.#subscriber?.on("error", ignore);
     this.#trimmer = new HistoryTrimmer({ runner: this.#connections.calls, clock, log });
+    this.#endpointWatch = this.#createEndpointWatch(target);
     this.sessions = this.#createSessions();
     this.#sweeper = new RevocationSweeper({
       clock: options.clock,
@@ -213,6 +238,7 @@ class RedisStore implements Store {
 
   async start(): Promise<void> {
     await this.#repair.start();
+    await this.#voter?.start();
     this.#subscribe();
     await this.#connections.connect();
     this.#hasStarted = true;
@@ -226,6 +252,7 @@ class RedisStore implements Store {
     }
     this.#scheduleReap();
     this.#sweeper.start();
+    this.#endpointWatch?.start();
   }
 
   async setIncident(command: SetIncidentCommand): Promise<SetIncidentResult> {
@@ -261,7 +288,9 @@ class RedisStore implements Store {
   }
 
   stalePrimaryWindowMs(): number {
-    return this.#preflight.stalePrimaryWindowMs;
+    return this.#options.needsVotes === true
+      ? VOTE_WINDOW_MS
+      : this.#preflight.stalePrimaryWindowMs;
   }
 
   takeMinLatencyMs(): number {
@@ -276,11 +305,17 @@ class RedisStore implements Store {
     return await measurePartitions(this.#connections.calls);
   }
 
+  async missingVoters(): Promise<readonly boolean[]> {
+    if (!this.#usesVotes) return [];
+    const states = await readVoters(this.#connections.client, this.#connections.calls.keys);
+    return states.map((state) => state !== "voting");
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     for (const reporter of [this.#state, this.#permissions, this.#preflight]) reporter.stop();
     this.#reapTimer?.cancel();
-    this.#sweeper.stop();
+    for (const task of [this.#sweeper, this.#voter, this.#endpointWatch]) task?.stop();
     await Promise.all([
       this.#connections.close(),
       ...[this.#subscriber, this.#replicaWaits.client].map(disconnect),
@@ -297,6 +332,21 @@ class RedisStore implements Store {
     this.#preflight.expire();
     this.#preflight.check().catch(ignore);
   };
+
+  get #usesVotes(): boolean {
+    return this.#voter !== undefined || this.#options.needsVotes === true;
+  }
+
+  /** Sentinels and the nodes of a cluster announce a new primary themselves. */
+  #createEndpointWatch(target: RedisTarget): EndpointWatch | undefined {
+    if (!this.#usesVotes || target.kind !== "single") return undefined;
+    return new EndpointWatch({
+      connections: this.#connections,
+      isVoter: this.#voter !== undefined,
+      readEndpoint: () => readReplication(target, this.#options.credentials),
+      otherClients: () => [this.#subscriber, this.#replicaWaits.client],
+    });
+  }
 
   #createSentinels(target: RedisTarget, log: Log): Sentinels | undefined {
     return sentinelsOf(target, this.#options.credentials, {

@@ -11,6 +11,8 @@ import { codeOf, JournalDirectory, type JournalScan } from "./journal/journal-di
 import { createRedisStore, type RedisStoreOptions } from "./redis-store.js";
 import { isInData, readRestoredData, type RestoredData } from "./restored-data.js";
 import { createKeySpace } from "./scripts/keys.js";
+import { overrideElections, VOTERS } from "./votes/elections.js";
+import { readVoteRecord } from "./votes/vote-file.js";
 
 /*
  * Makes a restored Redis safe to serve from, without a running authority: it applies revocation
@@ -60,6 +62,7 @@ export async function applyJournals(
   const defects: string[] = [];
   const newestEventsMs: number[] = [];
   let sinceMs = Infinity;
+  let lowestGeneration = 0;
   for (const directory of otherJournals) {
     const scan = await scanJournal(directory, data);
     const expiredMs = systemClock.wallMs() - Math.max(scan.state.lifetimeMs, data.lifetimeMs);
@@ -73,6 +76,7 @@ export async function applyJournals(
     );
     newestEventsMs.push(scan.segments.reduce((latest, each) => Math.max(latest, each.newestMs), 0));
     sinceMs = Math.min(sinceMs, scan.state.sinceMs);
+    lowestGeneration = Math.max(lowestGeneration, 1 + (await highestGeneration(directory, scan)));
   }
   if (defects.length === 0 && sinceMs > data.untilMs + CLOCK_TOLERANCE_MS) {
     defects.push(
@@ -81,13 +85,16 @@ export async function applyJournals(
     );
   }
   if (defects.length > 0) throw new RestoreError(defects.join("; "), true);
-  const restored = await withStore({ ...options, otherJournals }, async (store, partition) => {
-    const { head } = await store.log.pull(partition, undefined, 1);
-    if (store.health().journal?.isIncomplete === true) {
-      throw new RestoreError("a journal file became unreadable while it was being applied", true);
-    }
-    return head;
-  });
+  const restored = await withStore(
+    { ...options, otherJournals, lowestGeneration },
+    async (store, partition) => {
+      const { head } = await store.log.pull(partition, undefined, 1);
+      if (store.health().journal?.isIncomplete === true) {
+        throw new RestoreError("a journal file became unreadable while it was being applied", true);
+      }
+      return head;
+    },
+  );
   return { ...restored, newestEventsMs };
 }
 
@@ -147,13 +154,32 @@ async function scanJournal(
   return scan;
 }
 
-/** Runs `repair` in every partition, and waits until the Redis replicas have its revisions. */
+/** Returns the highest generation in which a journal has an event or a vote. */
+async function highestGeneration(directory: JournalDirectory, scan: JournalScan): Promise<number> {
+  const records = await Promise.all(VOTERS.map((voter) => readVoteRecord(directory, voter)));
+  return scan.segments
+    .flatMap(({ latest }) => latest)
+    .reduce(
+      (highest, { generation }) => Math.max(highest, generation),
+      Math.max(...records.flatMap(({ voted }) => voted)),
+    );
+}
+
+/**
+ * Runs `repair` in a new generation of every partition. It then lets the voters vote for this Redis,
+ * and waits until the Redis replicas have the revisions.
+ */
 async function withStore(
   options: RestoreOptions,
   repair: (store: Store, partition: number) => Promise<Revision>,
 ): Promise<RestoreResult> {
   const store = createRedisStore({
     ...options,
+    // It needs no vote, and where the instances vote it needs no Redis replica either.
+    ...(options.needsVotes === true && { replicas: undefined }),
+    voter: undefined,
+    needsVotes: false,
+    lowestGeneration: Math.max(options.lowestGeneration ?? 0, systemClock.wallMs() * 1_000),
     clock: systemClock,
     commandTimeoutMs: INSPECTION_TIMEOUT_MS,
     reapIntervalMs: 0,
@@ -164,6 +190,9 @@ async function withStore(
     await store.start();
     const revisions = await Promise.all(
       PARTITIONS.map((partition) => onceConnected(() => repair(store, partition))),
+    );
+    await withClient(parseRedisUrl(options.url), options.credentials, (client) =>
+      overrideElections(client, createKeySpace(options.namespace)),
     );
     const replication = await store.replicate(revisions, INSPECTION_TIMEOUT_MS);
     return { revocations: store.health().eventsReplayed, replication };

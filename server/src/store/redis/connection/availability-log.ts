@@ -19,7 +19,7 @@ import { isRefusal } from "./redis-error.js";
  */
 
 /** The script whose success shows that a partition is healthy. */
-const PULL: ScriptName = "pull_revocations";
+export const PULL: ScriptName = "pull_revocations";
 
 /** Script errors that are not logged: a retry or a pull follows, or only routine calls are refused. */
 const TRANSIENT_CODES = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY", "RESERVED"]);

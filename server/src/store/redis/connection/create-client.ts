@@ -86,13 +86,22 @@ export function sentinelsOf(
 
 /** False if a node does not reply, or is a Redis replica. An error reply proves neither. */
 async function isWorking(node: RedisTarget, credentials: () => RedisCredentials): Promise<boolean> {
+  return await readReplication(node, credentials).then(
+    (info) => !info.includes("role:slave"),
+    (error: unknown) => replyCode(error) !== undefined,
+  );
+}
+
+/** Returns a node's `INFO replication`, from a new connection. */
+export async function readReplication(
+  node: RedisTarget,
+  credentials: () => RedisCredentials = noCredentials,
+): Promise<string> {
   const options = { name: "check", commandTimeoutMs: WORKING_TIMEOUT_MS, credentials };
   const client = createPlainClient(node, options);
   try {
     await connectOnce(client, credentials());
-    return !(await client.info("replication")).includes("role:slave");
-  } catch (error) {
-    return replyCode(error) !== undefined;
+    return await client.info("replication");
   } finally {
     client.disconnect();
   }

@@ -58,6 +58,9 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   NOREPLICAS:
     "fewer Redis replicas follow the primary than min-replicas-to-write or " +
     "COATCHECK_REDIS_REPLICAS requires. Check the Redis replicas",
+  NOVOTES:
+    "fewer than two voters vote for this Redis primary. It may have been replaced, or the voters " +
+    "may be down. coatcheck doctor names the missing ones",
   NOT_SENTINEL: "an address in the Redis URL is not a Sentinel. Check its port",
   NO_PRIMARY: "the Sentinels do not know the primary that the Redis URL names. Check that name",
   NO_SENTINEL: "none of the Sentinels in the Redis URL can be reached",

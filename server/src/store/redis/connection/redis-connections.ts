@@ -45,7 +45,8 @@ export class RedisConnections {
   readonly revocations: ScriptRunner;
   /** The client behind `calls`, for requests about Redis itself. */
   readonly client: ScriptClient;
-  readonly #clients: readonly ScriptClient[];
+  /** The clients behind both. */
+  readonly clients: readonly ScriptClient[];
   /** The connections on which all scripts have been loaded into Redis. */
   readonly #prepared = new Set<ScriptClient>();
   readonly #connectWaitMs: number;
@@ -58,7 +59,7 @@ export class RedisConnections {
       this.revocations.isOpen(partition),
     );
     this.revocations = createRunner(client, options, (partition) => this.calls.isOpen(partition));
-    this.#clients = [this.client, client];
+    this.clients = [this.client, client];
     // The checks at startup need a connection, so wait for Sentinels that are slow or disagree.
     const lookupMs =
       options.target.kind === "sentinel" ? 2 * CONNECT_TIMEOUT_MS + DISAGREEMENT_WAIT_MS : 0;
@@ -78,7 +79,7 @@ export class RedisConnections {
 
   async #connectAll(): Promise<void> {
     await Promise.all(
-      this.#clients.map(async (client) => {
+      this.clients.map(async (client) => {
         await client.connect().catch(ignore);
       }),
     );
@@ -87,7 +88,7 @@ export class RedisConnections {
   /** Loads the scripts into Redis if necessary. Rejects while Redis is still loading its data. */
   async prepare(): Promise<void> {
     await Promise.all(
-      this.#clients.map(async (client) => {
+      this.clients.map(async (client) => {
         await this.#prepare(client);
       }),
     );
@@ -112,7 +113,7 @@ export class RedisConnections {
 
   /** Ends both connections. */
   async close(): Promise<void> {
-    await Promise.all(this.#clients.map(disconnect));
+    await Promise.all(this.clients.map(disconnect));
   }
 
   #open(

@@ -18,19 +18,22 @@ import { StoreFullError, StoreUnavailableError } from "../../store-error.js";
  */
 export class HistoryChangedError extends StoreUnavailableError {}
 
-/**
- * Redis replied, but there is no recent proof that its replicas still follow it, so it may have
- * been replaced as primary.
- */
+const MISSING_PROOFS = {
+  TIMEOUT: "its replication state could not be read in time",
+  NOREPLICAS: "too few Redis replicas have confirmed that they still replicate from this primary",
+  NOVOTES: "too few voters have voted for it",
+} as const;
+
+/** The reason why a primary has no valid proof. */
+export type MissingProof = keyof typeof MISSING_PROOFS;
+
+/** Redis replied, but there is no recent proof that it has not been replaced as primary. */
 export class UnverifiedPrimaryError extends StoreUnavailableError {
   /** The reason code, which `failureReason` reads for the log. */
   readonly code: string;
 
-  constructor(attempt: string, code: "NOREPLICAS" | "TIMEOUT") {
-    const cause =
-      code === "TIMEOUT"
-        ? "its replication state could not be read in time"
-        : "too few Redis replicas have confirmed that they still replicate from this primary";
+  constructor(attempt: string, code: MissingProof) {
+    const cause = MISSING_PROOFS[code];
     super(
       `Cannot ${attempt}: the Redis primary may have been replaced, because ${cause} (${code})`,
       "unknown",

@@ -1,17 +1,17 @@
-import { sleep, systemClock, type Timer, waitWithDeadline } from "../../../base/clock.js";
+import { systemClock } from "../../../base/clock.js";
 import type { KeySpace } from "../scripts/keys.js";
 import type { ScriptClient } from "../scripts/script-loader.js";
-import { replyCode, UnverifiedPrimaryError } from "./redis-error.js";
+import { type Prober, type ProofMethod, USABLE_WINDOW } from "./primary-proofs.js";
+import { type MissingProof, replyCode } from "./redis-error.js";
 import { countReplicas, type ReplicaDeclaration } from "./replica-declaration.js";
 
 /*
  * Verifies that enough Redis replicas still follow the primary behind a connection.
  *
- * A primary that was cut off and replaced does not know it. `min-replicas-to-write` is meant to
- * stop such a primary, but it has three gaps. Redis measures the lag with its wall clock, which can
- * be set back. It reports a full disk in preference to missing replicas. And after a pause, it
- * replies before it recounts its replicas. This module therefore repeats the check with this
- * process's monotonic clock.
+ * `min-replicas-to-write` is meant to stop a replaced primary, but it has three gaps. Redis measures
+ * the lag with its wall clock, which can be set back. It reports a full disk in preference to
+ * missing replicas. And after a pause, it replies before it recounts its replicas. This module
+ * therefore repeats the check with this process's monotonic clock.
  *
  * Each probe notes its send time and reads the primary's replication offset. It then issues a
  * replicated command that works even with a full disk. A Redis replica that later acknowledges a
@@ -20,9 +20,6 @@ import { countReplicas, type ReplicaDeclaration } from "./replica-declaration.js
  *
  * The proofs need no help from those settings, so the same requirement can come from a declaration
  * in the authority's configuration (P-122). If there are both, a proof must satisfy both.
- *
- * Probes use the same connection as the replies that they vouch for, because another connection may
- * lead to another primary.
  */
 
 /**
@@ -40,10 +37,7 @@ const CONFIG_REFRESH_MS = 60_000;
  */
 const WAIT_MS = 100;
 
-/**
- * The pause between two such probes, in ms. A probe fails at once if WAIT is denied, and without
- * any I/O if the connection is closed, so a loop without a pause would block the process.
- */
+/** The pause between two such probes, in ms. A probe fails at once if WAIT is denied. */
 export const PROBE_GAP_MS = 10;
 
 /**
@@ -51,9 +45,6 @@ export const PROBE_GAP_MS = 10;
  * up to 2 s.
  */
 const RENEWAL_MS = 2_000;
-
-/** The largest assumed relative difference between the speeds of two clocks. */
-const CLOCK_RATE_ERROR = 0.001;
 
 /** The Pub/Sub message of a probe. It names no partition, so it triggers no pull. */
 const NO_PARTITION = "-";
@@ -108,50 +99,14 @@ interface ProofOptions {
   readonly declaration: ReplicaDeclaration | undefined;
 }
 
-/**
- * The replication proofs of one connection. In a cluster each partition has its own, because each
- * primary has its own Redis replicas.
- */
-export class ReplicaProofs {
-  readonly #options: ProofOptions;
-  readonly #proofs = new Map<number, ReplicaProof>();
-
-  constructor(options: ProofOptions) {
-    this.#options = options;
-  }
-
-  /** True if the partition has a valid proof, so a reply that arrives now can be trusted. */
-  isProven(partition: number): boolean {
-    if (this.#options.declaration?.declared.isDurable === true) return true;
-    const proof = this.#proofs.get(this.#options.client.isCluster ? partition : 0);
-    return proof !== undefined && systemClock.monotonicMs() <= proof.untilMs;
-  }
-
-  /**
-   * Renews the proof now. Rejects with `UnverifiedPrimaryError` if that fails, because the primary
-   * may have been replaced.
-   */
-  async renew({ partition, attempt }: { partition: number; attempt: string }): Promise<void> {
-    const { client, timeoutMs } = this.#options;
-    const index = client.isCluster ? partition : 0;
-    const proof = this.#proofs.get(index) ?? new ReplicaProof(this.#options, index);
-    this.#proofs.set(index, proof);
-    await waitWithDeadline(systemClock.monotonicMs() + timeoutMs, proof.renew(timeoutMs)).catch(
-      ignore,
-    );
-    if (!this.isProven(partition)) {
-      throw new UnverifiedPrimaryError(
-        attempt,
-        proof.requirement === undefined ? "TIMEOUT" : "NOREPLICAS",
-      );
-    }
-  }
-
-  /** Discards all proofs, because the connection may now lead to another Redis. */
-  reset(): void {
-    for (const proof of this.#proofs.values()) proof.stop();
-    this.#proofs.clear();
-  }
+/** In a cluster each partition has its own proof, because each primary has its own replicas. */
+export function replicaProofs(options: ProofOptions): ProofMethod {
+  return {
+    isPerPartition: options.client.isCluster,
+    timeoutMs: options.timeoutMs,
+    gapMs: PROBE_GAP_MS,
+    createProber: (partition) => new ReplicaProber(options, partition),
+  };
 }
 
 /** The primary's replication offset as one probe read it, with the probe's send time. */
@@ -161,8 +116,7 @@ interface OffsetSample {
   readonly offset: number;
 }
 
-class ReplicaProof {
-  /** The monotonic time until which the primary's replies are trusted. */
+class ReplicaProber implements Prober {
   untilMs = -Infinity;
   /** Undefined if no replicas are declared, and Redis is not known to require any. */
   requirement: ReplicaRequirement | undefined;
@@ -175,9 +129,6 @@ class ReplicaProof {
   /** The number of Redis replicas that the latest probe required. */
   #required = 1;
   #samples: readonly OffsetSample[] = [];
-  #renewing: Promise<void> | undefined;
-  #timer: Timer | undefined;
-  #hasStopped = false;
   #configDueAtMs = -Infinity;
 
   constructor({ client, keys, declaration }: ProofOptions, partition: number) {
@@ -189,33 +140,17 @@ class ReplicaProof {
     this.requirement = this.#declared;
   }
 
-  /**
-   * Probes until the proof is valid or `withinMs` has passed. Concurrent callers share one attempt.
-   */
-  async renew(withinMs: number): Promise<void> {
-    this.#renewing ??= this.#renewNow(systemClock.monotonicMs() + withinMs).finally(() => {
-      this.#renewing = undefined;
-    });
-    await this.#renewing;
+  get missing(): MissingProof {
+    return this.requirement === undefined ? "TIMEOUT" : "NOREPLICAS";
   }
 
-  /** Stops all probes. */
-  stop(): void {
-    this.#hasStopped = true;
-    this.#timer?.cancel();
+  /** A declared single node needs no proof, but its probes detect an undeclared Redis replica. */
+  get intervalMs(): number {
+    return (this.requirement ?? this.#declaration) === undefined ? CONFIG_REFRESH_MS : RETRY_MS;
   }
 
-  async #renewNow(endsAtMs: number): Promise<void> {
-    for (let waitMs = 0; !this.#hasStopped; waitMs = WAIT_MS) {
-      await this.#probe(waitMs);
-      const nowMs = systemClock.monotonicMs();
-      if (nowMs <= this.untilMs || nowMs >= endsAtMs) return;
-      if (waitMs > 0) await sleep(PROBE_GAP_MS);
-    }
-  }
-
-  /** Sends one probe. If `waitMs` is 0, the next probe picks up the acknowledgements. */
-  async #probe(waitMs = 0): Promise<void> {
+  /** Only a repeated probe waits for acknowledgements. Otherwise the next one picks them up. */
+  async probe(isRepeat: boolean): Promise<void> {
     const sentAtMs = systemClock.monotonicMs();
     const readsConfig = sentAtMs >= this.#configDueAtMs;
     const pipeline = this.#client.pipeline();
@@ -225,14 +160,13 @@ class ReplicaProof {
     // offset, so write a field instead.
     if (this.#client.isCluster) pipeline.hset(this.#keys.head(this.#partition), "waited", "1");
     else pipeline.publish(this.#keys.notificationChannel, NO_PARTITION);
-    if (waitMs > 0) pipeline.wait(this.#required, waitMs).info("replication");
+    if (isRepeat) pipeline.wait(this.#required, WAIT_MS).info("replication");
     const results = (await pipeline.exec()) ?? [];
     if (readsConfig) this.#readConfig(results.shift() ?? [null, undefined]);
     const [before, , , after] = results.map(([, reply]) => reply);
     for (const info of [before, after]) {
       if (typeof info === "string") this.#evaluate(info, sentAtMs);
     }
-    this.#schedule();
   }
 
   /**
@@ -272,7 +206,7 @@ class ReplicaProof {
     const provenAtMs = replicas === 0 ? sentAtMs : proven?.sentAtMs;
     if (this.untilMs === Infinity) this.untilMs = -Infinity;
     if (provenAtMs !== undefined) {
-      this.untilMs = provenAtMs + stalePrimaryWindowMs * (1 - CLOCK_RATE_ERROR);
+      this.untilMs = provenAtMs + stalePrimaryWindowMs * USABLE_WINDOW;
     }
     const offset = Number(/^master_repl_offset:(\d+)/m.exec(info)?.[1] ?? Infinity);
     this.#samples = [
@@ -280,29 +214,10 @@ class ReplicaProof {
       { sentAtMs, replicationId, offset },
     ];
   }
-
-  /**
-   * Schedules the next probe. If a probe fails, probing resumes when a reply finds the proof
-   * expired.
-   */
-  #schedule(): void {
-    this.#timer?.cancel();
-    if (this.#hasStopped) return;
-    // A declared single node needs no proof, but its probes detect an undeclared Redis replica.
-    const inMs =
-      (this.requirement ?? this.#declaration) === undefined ? CONFIG_REFRESH_MS : RETRY_MS;
-    this.#timer = systemClock.setTimer(inMs, () => {
-      this.#probe().catch(ignore);
-    });
-  }
 }
 
 /** Parses the reply of CONFIG GET, which alternates names and values. */
 function toSettings(reply: readonly unknown[]): ReadonlyMap<string, string> {
   const words = reply.map(String);
   return new Map(words.flatMap((name, at) => (at % 2 === 0 ? [[name, words[at + 1] ?? ""]] : [])));
-}
-
-function ignore(): void {
-  // A failed probe does not extend the proof, so calls fail once it expires.
 }

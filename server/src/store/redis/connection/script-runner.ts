@@ -14,10 +14,11 @@ import {
   type ScriptClient,
   type ScriptName,
 } from "../scripts/script-loader.js";
-import type { ConnectionState } from "./availability-log.js";
+import { type ConnectionState, PULL } from "./availability-log.js";
 import { ClusterMoves } from "./cluster-moves.js";
 import { failureReason } from "./failure-reason.js";
 import { PendingCalls } from "./pending-calls.js";
+import { PrimaryProofs } from "./primary-proofs.js";
 import {
   HistoryChangedError,
   isChangeOfPrimary,
@@ -30,7 +31,8 @@ import {
   withNothingApplied,
 } from "./redis-error.js";
 import type { ReplicaDeclaration } from "./replica-declaration.js";
-import { ReplicaProofs } from "./replica-proofs.js";
+import { replicaProofs } from "./replica-proofs.js";
+import { voteProofs } from "./vote-proofs.js";
 
 /*
  * Runs all script calls on one Redis connection.
@@ -66,6 +68,7 @@ const OPENING_SCRIPTS: ReadonlySet<ScriptName> = new Set([
   "reassert_events",
   "reassert_imports",
   "track_journal",
+  "vote_primary",
 ]);
 
 /** Returns a fallback reply for a Redis error code, or undefined if there is no fallback. */
@@ -85,6 +88,8 @@ export interface ScriptRunnerOptions {
   readonly partitionState: PartitionState;
   /** The declared Redis replicas, if any. */
   readonly declaration?: ReplicaDeclaration | undefined;
+  /** True if the voters prove that the primary is current, instead of its Redis replicas. */
+  readonly needsVotes: boolean;
   /** Receives the outcome of every script, for logging. */
   readonly state: ConnectionState;
   /** The time that a caller waits for a reply, in ms. */
@@ -118,6 +123,7 @@ export class ScriptRunner {
   readonly auditRetentionMs: number;
   /** The latest time and revision of each partition, as reported in Redis's replies. */
   readonly state: PartitionState;
+  readonly needsVotes: boolean;
   readonly #client: ScriptClient;
   /**
    * For each partition, the value of `state.partitionCloseCount` when a pull last opened it on this
@@ -132,7 +138,8 @@ export class ScriptRunner {
   readonly #connectionState: ConnectionState;
   readonly #clusterMoves: ClusterMoves;
   readonly #outstanding: PendingCalls;
-  readonly #proofs: ReplicaProofs;
+  /** Undefined for a durable service, which needs no proof. */
+  readonly #proofs: PrimaryProofs | undefined;
   readonly #onDenied: ScriptRunnerOptions["onDenied"];
   readonly #isOpenElsewhere: ScriptRunnerOptions["isOpenElsewhere"];
   #reconnectedAtMs = -Infinity;
@@ -140,7 +147,7 @@ export class ScriptRunner {
   #disconnects = 0;
 
   constructor(options: ScriptRunnerOptions) {
-    const { client, keys, logRetention, senderTag, waitMaxMs } = options;
+    const { client, keys, logRetention, senderTag, waitMaxMs, declaration } = options;
     this.keys = keys;
     this.#client = client;
     this.#meter = options.meter;
@@ -149,12 +156,13 @@ export class ScriptRunner {
     this.#isOpenElsewhere = options.isOpenElsewhere;
     this.#clusterMoves = new ClusterMoves({ client, clock: systemClock });
     this.#outstanding = new PendingCalls({ clock: systemClock, waitMaxMs });
-    this.#proofs = new ReplicaProofs({
-      client,
-      keys,
-      timeoutMs: waitMaxMs,
-      declaration: options.declaration,
-    });
+    this.needsVotes = options.needsVotes;
+    if (this.needsVotes) {
+      this.#proofs = new PrimaryProofs(voteProofs(this));
+    } else if (declaration?.declared.isDurable !== true) {
+      const method = replicaProofs({ client, keys, timeoutMs: waitMaxMs, declaration });
+      this.#proofs = new PrimaryProofs(method);
+    }
     this.auditLength = options.auditLength;
     this.auditRetentionMs = options.auditRetentionMs;
     this.state = options.partitionState;
@@ -165,7 +173,7 @@ export class ScriptRunner {
     for (const event of ["close", "end", "refresh", "-node", "node error"]) {
       client.on(event, () => {
         this.#disconnects += 1;
-        this.#proofs.reset();
+        this.#proofs?.reset();
         for (let partition = 0; partition < PARTITION_COUNT; partition += 1) this.#close(partition);
       });
     }
@@ -268,14 +276,20 @@ export class ScriptRunner {
       this.#cork();
       const envelope = await this.#callUntilServed(name, call);
       const { reply, events } = this.state.unwrapReply(call.partition, envelope);
-      if (!this.#proofs.isProven(call.partition)) await this.#proofs.renew(call);
+      // Voters replay before they vote, so opening needs no vote until `confirmPull` (P-133).
+      const isUnproven = this.needsVotes && OPENING_SCRIPTS.has(name);
+      if (!isUnproven && this.#proofs?.isProven(call.partition) === false)
+        await this.#proofs.renew(call);
       this.#measure(name, "ok", startedAtMs);
-      this.#connectionState.recordSuccess(name, call.partition);
+      if (!isUnproven || name !== PULL) this.#connectionState.recordSuccess(name, call.partition);
       if (events === undefined) return reply;
       // A caller learns of an event only once the journal has it (F-23).
       if (!OPENING_SCRIPTS.has(name)) await this.state.waitForJournalFlush?.();
       // In a closed partition, only a pull can tell whether the events belong to the current log.
-      this.#onWritten?.(call.partition, this.isOpen(call.partition) ? events : undefined);
+      this.#onWritten?.(
+        call.partition,
+        this.isOpen(call.partition) && !isUnproven ? events : undefined,
+      );
       return reply;
     } catch (error) {
       const code = replyCode(error);
@@ -288,6 +302,23 @@ export class ScriptRunner {
       const fallback = code === undefined ? undefined : onRefusal?.(code);
       if (fallback !== undefined) return await fallback;
       throw toStoreError(call.attempt, error);
+    }
+  }
+
+  /**
+   * Requires a majority for a pull whose reply has just arrived, if this instance relies on votes.
+   * Without one it closes the partition, so that no further write is sent to this primary.
+   */
+  async confirmPull(partition: number): Promise<void> {
+    if (!this.needsVotes) return;
+    try {
+      if (this.#proofs?.isProven(partition) === false)
+        await this.#proofs.renew({ partition, attempt: "read the revocation log" });
+      this.#connectionState.recordSuccess(PULL, partition);
+    } catch (error) {
+      this.#connectionState.recordFailure(PULL, partition, failureReason(error));
+      this.#close(partition);
+      throw error;
     }
   }
 

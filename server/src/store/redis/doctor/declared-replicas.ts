@@ -5,7 +5,7 @@ import type { NodeState } from "./node-state.js";
 import { replicasNeeded, wasPromoted } from "./stale-primary.js";
 
 /** The `replicas` finding of one primary, and the bound that follows from it. */
-interface Verdict {
+export interface Verdict {
   readonly finding: Finding;
   /** How long a replaced primary may keep responding, in ms. Infinity means unbounded. */
   readonly stalePrimaryWindowMs: number;

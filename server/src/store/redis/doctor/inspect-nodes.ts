@@ -1,10 +1,11 @@
 import type { Clock } from "../../../base/clock.js";
 import type { RedisTarget } from "../connection/redis-url.js";
 import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
+import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { checkDebugCommand, checkUser } from "./access.js";
 import { checkClock } from "./clock.js";
-import { checkDeclaration } from "./declared-replicas.js";
+import { checkDeclaration, type Verdict } from "./declared-replicas.js";
 import { at, type Finding, OVERRIDDEN, warn } from "./finding.js";
 import { checkEviction, checkListpack, checkMemory } from "./memory.js";
 import { type NodeState, readNodeState } from "./node-state.js";
@@ -12,6 +13,7 @@ import { checkPersistence } from "./persistence.js";
 import { findReplicaShortage, checkReplicas, checkRole } from "./replication.js";
 import { stalePrimaryWindowOf } from "./stale-primary.js";
 import { checkVersion } from "./version.js";
+import { checkReplicasWithVotes } from "./voters.js";
 
 /** The result of inspecting all primaries of a Redis deployment. */
 interface Inspection {
@@ -34,6 +36,8 @@ export interface InspectedNodes {
   readonly target: RedisTarget;
   readonly clock: Clock;
   readonly declaration: ReplicaDeclaration | undefined;
+  /** True if the instances rely on votes instead of Redis replicas. */
+  readonly needsVotes?: boolean | undefined;
   /** The names of the checks whose failure is only a warning. */
   readonly skippedChecks?: readonly string[] | undefined;
 }
@@ -42,10 +46,8 @@ export interface InspectedNodes {
  * Runs the checks on every primary. `replicas` is the highest number of Redis replicas seen in
  * earlier inspections.
  */
-export async function inspectNodes(
-  { client, target, clock, declaration, skippedChecks = [] }: InspectedNodes,
-  replicas = 0,
-): Promise<Inspection> {
+export async function inspectNodes(inspected: InspectedNodes, replicas = 0): Promise<Inspection> {
+  const { client, clock, declaration, skippedChecks = [] } = inspected;
   const nodes = primariesOf(client);
   const findings: Finding[] = [];
   let stalePrimaryWindowMs = 0;
@@ -54,13 +56,7 @@ export async function inspectNodes(
     const state = await readNodeState(node, clock);
     replicasMax = Math.max(replicasMax, state.replicas);
     declaration?.record(state.replicas);
-    const verdict =
-      declaration === undefined
-        ? {
-            finding: checkReplicas(state),
-            stalePrimaryWindowMs: stalePrimaryWindowOf(state, replicasMax),
-          }
-        : checkDeclaration(state, declaration, target.kind === "sentinel");
+    const verdict = checkReplication(state, inspected, replicasMax);
     const isDurable = declaration?.declared.isDurable === true;
     const found = checkNode(state, verdict.finding, isDurable).map((one) =>
       override(one, skippedChecks),
@@ -69,6 +65,21 @@ export async function inspectNodes(
     stalePrimaryWindowMs = Math.max(stalePrimaryWindowMs, verdict.stalePrimaryWindowMs);
   }
   return { findings, stalePrimaryWindowMs, replicas: replicasMax };
+}
+
+function checkReplication(
+  state: NodeState,
+  { target, declaration, needsVotes = false }: InspectedNodes,
+  replicasMax: number,
+): Verdict {
+  if (needsVotes) {
+    return { finding: checkReplicasWithVotes(state), stalePrimaryWindowMs: VOTE_WINDOW_MS };
+  }
+  if (declaration !== undefined) {
+    return checkDeclaration(state, declaration, target.kind === "sentinel");
+  }
+  const stalePrimaryWindowMs = stalePrimaryWindowOf(state, replicasMax);
+  return { finding: checkReplicas(state), stalePrimaryWindowMs };
 }
 
 function checkNode(state: NodeState, replicas: Finding, isDurable: boolean): readonly Finding[] {

@@ -16,6 +16,7 @@ import { type Finding, refuse } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
 import { inspectTimesToLive } from "./memory.js";
 import { inspectSchema } from "./version.js";
+import { inspectVoters, type VoteSettings } from "./voters.js";
 
 /*
  * Checks whether a Redis is safe for storing sessions (S-36 to S-38), without changing its data. A
@@ -24,7 +25,7 @@ import { inspectSchema } from "./version.js";
  */
 
 /** The Redis to inspect, and the namespace of Coatcheck's data in it. */
-interface InspectOptions extends Partial<AuditLimits> {
+interface InspectOptions extends Partial<AuditLimits>, VoteSettings {
   readonly url: string;
   readonly namespace: string;
   readonly clock: Clock;
@@ -53,15 +54,32 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
 async function inspectAll(
   client: ScriptClient,
   target: RedisTarget,
-  { namespace, clock, noAudit, replicas, skippedChecks, ...limits }: InspectOptions,
+  {
+    namespace,
+    clock,
+    noAudit,
+    replicas,
+    skippedChecks,
+    voter,
+    needsVotes,
+    ...limits
+  }: InspectOptions,
 ): Promise<readonly Finding[]> {
   const keys = createKeySpace(namespace);
   const { auditLength = AUDIT_LENGTH, auditRetentionMs = AUDIT_RETENTION_MS } = limits;
   const findings: Finding[] = [];
   const declaration = replicas && new ReplicaDeclaration(replicas);
   try {
-    const nodes = await inspectNodes({ client, target, clock, declaration, skippedChecks });
+    const nodes = await inspectNodes({
+      client,
+      target,
+      clock,
+      declaration,
+      needsVotes,
+      skippedChecks,
+    });
     findings.push(...nodes.findings);
+    findings.push(...(await inspectVoters(client, keys, { voter, needsVotes })));
     findings.push(await inspectSchema(client, keys));
     findings.push(...(await inspectCapacity(client, keys, { auditLength, auditRetentionMs })));
     findings.push(await inspectTimeAhead(client, keys));

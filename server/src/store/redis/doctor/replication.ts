@@ -61,7 +61,8 @@ export function checkReplicas({ info, config, replicas }: NodeState): Finding {
     return warn(
       "replicas",
       `min-replicas-to-write is unknown ${CONFIG_UNREADABLE}, so revocations report no time ` +
-        `limit. Set COATCHECK_REDIS_REPLICAS to the number of replicas (${connected})`,
+        `limit. Set COATCHECK_REDIS_REPLICAS to the number of replicas (${connected}), or let ` +
+        "the instances vote, which needs no replica (docs/operations/voters.md)",
     );
   }
   const minimum = readRequirement(config)?.replicas ?? 0;

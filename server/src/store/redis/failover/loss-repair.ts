@@ -72,6 +72,8 @@ interface RepairOptions extends RepairSources, StoreOptions {
  */
 export class LossRepair {
   readonly state: PartitionState;
+  /** The directory of this instance's journal, if it has one. */
+  readonly directory: JournalDirectory | undefined;
   readonly #clock: Clock;
   readonly #report: LossReport;
   readonly #journal: Journal | undefined;
@@ -88,6 +90,7 @@ export class LossRepair {
         storeNowMs: () => this.state.now(),
         isReplaying: () => this.#replay?.isRunning === true,
       });
+    this.directory = directory;
     this.#clock = clock;
     this.#journal = journal;
     const retentionMs = options.rememberForMs ?? REMEMBER_FOR_MS;

@@ -31,6 +31,8 @@ interface ReplicaWaitsOptions {
   readonly keys: KeySpace;
   /** The declared Redis replicas, if any. */
   readonly declaration: ReplicaDeclaration | undefined;
+  /** True if the instance serves without its Redis replicas, because it relies on votes. */
+  readonly needsVotes: boolean;
   /** Creates the dedicated connection. It is called on the first wait. */
   readonly createClient: () => ScriptClient;
 }
@@ -51,8 +53,8 @@ interface Round {
    * because a missing replica may have been promoted without the revocation (P-122).
    */
   readonly needed: number;
-  /** True if there is no Redis replica that could be promoted. */
-  readonly hasNoReplicas: boolean;
+  /** The result if there is no Redis replica to wait for. */
+  readonly withoutReplicas: Replication | undefined;
 }
 
 /** Waits for revisions to reach the Redis replicas. */
@@ -147,7 +149,7 @@ export class ReplicaWaits {
       heads: new Map(heads),
       acknowledged: Number(replies[partitions.length + 1]),
       needed: Math.max(1, countOnline(info), declaration?.declared.required ?? 0),
-      hasNoReplicas: hasNoReplicas(info, declaration),
+      withoutReplicas: resultWithoutReplicas(info, this.#options),
     };
   }
 
@@ -157,6 +159,17 @@ export class ReplicaWaits {
     client.connect().catch(ignore);
     return client;
   }
+}
+
+/** With votes, a missing Redis replica may stay away for long, so nothing waits for it (P-138). */
+function resultWithoutReplicas(
+  info: string,
+  { declaration, needsVotes }: ReplicaWaitsOptions,
+): Replication | undefined {
+  if (needsVotes && declaration?.declared.total !== 0) {
+    return countOnline(info) === 0 ? "pending" : undefined;
+  }
+  return hasNoReplicas(info, declaration) ? "alone" : undefined;
 }
 
 /**
@@ -177,7 +190,7 @@ function resultOf({ revision, untilMs }: Wait, round: Round | undefined): Replic
     if (head.generation !== revision.generation || compareRevisions(head, revision) < 0) {
       return "pending";
     }
-    if (round.hasNoReplicas) return "alone";
+    if (round.withoutReplicas !== undefined) return round.withoutReplicas;
     if (round.acknowledged >= round.needed) return "replicated";
   }
   return systemClock.monotonicMs() >= untilMs ? "pending" : undefined;

@@ -1,4 +1,4 @@
-import { mkdir, open, readdir, readFile, rm, stat } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join, resolve as resolvePath } from "node:path";
 
 import { systemClock } from "../../../base/clock.js";
@@ -20,6 +20,7 @@ import {
  *
  *   <namespace>.<creation time>-<random>.journal   a segment
  *   <namespace>.<name>.incomplete                  marks a loss; its modification time says when
+ *   <namespace>.voter-<name>.json                  a voter's highest votes
  *
  * Each segment has one writer and a unique name, so instances can share a directory without locks.
  * A marker is an empty file, which can usually be created even on a full disk.
@@ -80,6 +81,10 @@ export class JournalDirectory {
     return `${this.#prefix}${name}.incomplete`;
   }
 
+  voteName(voter: number): string {
+    return `${this.#prefix}voter-${voter}.json`;
+  }
+
   /** Lists the files, and reads the segments that changed. Concurrent callers share one scan. */
   async scan(): Promise<JournalScan> {
     this.#scanning ??= this.#scanNow().finally(() => {
@@ -94,7 +99,7 @@ export class JournalDirectory {
     partition: number,
     start: number,
   ): Promise<readonly JournalEvent[]> {
-    return eventsOf(await this.#read(name), partition, [start, lines]);
+    return eventsOf(await this.read(name), partition, [start, lines]);
   }
 
   /** Creates the directory durably, unless it exists. */
@@ -119,6 +124,19 @@ export class JournalDirectory {
       } finally {
         await file.close();
       }
+      await syncDirectory(this.path);
+    });
+  }
+
+  async read(name: string): Promise<string> {
+    return await this.#run(name, (path) => readFile(path, "utf8"));
+  }
+
+  /** Replaces a file atomically, and flushes it to disk. */
+  async replace(name: string, text: string): Promise<void> {
+    await this.#run(name, async (path) => {
+      await writeFile(`${path}.new`, text, { mode: 0o640, flush: true });
+      await rename(`${path}.new`, path);
       await syncDirectory(this.path);
     });
   }
@@ -162,11 +180,7 @@ export class JournalDirectory {
   async #segment(name: string, bytes: number, createdMs: number): Promise<Segment> {
     const known = this.#segments.get(name);
     if (known?.bytes === bytes) return known;
-    return { ...summarize(await this.#read(name)), name, bytes, createdMs };
-  }
-
-  async #read(name: string): Promise<string> {
-    return await this.#run(name, (path) => readFile(path, "utf8"));
+    return { ...summarize(await this.read(name)), name, bytes, createdMs };
   }
 
   /**

@@ -61,6 +61,7 @@ export const SCRIPT_NAMES = [
   "rewrite_session",
   "validate_readonly",
   "validate_session",
+  "vote_primary",
 ] as const;
 
 export type ScriptName = (typeof SCRIPT_NAMES)[number];

@@ -1,0 +1,111 @@
+import { systemClock } from "../../../base/clock.js";
+import type { KeySpace } from "../scripts/keys.js";
+import { type Reply, ReplyList } from "../scripts/reply.js";
+import type { ScriptCall } from "../scripts/script-loader.js";
+import { type Prober, type ProofMethod, USABLE_WINDOW } from "./primary-proofs.js";
+
+/*
+ * Trusts a primary for a window from the time of a probe that two of the three voters have read and
+ * answered, in the same log generation (docs/protocol/votes.md).
+ */
+
+/** The longest time for which a replaced primary's replies are still trusted, in ms. */
+export const VOTE_WINDOW_MS = 5_000;
+
+/** The interval between probes, in ms. Each probe collects the answers to the previous one. */
+export const VOTE_INTERVAL_MS = 1_000;
+
+/** A voter's pull waits for a proof too, and a longer wait would delay the vote that follows it. */
+const WAIT_MAX_MS = 300;
+
+const PROBE_GAP_MS = 100;
+
+/** A vote, as the header of `vote_primary.lua` describes it. */
+interface Vote {
+  readonly voter: number;
+  readonly generation: number;
+  readonly answer: number;
+  readonly elected: number;
+  readonly journal: string;
+  readonly started: number;
+  readonly claim: number | undefined;
+}
+
+/** The reply of `vote_primary.lua`. */
+export interface Tally {
+  readonly status: string;
+  readonly generation: number;
+  readonly probe: number;
+  /** The latest probe that a majority has answered in this generation. */
+  readonly answered: number;
+  readonly elected: number;
+  /** The time of the previous vote under the voter's name. */
+  readonly votedAtMs: number;
+}
+
+/** The part of a `ScriptRunner` that probes and votes use. */
+export interface VoteRunner {
+  readonly keys: KeySpace;
+  send(
+    name: "vote_primary",
+    call: ScriptCall & { readonly partition: number; readonly attempt: string },
+  ): Promise<Reply>;
+}
+
+/** Sends a vote, or a probe if there is none. */
+export async function sendVote(runner: VoteRunner, partition: number, vote?: Vote): Promise<Tally> {
+  const reply = new ReplyList(
+    await runner.send("vote_primary", {
+      partition,
+      attempt: "vote on the primary",
+      keys: [runner.keys.head(partition)],
+      args: [JSON.stringify(vote ?? {})],
+    }),
+  );
+  return {
+    status: reply.text(0),
+    generation: reply.number(1),
+    probe: reply.number(2),
+    answered: reply.number(3),
+    elected: reply.number(4),
+    votedAtMs: reply.number(5),
+  };
+}
+
+/** Each partition has its own proof, because it has its own generation. */
+export function voteProofs(runner: VoteRunner): ProofMethod {
+  return {
+    isPerPartition: true,
+    timeoutMs: WAIT_MAX_MS,
+    gapMs: PROBE_GAP_MS,
+    createProber: (partition) => new VoteProber(runner, partition),
+  };
+}
+
+class VoteProber implements Prober {
+  readonly missing = "NOVOTES";
+  readonly intervalMs = VOTE_INTERVAL_MS;
+  untilMs = -Infinity;
+  readonly #runner: VoteRunner;
+  readonly #partition: number;
+  #probes: readonly (Tally & { readonly sentAtMs: number })[] = [];
+
+  constructor(runner: VoteRunner, partition: number) {
+    this.#runner = runner;
+    this.#partition = partition;
+  }
+
+  /** Never rejects, so that probing goes on while a pull opens a new generation. */
+  async probe(): Promise<void> {
+    const sentAtMs = systemClock.monotonicMs();
+    const tally = await sendVote(this.#runner, this.#partition).catch(() => undefined);
+    if (tally === undefined) return;
+    const open = this.#probes.filter(
+      (probe) =>
+        probe.generation === tally.generation && sentAtMs - probe.sentAtMs < VOTE_WINDOW_MS,
+    );
+    const proven = open.findLast(({ probe }) => probe <= tally.answered);
+    if (proven !== undefined) this.untilMs = proven.sentAtMs + VOTE_WINDOW_MS * USABLE_WINDOW;
+    this.#probes = [...open, { ...tally, sentAtMs }];
+  }
+}

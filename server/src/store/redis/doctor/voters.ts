@@ -1,0 +1,50 @@
+import { readRequirement } from "../connection/replica-proofs.js";
+import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
+import type { KeySpace } from "../scripts/keys.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
+import { readVoters, VOTERS } from "../votes/elections.js";
+import { configSet, type Finding, ok, refuse, warn } from "./finding.js";
+import type { NodeState } from "./node-state.js";
+
+/** An instance's part in the vote. */
+export interface VoteSettings {
+  /** The instance's name as a voter, from 0 to 2, if it is one. */
+  readonly voter?: number | undefined;
+  /** True if it trusts a primary only with a majority of the voters. */
+  readonly needsVotes?: boolean | undefined;
+}
+
+/** Names the missing voters. There is no finding if the deployment does not vote. */
+export async function inspectVoters(
+  client: ScriptClient,
+  keys: KeySpace,
+  { voter, needsVotes = false }: VoteSettings,
+): Promise<readonly Finding[]> {
+  const states = await readVoters(client, keys);
+  if (voter === undefined && !needsVotes && !states.includes("voting")) return [];
+  const missing = VOTERS.filter((each) => states[each] !== "voting");
+  if (missing.length === 0) return [ok("voters", "voters 0, 1 and 2 are voting")];
+  if (states.every((state) => state === "unknown")) {
+    return [warn("voters", "no voter has voted yet. Start three, with COATCHECK_VOTER=0, 1 and 2")];
+  }
+  const names = missing.map((each) => `voter ${each}`).join(" and ");
+  const consequence =
+    missing.length === 1 ? "Losing another voter is an outage" : "There is no majority";
+  const detail = `no vote from ${names} for ${VOTE_WINDOW_MS} ms. ${consequence}. Check that each runs, and its log`;
+  return [missing.length > 1 && needsVotes ? refuse("voters", detail) : warn("voters", detail)];
+}
+
+/** Returns the `replicas` finding of a primary whose instances rely on votes. */
+export function checkReplicasWithVotes({ config, replicas }: NodeState): Finding {
+  return readRequirement(config) === undefined
+    ? ok(
+        "replicas",
+        `the voters stop a replaced primary within ${VOTE_WINDOW_MS} ms, so no Redis replica is ` +
+          `required (connected: ${replicas})`,
+      )
+    : warn(
+        "replicas",
+        "the voters stop a replaced primary, so min-replicas-to-write only turns the loss of a " +
+          `Redis replica into an outage. ${configSet("min-replicas-to-write", 0)}, on every node`,
+      );
+}

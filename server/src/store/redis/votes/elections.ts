@@ -1,0 +1,46 @@
+import { PARTITION_COUNT } from "../../../session/partition.js";
+import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
+import type { KeySpace } from "../scripts/keys.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
+
+/* Reads and overrides the votes that `vote_primary.lua` stores, without a script. */
+
+/** The names of the voters. */
+export const VOTERS: readonly number[] = [0, 1, 2];
+
+const VOTE_FIELDS = VOTERS.map((voter) => `vote:${voter}`);
+
+/** Whether a voter has a recent vote in every partition, an older one, or none at all. */
+export type VoterState = "voting" | "missing" | "unknown";
+
+/** Returns the state of each voter. */
+export async function readVoters(
+  client: ScriptClient,
+  keys: KeySpace,
+): Promise<readonly VoterState[]> {
+  const [[seconds], heads] = await Promise.all([
+    client.time(),
+    Promise.all(headsOf(keys).map((head) => client.hmget(head, "now", ...VOTE_FIELDS))),
+  ]);
+  return VOTERS.map((voter) => {
+    const agesMs = heads.map(([now, ...votes]) => {
+      const { at = -Infinity } = JSON.parse(votes[voter] ?? "{}") as { readonly at?: string };
+      return Math.max(Number(now), Number(seconds) * 1_000) - Number(at);
+    });
+    if (Math.min(...agesMs) === Infinity) return "unknown";
+    return Math.max(...agesMs) > VOTE_WINDOW_MS ? "missing" : "voting";
+  });
+}
+
+/** Declares this Redis the primary, and frees the voters' names (P-136). */
+export async function overrideElections(client: ScriptClient, keys: KeySpace): Promise<void> {
+  for (const head of headsOf(keys)) {
+    const [generation, rid, elected] = await client.hmget(head, "gen", "rid", "elected");
+    if (elected !== null) await client.hset(head, "elected", JSON.stringify({ generation, rid }));
+    await client.hdel(head, ...VOTE_FIELDS);
+  }
+}
+
+function headsOf(keys: KeySpace): readonly string[] {
+  return Array.from({ length: PARTITION_COUNT }, (_, partition) => keys.head(partition));
+}

@@ -1,0 +1,66 @@
+import { z } from "zod";
+
+import { randomBase62 } from "../../../base/random.js";
+import { PARTITION_COUNT } from "../../../session/partition.js";
+import type { JournalDirectory } from "../journal/journal-directory.js";
+
+const generations = z.array(z.int().min(0)).length(PARTITION_COUNT);
+
+const schema = z.object({
+  /** Tells this journal from another one that was used under the same name. */
+  journal: z.string().min(1).max(64),
+  /** For each partition, the highest generation that the voter may have voted in. */
+  voted: generations,
+  /** For each partition, the number of the latest election that it knows of. */
+  elected: generations,
+});
+
+/** The values that a voter keeps through a restart. */
+export type VoteRecord = z.output<typeof schema>;
+
+/** Reads a voter's record. A missing or damaged one is replaced by that of a new journal (P-135). */
+export async function readVoteRecord(
+  directory: JournalDirectory,
+  voter: number,
+): Promise<VoteRecord> {
+  try {
+    return schema.parse(JSON.parse(await directory.read(directory.voteName(voter))));
+  } catch {
+    const none = Array<number>(PARTITION_COUNT).fill(0);
+    return { journal: randomBase62(22), voted: [...none], elected: [...none] };
+  }
+}
+
+/** A voter's record in its journal's directory. */
+export class VoteFile {
+  /** The values that are on disk, or those of a new journal. */
+  saved: VoteRecord;
+  readonly #directory: JournalDirectory;
+  readonly #name: string;
+  readonly #next: VoteRecord;
+  #writing: Promise<void> | undefined;
+
+  constructor(directory: JournalDirectory, voter: number, record: VoteRecord) {
+    this.#directory = directory;
+    this.#name = directory.voteName(voter);
+    this.saved = record;
+    this.#next = structuredClone(record);
+  }
+
+  /** Raises a value, and resolves once it is on disk. Concurrent callers share a write. */
+  async raise(field: "voted" | "elected", partition: number, generation: number): Promise<void> {
+    this.#next[field][partition] = Math.max(this.#next[field][partition] ?? 0, generation);
+    while ((this.saved[field][partition] ?? 0) < generation) {
+      this.#writing ??= this.#write().finally(() => {
+        this.#writing = undefined;
+      });
+      await this.#writing;
+    }
+  }
+
+  async #write(): Promise<void> {
+    const record = structuredClone(this.#next);
+    await this.#directory.replace(this.#name, `${JSON.stringify(record)}\n`);
+    this.saved = record;
+  }
+}
