@@ -312,7 +312,7 @@ function outboundTable(): string {
       [
         "the authority",
         "Redis, `COATCHECK_REDIS_URL`",
-        "3 connections, and a fourth once a revocation has waited for Redis replicas. In a Redis Cluster, these numbers apply to each node",
+        "3 connections, and a fourth once a revocation has waited for Redis replicas. In a Redis Cluster, these numbers apply to each node. A voter also opens a short one every second",
         connecting,
         formatDuration(COMMAND_TIMEOUT_MS),
         `reconnects ${wait}; does not retry the failed Redis command`,

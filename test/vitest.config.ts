@@ -25,8 +25,9 @@ const SLOW = [
   ...within("store/redis/", "settling replication find-sessions ageing outage legacy-audit clock"),
   ...within(
     "store/redis/",
-    "migration expiry-feed metrics analytics sparing memory-pressure small-redis",
+    "backup migration expiry-feed metrics analytics sparing memory-pressure small-redis",
   ),
+  ...within("store/redis/votes/", "failover voter"),
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
   ...within("api/rpc/", "otlp-start changed-grpc limits health archive error-canary environment"),
   ...within("api/rpc/", "admin callers backpressure watch-backpressure privacy provider-logout"),

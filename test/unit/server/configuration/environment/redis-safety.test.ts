@@ -57,3 +57,29 @@ describe("the variables for the checks of Redis", () => {
     expect(() => read(variables)).toThrow(`Cannot set COATCHECK_REDIS_${name} to`);
   });
 });
+
+describe("the variables for the vote", () => {
+  const REDIS = { COATCHECK_REDIS_URL: "redis://127.0.0.1" };
+
+  it.each([
+    ["0", 0],
+    ["coatcheck-authority-2", 2],
+    ["3", undefined],
+    ["coatcheck-authority-10", undefined],
+  ])("read the name %s as voter %s", (name, voter) => {
+    const { redisSafety } = readEnvironment({ ...REDIS, COATCHECK_VOTER: name });
+
+    expect(redisSafety.voter).toBe(voter);
+    expect(redisSafety.needsVotes).toBeUndefined();
+  });
+
+  it.each([
+    { ...REDIS, COATCHECK_VOTER: "a" },
+    { ...REDIS, COATCHECK_VOTER: "-1" },
+    { ...REDIS, COATCHECK_REQUIRE_VOTES: "maybe" },
+    { COATCHECK_VOTER: "0" },
+    { COATCHECK_REQUIRE_VOTES: "1" },
+  ])("reject %j", (environment) => {
+    expect(() => readEnvironment(environment)).toThrow(Object.keys(environment).at(-1));
+  });
+});

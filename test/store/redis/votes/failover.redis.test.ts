@@ -1,0 +1,136 @@
+// The vote through the loss of a replica and through failovers (P-131 to P-138).
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { partitionOf } from "#server/session/partition.js";
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
+import { describe, expect, it } from "vitest";
+
+import { deployment } from "../../../kit/deployment/vitest.js";
+import { withLeastPrivilege } from "../../../kit/redis/acl.js";
+import { connectionsTo } from "../../../kit/redis/clients.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import { L_MS, Member, startFleet } from "./fleet.js";
+
+describe("instances that rely on votes", () => {
+  it("serve without the replica and through a rolling restart", async () => {
+    const { next, voters, join } = await startFleet();
+    const other = await join(undefined);
+    const sessions = deployment.sdk(other.instance);
+    async function logOut(propagation: "replicated" | "everywhere") {
+      const { sessionId } = await other.login();
+      return await sessions.revoke({ sessionId }, { propagation });
+    }
+    const { token } = await other.login();
+    expect(await logOut("replicated")).toMatchObject({ achieved: "replicated" });
+
+    await next.kill();
+    const everywhere = logOut("everywhere");
+    for (const voter of voters) {
+      await voter.stop();
+      expect(await other.outcome(token)).toBe("VALID");
+      await voter.start({ replicas: { total: 1, required: 1, maxLagMs: 1_000 } });
+      await voter.until(token, "VALID");
+    }
+
+    expect(await everywhere).toMatchObject({ achieved: "committed", effectiveWithinMs: 0 });
+    expect(await other.outcome(token)).toBe("VALID");
+    expect(await logOut("replicated")).toMatchObject({ achieved: "committed" });
+    const { sessionId } = await other.login();
+    const { effectiveWithinMs } = await sessions.revoke({ sessionId });
+    expect(effectiveWithinMs).toBe(L_MS + 3 + VOTE_WINDOW_MS);
+  });
+
+  it("leave an old primary, which only a restore brings back", async () => {
+    const { old, next, voters, promote, restore } = await startFleet();
+    const [a, b, stranded] = voters;
+    const [onNew, onOld, live] = [await a.login(), await a.login(), await a.login()];
+
+    await promote();
+    await stranded.instance.api.revoke({ sessionId: onOld.sessionId });
+    // The open connections stay with the old primary.
+    for (const { endpoint } of [a, b]) endpoint.targetPort = next.port;
+    await eventually(async () => {
+      const lines = await connectionsTo(next.admin);
+      return lines.filter((line) => line.includes(" sub=1 ")).length === 2;
+    });
+    await eventually(() => a.instance.api.revoke({ sessionId: onNew.sessionId }));
+    await sleep(VOTE_WINDOW_MS);
+    expect(await stranded.outcome(onNew.token)).toBe("UNAVAILABLE");
+    await stranded.untilLogged("fewer than two voters");
+
+    // Both restarts open a higher generation on the old primary, and a second voter returns there.
+    await stranded.start();
+    await old.restart();
+    await eventually(() => old.admin.dbsize());
+    await withLeastPrivilege(old.url);
+    a.endpoint.redirect(old.port);
+    await a.start();
+    await a.untilLogged("this Redis was superseded");
+    await sleep(1_500);
+    expect([await a.outcome(live.token), await stranded.outcome(live.token)]).toEqual([
+      "UNAVAILABLE",
+      "UNAVAILABLE",
+    ]);
+
+    for (const { endpoint } of voters) endpoint.targetPort = next.port;
+    expect(await stranded.firstOutcome(onOld.token)).toBe("REVOKED");
+    for (const voter of voters) expect(await voter.firstOutcome(onNew.token)).toBe("REVOKED");
+
+    await b.until(live.token, "VALID");
+    await b.instance.api.revoke({ sessionId: live.sessionId });
+    await next.kill();
+    for (const { endpoint } of voters) endpoint.redirect(old.port);
+    await b.untilLogged("run coatcheck restore");
+    await restore(old);
+    for (const voter of voters) expect(await voter.firstOutcome(live.token)).toBe("REVOKED");
+  });
+
+  it("stay with a majority on the old primary, and replay its journals", async () => {
+    const { old, next, voters, join, promote } = await startFleet();
+    const [a, b, early] = voters;
+    const other = await join(undefined);
+    const { token, sessionId } = await a.login();
+    await promote();
+    // A replica of the promoted node does not stand in for the vote.
+    await deployment.startRedis({ replicaOf: next });
+    for (const { endpoint } of [early, other]) endpoint.redirect(next.port);
+
+    await other.untilLogged("fewer than two voters");
+    expect(await early.outcome(token)).toBe("UNAVAILABLE");
+    await expect(early.instance.api.create()).rejects.toThrow(/UNAVAILABLE/);
+    await a.instance.api.revoke({ sessionId });
+
+    // Only the journal of one voter has the revocation.
+    await Promise.all([a.stop(), b.stop(), old.kill()]);
+    a.endpoint.redirect(next.port);
+    await a.start();
+    expect(await other.firstOutcome(token)).toBe("REVOKED");
+  });
+
+  it("judge each primary of a cluster alone", async () => {
+    const config = { "cluster-node-timeout": "600000", "cluster-require-full-coverage": "no" };
+    const cluster = await deployment.startRedis({ topology: "cluster", config });
+    const replica = await cluster.addReplica(config);
+    const voters = [0, 1].map((voter) => new Member({ url: cluster.url, voter }));
+    await Promise.all(voters.map((voter) => voter.start()));
+    const [a, b] = voters as [Member, Member];
+    async function loginIn(isWanted: (partition: number) => boolean) {
+      let subject = 0;
+      return await eventually(async () => {
+        const { token, session } = await a.instance.api.create({ subject: `u${(subject += 1)}` });
+        return isWanted(partitionOf(session?.sessionId ?? "")) && token;
+      });
+    }
+    const [first, last] = [await loginIn((p) => p <= 4), await loginIn((p) => p >= 12)];
+    await b.until(last, "VALID");
+    await cluster.servers[0].admin.wait(1, 0);
+
+    await cluster.servers[0].kill();
+    expect(await a.outcome(first)).toBe("UNAVAILABLE");
+    expect(await b.firstOutcome(last)).toBe("VALID");
+    await replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER");
+
+    expect(await a.firstOutcome(first)).toBe("VALID");
+  });
+});
