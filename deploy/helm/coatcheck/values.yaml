@@ -60,6 +60,13 @@ authority:
     # Keep this above limits.journal_bytes_max, which is 1 GiB by default.
     size: 2Gi
     storageClassName: ""
+  # See docs/operations/voters.md. On a running release, turn these on in two upgrades, in this
+  # order, and turn them off in the opposite order.
+  voters:
+    # Makes the pods 0, 1 and 2 the voters. Needs journals and at least three instances.
+    enabled: false
+    # Makes every instance rely on the vote. Losing two voters is then an outage.
+    requireVotes: false
   # More environment variables, as in a pod. Use valueFrom for secret values.
   env: []
   # Secrets to mount at /etc/coatcheck/secrets/<name>, such as encryption keys.

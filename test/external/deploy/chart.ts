@@ -8,10 +8,17 @@ import { helm } from "./programs.js";
 
 export const CHART = "deploy/helm/coatcheck";
 
+/** The overrides for a new release that relies on voters. */
+export const VOTING = {
+  "authority.replicas": 3,
+  "authority.voters.enabled": true,
+  "authority.voters.requireVotes": true,
+};
+
 export interface Container {
   readonly command: readonly string[];
   readonly args?: readonly string[];
-  readonly env?: readonly { readonly name: string; readonly value: string }[];
+  readonly env?: readonly Variable[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: readonly {
     readonly name: string;
@@ -22,6 +29,12 @@ export interface Container {
   readonly livenessProbe: Probe;
   readonly readinessProbe: Probe;
   readonly lifecycle: { readonly preStop: { readonly sleep: { readonly seconds: number } } };
+}
+
+interface Variable {
+  readonly name: string;
+  readonly value?: string;
+  readonly valueFrom?: { readonly fieldRef?: { readonly fieldPath: string } };
 }
 
 interface Probe {

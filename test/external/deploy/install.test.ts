@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 
 import { ApiServer } from "./api-server.js";
-import { CHART, manualValues, type Resource, runHelm, setFlags } from "./chart.js";
+import { CHART, manualValues, type Resource, runHelm, setFlags, VOTING } from "./chart.js";
 
 const PODS = "/api/v1/namespaces/auth/pods";
 const AUTHORITY = "/apis/apps/v1/namespaces/auth/statefulsets/coatcheck";
@@ -62,6 +62,19 @@ it("stops the authority for a restore, and starts it again", async () => {
 
   expect((await read(AUTHORITY)).spec.replicas).toBe(2);
   expect(await server.call(`${PODS}/coatcheck-restore-2`)).toMatchObject({ status: 404 });
+});
+
+it("requires votes only after an upgrade that starts the voters", async () => {
+  await expect(upgrade(VOTING)).rejects.toThrow("the running pods do not vote yet");
+
+  expect(await upgrade({ ...VOTING, "authority.voters.requireVotes": false })).toContain(
+    "upgrade with authority.voters.requireVotes=true",
+  );
+  expect(await upgrade(VOTING)).not.toContain("requireVotes");
+
+  const { status, body } = await submit(await podOf(AUTHORITY));
+  expect(status).toBe(201);
+  expect(body).toContain('"values":["coatcheck-0","coatcheck-1","coatcheck-2"]');
 });
 
 it("upgrades to a release that sets the optional values", async () => {

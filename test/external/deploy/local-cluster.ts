@@ -58,7 +58,14 @@ export class LocalCluster {
     const { spec } = find(this.#resources, "StatefulSet", "coatcheck").spec.template;
     const persistentVolumeClaim = { claimName: `journal-coatcheck-${ordinal}` };
     const volumes = [...spec.volumes, { name: "journal", persistentVolumeClaim }];
-    return await this.#start({ ...spec, volumes }, `${this.#network}.${ordinal + 1}`);
+    const [container] = spec.containers;
+    const env = (container.env ?? []).map((variable) =>
+      variable.valueFrom?.fieldRef?.fieldPath === "metadata.name"
+        ? { name: variable.name, value: `coatcheck-${ordinal}` }
+        : variable,
+    );
+    const containers = [{ ...container, env }] as const;
+    return await this.#start({ ...spec, containers, volumes }, `${this.#network}.${ordinal + 1}`);
   }
 
   async startEdge(): Promise<LocalPod> {
@@ -77,7 +84,9 @@ export class LocalCluster {
     function localize(text: string): string {
       return mounts.reduce((all, mount) => all.replace(...mount), text.replace("0.0.0.0", ip));
     }
-    const env = (container.env ?? []).map(({ name, value }) => [name, localize(value)] as const);
+    const env = (container.env ?? []).map(
+      ({ name, value = "" }) => [name, localize(value)] as const,
+    );
     const child = startChild("server/src/cli/coatcheck.ts", {
       args: args.map(localize),
       env: { ...Object.fromEntries(env), HEADLESS_IPS: this.authorityIps.join() },

@@ -11,7 +11,7 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
 import { backUp } from "../../kit/redis/snapshots.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { find, render } from "./chart.js";
+import { find, render, VOTING } from "./chart.js";
 import { LocalCluster, type LocalPod } from "./local-cluster.js";
 import { outputOf } from "./output.js";
 
@@ -128,33 +128,35 @@ it("replays a lost revocation in a restore pod, from the journal of a removed in
   expect(await (await connect(cluster)).validate(token)).toMatchObject({ outcome: "revoked" });
 });
 
-it.each(["server", "dangerous-plaintext"])(
-  "serves with service keys in the mode %s",
-  async (mode) => {
-    const keys = { login: "a".repeat(64), edge: "b".repeat(64) };
-    const { cluster } = await install({
-      "authority.tls.mode": mode,
-      "edge.tls.mode": mode,
-      "edge.serviceKeySecret.name": "edge-key",
-      "authority.config.callers": Object.entries(keys).map(([name, key]) => ({
-        name,
-        roles: ["issuer", "validator"],
-        tenants: ["acme"],
-        service_key_hashes: [`sha256:${hash("sha256", key)}`],
-      })),
-    });
-    cluster.secrets.set("edge-key", { key: keys.edge });
-    const [, , edge] = await startPods(cluster);
-    const ca = mode === "server" ? cluster.ca.cert : undefined;
-    const credentials = ca === undefined ? "plaintext" : { rootCertificates: ca };
-    const sessions = await connect(cluster, { credentials, serviceKey: keys.login });
-    const { token } = await sessions.create({ subject: "ada" });
+// With VOTING, the pods 0 and 1 become ready only if each votes under its own name.
+it.each([
+  ["server", VOTING],
+  ["dangerous-plaintext", {}],
+])("serves with service keys in the mode %s, with %j", async (mode, voting) => {
+  const keys = { login: "a".repeat(64), edge: "b".repeat(64) };
+  const { cluster } = await install({
+    ...voting,
+    "authority.tls.mode": mode,
+    "edge.tls.mode": mode,
+    "edge.serviceKeySecret.name": "edge-key",
+    "authority.config.callers": Object.entries(keys).map(([name, key]) => ({
+      name,
+      roles: ["issuer", "validator"],
+      tenants: ["acme"],
+      service_key_hashes: [`sha256:${hash("sha256", key)}`],
+    })),
+  });
+  cluster.secrets.set("edge-key", { key: keys.edge });
+  const [, , edge] = await startPods(cluster);
+  const ca = mode === "server" ? cluster.ca.cert : undefined;
+  const credentials = ca === undefined ? "plaintext" : { rootCertificates: ca };
+  const sessions = await connect(cluster, { credentials, serviceKey: keys.login });
+  const { token } = await sessions.create({ subject: "ada" });
 
-    const { headers } = await check(edge, token.reveal(), ca && { ca });
+  const { headers } = await check(edge, token.reveal(), ca && { ca });
 
-    expect(headers["x-session-subject"]).toBe("ada");
-  },
-);
+  expect(headers["x-session-subject"]).toBe("ada");
+});
 
 /** Starts a Redis with the sample ACL and mutual TLS, and applies the chart. */
 async function install(overrides: object = {}): Promise<Installation> {

@@ -3,7 +3,7 @@ import { isMetricsTls } from "#server/transport/exposure.js";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { CHART, find, manualValues, render, type Resource, runHelm } from "./chart.js";
+import { CHART, find, manualValues, render, type Resource, runHelm, VOTING } from "./chart.js";
 
 describe("invalid values", () => {
   it("are all reported at once", async () => {
@@ -20,6 +20,9 @@ describe("invalid values", () => {
     ["authority.allowFrom", [{ podSelector: { app: "x" } }], "'app' not allowed"],
     ["authority.env", [{ name: "COATCHECK_LISTEN", value: "1" }], "not set COATCHECK_LISTEN"],
     ["edge.env", [{ name: "COATCHECK_SERVICE_KEY", value: "k" }], "not set COATCHECK_SERVICE_KEY"],
+    ["authority.env", [{ name: "COATCHECK_VOTER", value: "0" }], "not set COATCHECK_VOTER"],
+    ["authority.voters.enabled", true, "needs authority.replicas of at least 3"],
+    ["authority.voters.requireVotes", true, "needs authority.voters.enabled"],
     ["edge.allowFrom", [], "edge.allowFrom must select your proxy"],
     ["edge.config.tenant", "", "edge.config.tenant and edge.config.rules are required"],
     ["authority.tls.mode", "server", "the edge needs edge.serviceKeySecret.name"],
@@ -40,6 +43,35 @@ describe("invalid values", () => {
 
     expect(error).toContain("- redis.url ");
     expect(error).not.toContain("hunter2");
+  });
+});
+
+describe("voters", () => {
+  it("need journals", async () => {
+    await expect(render({ ...VOTING, "authority.journal.enabled": false })).rejects.toThrow(
+      "needs authority.journal.enabled",
+    );
+  });
+
+  // `helm upgrade --reuse-values` from an older chart has no such section.
+  it.each([{}, { "authority.voters": null }])("are off with %j", async (overrides) => {
+    expect(JSON.stringify(await render(overrides))).not.toMatch(/VOTE|DoNotSchedule/);
+  });
+
+  it.each([
+    [false, ["COATCHECK_VOTER"], []],
+    [true, ["COATCHECK_REQUIRE_VOTES", "COATCHECK_VOTER"], ["COATCHECK_REQUIRE_VOTES"]],
+  ])("get their variables if requireVotes is %s", async (isRequired, authority, restore) => {
+    const overrides = { "authority.voters.requireVotes": isRequired, "restore.journals": 3 };
+    const resources = await render({ ...VOTING, ...overrides });
+
+    const variables = [
+      find(resources, "StatefulSet", "coatcheck"),
+      find(resources, "Pod", "coatcheck-restore-0"),
+      find(resources, "Deployment", "coatcheck-edge"),
+    ].map((resource) => JSON.stringify(resource).match(/COATCHECK_\w*VOTE\w/g) ?? []);
+
+    expect(variables).toEqual([authority, restore, []]);
   });
 });
 

@@ -37,6 +37,18 @@ topologySpreadConstraints:
     labelSelector:
       matchLabels: {{- include "coatcheck.selector" $ | nindent 8 }}
   {{- end }}
+  {{- if and (eq (last .) "authority") ((first .).Values.authority.voters).enabled }}
+  {{- $name := include "coatcheck.name" . }}
+  # A node with two voters would be a single point of failure. Further pods may run anywhere.
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: DoNotSchedule
+    labelSelector:
+      matchExpressions:
+        - key: statefulset.kubernetes.io/pod-name
+          operator: In
+          values: [{{ $name }}-0, {{ $name }}-1, {{ $name }}-2]
+  {{- end }}
 {{- end -}}
 
 {{- define "coatcheck.container" -}}
@@ -152,6 +164,9 @@ $files maps each path in the volume to the name and key of a Secret.
 - { name: COATCHECK_REDIS_CERT, value: /etc/coatcheck/files/redis.crt }
 - { name: COATCHECK_REDIS_KEY, value: /etc/coatcheck/files/redis.key }
 {{- end }}
+{{- if (.Values.authority.voters).requireVotes }}
+- { name: COATCHECK_REQUIRE_VOTES, value: "1" }
+{{- end }}
 {{- end -}}
 
 {{- define "coatcheck.authorityEnv" -}}
@@ -162,6 +177,9 @@ $files maps each path in the volume to the name and key of a Secret.
 - { name: COATCHECK_METRICS_LISTEN, value: "{{ include "coatcheck.anyAddress" . }}:9464" }
 {{- if $authority.journal.enabled }}
 - { name: COATCHECK_JOURNAL_DIR, value: /var/lib/coatcheck/journal }
+{{- end }}
+{{- if ($authority.voters).enabled }}
+- { name: COATCHECK_VOTER, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
 {{- end }}
 {{- if not (include "coatcheck.hasMetricsTls" (list . "authority")) }}
 - { name: COATCHECK_DANGEROUS_PLAINTEXT, value: "1" }

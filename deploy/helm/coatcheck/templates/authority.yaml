@@ -8,7 +8,7 @@ metadata:
 spec:
   replicas: {{ if .Values.restore.journals }}0{{ else }}{{ $authority.replicas }}{{ end }}
   serviceName: {{ include "coatcheck.name" $this }}-headless
-  # No instance is ready while Redis is unreachable, and that must not block the others' start.
+  # No instance is ready without Redis or a required vote, and that must not block the others' start.
   podManagementPolicy: Parallel
   # A restore needs the journals of removed instances too.
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }

@@ -35,7 +35,23 @@ because a schema error would print it, with any password in it.
 {{- end -}}
 {{- end -}}
 
-{{- $managed := list "COATCHECK_SERVICE_KEY" "COATCHECK_DANGEROUS_PLAINTEXT" -}}
+{{- $voters := $authority.voters | default dict -}}
+{{- if and $voters.enabled (not $authority.journal.enabled) -}}
+{{- $errors = append $errors "authority.voters.enabled needs authority.journal.enabled, because a voter stores its vote in its journal" -}}
+{{- end -}}
+{{- if and $voters.enabled (has (int $authority.replicas) (list 1 2)) -}}
+{{- $errors = append $errors "authority.voters.enabled needs authority.replicas of at least 3, because the pods 0, 1 and 2 are the voters" -}}
+{{- end -}}
+{{- if and $voters.requireVotes (not $voters.enabled) -}}
+{{- $errors = append $errors "authority.voters.requireVotes needs authority.voters.enabled, or no instance would become ready" -}}
+{{- else if $voters.requireVotes -}}
+{{- $running := (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "coatcheck.fullname" .)).spec -}}
+{{- if and ($running).replicas (not (contains `"COATCHECK_VOTER"` (toJson $running))) -}}
+{{- $errors = append $errors "the running pods do not vote yet, so the first updated pod would never become ready: upgrade with only authority.voters.enabled, and then add authority.voters.requireVotes" -}}
+{{- end -}}
+{{- end -}}
+
+{{- $managed := list "COATCHECK_SERVICE_KEY" "COATCHECK_DANGEROUS_PLAINTEXT" "COATCHECK_VOTER" -}}
 {{- range include "coatcheck.authorityEnv" . | fromYamlArray }}{{ $managed = append $managed .name }}{{ end -}}
 {{- range concat ($authority.env | default list) ($edge.env | default list) -}}
 {{- if has .name $managed -}}
