@@ -133,6 +133,23 @@ describe("coatcheck init", () => {
     );
   });
 
+  it.each([
+    [[], 3],
+    [["--ports=7001,7002,7003,7004"], 4],
+  ])("writes three voters with --voters %j, and none without", async (flags, count) => {
+    const other = join(folder, `voters-${count}`);
+
+    await runCli(["init", other, "--voters", ...flags]);
+
+    const settings = readdirSync(other)
+      .filter((name) => name.startsWith("authority-"))
+      .map((name) => readFileSync(join(other, name), "utf8").match(/^.*VOTE.*$/gm));
+    const required = "COATCHECK_REQUIRE_VOTES=1";
+    const voters = [0, 1, 2].map((voter) => [`COATCHECK_VOTER=${voter}`, required]);
+    expect(settings).toEqual([...voters, [required]].slice(0, count));
+    expect(runInSetup("cat", "authority-1.env")).not.toContain("VOTE");
+  });
+
   it("refuses to run twice", async () => {
     expect(await errorOf("init", directory)).toMatch(/already contains secrets, data/);
   });
@@ -143,6 +160,7 @@ describe("coatcheck init", () => {
     ["new", "--ports 7443,7453", "Port 7453 would be used twice"],
     ["new", "--ports 65535", "--health-ports must list"],
     ["new", "--health-ports 8000", "--health-ports must list"],
+    ["new", "--voters --ports 7443,7444", "--voters needs at least 3 instances"],
     ["new", "--host example.com:443", "without a port"],
     ["new", "--days 0", "from 1 to 820"],
     ["new", "--tenant=", "1 to 128 bytes"],

@@ -11,7 +11,7 @@ import { CommandError, EXIT } from "../common/exit.js";
 import type { Printer } from "../common/print.js";
 import { busyPortWarnings } from "../init/busy-ports.js";
 import { edgeCommand, loadTestCommand, nextCommands } from "../init/next-commands.js";
-import { planSetup, type SetupOptions } from "../init/plan-setup.js";
+import { planSetup, type SetupOptions, VOTER_COUNT } from "../init/plan-setup.js";
 import { SetupError, writeSetup } from "../init/write-setup.js";
 
 interface InitFlags {
@@ -21,6 +21,7 @@ interface InitFlags {
   readonly redisPort: number;
   readonly host: readonly string[];
   readonly days: number;
+  readonly voters?: boolean;
   readonly loadTest?: boolean;
   readonly json?: boolean;
 }
@@ -67,6 +68,12 @@ export function addInitCommand(program: Command, printer: () => Printer): void {
       "days until the certificates expire",
       (t) => parseWholeNumber(t, DAYS_MAX),
       90,
+    )
+    .addOption(
+      new Option(
+        "--voters",
+        "make the first three instances voters, and every instance require their votes; --ports then defaults to 7443,7444,7445",
+      ).implies({ ports: [7443, 7444, 7445] }),
     )
     .option(
       "--load-test",
@@ -131,6 +138,13 @@ function toSetup(directoryArgument: string, flags: InitFlags): SetupOptions {
         "backslash or a control character, which an environment file cannot hold.",
     );
   }
+  const { voters: hasVoters = false } = flags;
+  if (hasVoters && ports.length < VOTER_COUNT) {
+    throw new CommandError(
+      EXIT.usage,
+      `--voters needs at least ${VOTER_COUNT} instances, but --ports lists ${ports.length}.`,
+    );
+  }
   const { healthPorts = ports.map((port) => port + HEALTH_PORT_OFFSET) } = flags;
   if (healthPorts.length !== ports.length || healthPorts.some((port) => port > PORT_MAX)) {
     throw new CommandError(
@@ -150,7 +164,7 @@ function toSetup(directoryArgument: string, flags: InitFlags): SetupOptions {
   const instances = ports.map((port, index) => ({ port, healthPort: healthPorts[index] ?? 0 }));
   // A certificate holds whole seconds.
   const expiresAt = new Date(Math.floor(systemClock.wallMs() / 1000) * 1000 + days * DAY_MS);
-  return { directory, tenant, instances, redisPort, hosts, expiresAt, hasLoadTest };
+  return { directory, tenant, instances, redisPort, hosts, expiresAt, hasVoters, hasLoadTest };
 }
 
 function portsArgument(text: string): readonly number[] {

@@ -16,6 +16,8 @@ export interface SetupOptions {
   /** The names and addresses for the authority's certificate, besides those of loopback. */
   readonly hosts: readonly string[];
   readonly expiresAt: Date;
+  /** True to make the first instances voters, and every instance require their votes. */
+  readonly hasVoters?: boolean;
   /** True to add the caller for `coatcheck load-test`. */
   readonly hasLoadTest?: boolean;
 }
@@ -51,6 +53,8 @@ const LOAD_TEST_CALLER: Caller = {
   purpose: "Runs coatcheck load-test. Remove it afterwards: it can log in as anyone in any tenant",
   hasAllTenants: true,
 };
+
+export const VOTER_COUNT = 3;
 
 const EDGE_SAMPLE = new URL("../../../edge/edge.yaml", import.meta.url);
 
@@ -144,7 +148,7 @@ function configuration(tenant: string, callers: readonly Caller[]): string {
 }
 
 function instanceFiles(options: SetupOptions, instance: InstancePorts, number: number): Entry[] {
-  const { directory, redisPort } = options;
+  const { directory, redisPort, hasVoters = false } = options;
   const journal = `data/journal-${number}`;
   return [
     { path: journal, isPrivate: true },
@@ -160,6 +164,8 @@ function instanceFiles(options: SetupOptions, instance: InstancePorts, number: n
       // Without this, the authority takes a backup with `redis-cli --rdb` for a lost Redis replica.
       COATCHECK_REDIS_REPLICAS: "0",
       COATCHECK_JOURNAL_DIR: join(directory, journal),
+      ...(hasVoters && number <= VOTER_COUNT && { COATCHECK_VOTER: String(number - 1) }),
+      ...(hasVoters && { COATCHECK_REQUIRE_VOTES: "1" }),
     }),
   ];
 }
