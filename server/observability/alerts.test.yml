@@ -473,3 +473,27 @@ tests:
             exp_annotations: *journal-incomplete
           - exp_labels: { severity: warning, job: other, instance: old-loss }
             exp_annotations: *journal-incomplete
+
+  - name: "CoatcheckVoterMissing: voter 0 restarts, and voter 2 stays missing for two of three instances"
+    interval: 1m
+    input_series:
+      - series: coatcheck_store_voter_missing{job="coatcheck", instance="b", voter="0"}
+        values: 1x3 0x8
+      - series: coatcheck_store_voter_missing{job="coatcheck", instance="a", voter="2"}
+        values: 0x3 1x8
+      - series: coatcheck_store_voter_missing{job="coatcheck", instance="b", voter="2"}
+        values: 0x3 1x8
+      - series: coatcheck_store_voter_missing{job="coatcheck", instance="c", voter="2"}
+        values: 0x12
+    alert_rule_test:
+      - { alertname: CoatcheckVoterMissing, eval_time: 3m, exp_alerts: [] }
+      - alertname: CoatcheckVoterMissing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: coatcheck, voter: "2" }
+            exp_annotations:
+              summary: Voter 2 is not voting
+              description: >-
+                If instances require votes, losing a second voter is an outage. Start this voter or read
+                its log, and do not restart the other two.
+              runbook: docs/operations/runbook.md#coatcheckvotermissing

@@ -239,3 +239,15 @@ groups:
             Revocations still work, but restoring an earlier backup could undo some. Read the
             cause in the instance's log, fix it, and take a new backup.
           runbook: docs/operations/runbook.md#coatcheckjournalincomplete
+
+      # A voter on a replaced primary still sees its own votes, so one instance's report is enough.
+      - alert: CoatcheckVoterMissing
+        expr: max by (job, voter) (coatcheck_store_voter_missing) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Voter {{ $labels.voter }} is not voting
+          description: >-
+            If instances require votes, losing a second voter is an outage. Start this voter or read
+            its log, and do not restart the other two.
+          runbook: docs/operations/runbook.md#coatcheckvotermissing

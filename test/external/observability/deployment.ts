@@ -42,6 +42,9 @@ export async function startLoadedSystem(owner: Deployment): Promise<LoadedSystem
       COATCHECK_METRICS_LISTEN: coatcheck,
       COATCHECK_TLS_CERT: certPath,
       COATCHECK_TLS_KEY: keyPath,
+      // The other two voters never start.
+      COATCHECK_VOTER: "0",
+      COATCHECK_JOURNAL_DIR: owner.folder(),
     },
   });
   const port = await freePort();

@@ -64,7 +64,7 @@ export function listFaults(): readonly Fault[] {
         // the PropagationShort alert.
         await eventually(() => issuer.revokeSubject("ada", { propagation: "replicated" }));
       },
-      alerts: ["TokenReuse", "PropagationShort", "CertificateExpiring"],
+      alerts: ["TokenReuse", "PropagationShort", "CertificateExpiring", "VoterMissing"],
     },
   ];
 }
