@@ -47,14 +47,14 @@ describe("instances that rely on votes", () => {
     const [onNew, onOld, live] = [await a.login(), await a.login(), await a.login()];
 
     await promote();
-    await stranded.instance.api.revoke({ sessionId: onOld.sessionId });
+    await stranded.revoke(onOld.sessionId);
     // The open connections stay with the old primary.
     for (const { endpoint } of [a, b]) endpoint.targetPort = next.port;
     await eventually(async () => {
       const lines = await connectionsTo(next.admin);
       return lines.filter((line) => line.includes(" sub=1 ")).length === 2;
     });
-    await eventually(() => a.instance.api.revoke({ sessionId: onNew.sessionId }));
+    await eventually(() => a.revoke(onNew.sessionId));
     await sleep(VOTE_WINDOW_MS);
     expect(await stranded.outcome(onNew.token)).toBe("UNAVAILABLE");
     await stranded.untilLogged("fewer than two voters");
@@ -78,7 +78,7 @@ describe("instances that rely on votes", () => {
     for (const voter of voters) expect(await voter.firstOutcome(onNew.token)).toBe("REVOKED");
 
     await b.until(live.token, "VALID");
-    await b.instance.api.revoke({ sessionId: live.sessionId });
+    await b.revoke(live.sessionId);
     await next.kill();
     for (const { endpoint } of voters) endpoint.redirect(old.port);
     await b.untilLogged("run coatcheck restore");
@@ -99,7 +99,7 @@ describe("instances that rely on votes", () => {
     await other.untilLogged("fewer than two voters");
     expect(await early.outcome(token)).toBe("UNAVAILABLE");
     await expect(early.instance.api.create()).rejects.toThrow(/UNAVAILABLE/);
-    await a.instance.api.revoke({ sessionId });
+    await a.revoke(sessionId);
 
     // Only the journal of one voter has the revocation.
     await Promise.all([a.stop(), b.stop(), old.kill()]);

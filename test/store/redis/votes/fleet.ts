@@ -53,7 +53,8 @@ export class Member {
 
   async outcome(token: string): Promise<string> {
     try {
-      return ValidationOutcome[(await this.instance.api.validate(token)).outcome];
+      const { outcome } = await this.instance.api.validate(token);
+      return Object.entries(ValidationOutcome).find(([, value]) => value === outcome)?.[0] ?? "";
     } catch (error) {
       return status[(error as ServiceError).code];
     }
@@ -77,6 +78,10 @@ export class Member {
 
   async untilReady(): Promise<void> {
     await eventually(() => this.instance.isReady, POLL);
+  }
+
+  async revoke(sessionId: string): Promise<object> {
+    return await this.instance.api.revoke({ target: { $case: "sessionId", value: sessionId } });
   }
 
   async login(): Promise<{ token: string; sessionId: string }> {

@@ -124,7 +124,7 @@ describe("a voter", () => {
     const { sessionId } = await a.login();
     const head = createKeySpace(deployment.namespace).head(partitionOf(sessionId));
     await promote();
-    await a.instance.api.revoke({ sessionId });
+    await a.revoke(sessionId);
     const before = await next.admin.hget(head, "vote:0");
 
     await next.admin.call("ACL", "SETUSER", "coatcheck", "-xadd");

@@ -18,7 +18,8 @@ export const VOTE_INTERVAL_MS = 1_000;
 /** A voter's pull waits for a proof too, and a longer wait would delay the vote that follows it. */
 const WAIT_MAX_MS = 300;
 
-const PROBE_GAP_MS = 100;
+/** The least time between two probes, in ms, so that a lack of votes adds little load. */
+const PROBE_GAP_MS = 140;
 
 /** A vote, as the header of `vote_primary.lua` describes it. */
 interface Vote {
@@ -72,13 +73,21 @@ export async function sendVote(runner: VoteRunner, partition: number, vote?: Vot
   };
 }
 
-/** Each partition has its own proof, because it has its own generation. */
+/** The probes of the last window, by partition. */
+type RecentProbes = Map<number, readonly (Tally & { readonly sentAtMs: number })[]>;
+
+/**
+ * Each partition has its own proof, because it has its own generation. A generation exists on one
+ * primary only, so a probe stays usable after a reconnect. In a cluster, one dead node would
+ * otherwise keep resetting the proofs of all others.
+ */
 export function voteProofs(runner: VoteRunner): ProofMethod {
+  const recent: RecentProbes = new Map();
   return {
     isPerPartition: true,
     timeoutMs: WAIT_MAX_MS,
     gapMs: PROBE_GAP_MS,
-    createProber: (partition) => new VoteProber(runner, partition),
+    createProber: (partition) => new VoteProber(runner, partition, recent),
   };
 }
 
@@ -88,24 +97,28 @@ class VoteProber implements Prober {
   untilMs = -Infinity;
   readonly #runner: VoteRunner;
   readonly #partition: number;
-  #probes: readonly (Tally & { readonly sentAtMs: number })[] = [];
+  readonly #recent: RecentProbes;
+  #sentAtMs = -Infinity;
 
-  constructor(runner: VoteRunner, partition: number) {
+  constructor(runner: VoteRunner, partition: number, recent: RecentProbes) {
     this.#runner = runner;
     this.#partition = partition;
+    this.#recent = recent;
   }
 
   /** Never rejects, so that probing goes on while a pull opens a new generation. */
   async probe(): Promise<void> {
     const sentAtMs = systemClock.monotonicMs();
+    if (sentAtMs - this.#sentAtMs < PROBE_GAP_MS - 1) return;
+    this.#sentAtMs = sentAtMs;
     const tally = await sendVote(this.#runner, this.#partition).catch(() => undefined);
     if (tally === undefined) return;
-    const open = this.#probes.filter(
+    const open = (this.#recent.get(this.#partition) ?? []).filter(
       (probe) =>
         probe.generation === tally.generation && sentAtMs - probe.sentAtMs < VOTE_WINDOW_MS,
     );
     const proven = open.findLast(({ probe }) => probe <= tally.answered);
     if (proven !== undefined) this.untilMs = proven.sentAtMs + VOTE_WINDOW_MS * USABLE_WINDOW;
-    this.#probes = [...open, { ...tally, sentAtMs }];
+    this.#recent.set(this.#partition, [...open, { ...tally, sentAtMs }]);
   }
 }
