@@ -1,0 +1,295 @@
+/*
+ * An abstract model of the vote in one partition. It runs no product code. Time passes only in
+ * steps of W, and a voter's message can arrive at any later time, on any primary.
+ */
+
+/** The rules of the protocol, and its assumptions. A search can switch one off. */
+export type Condition =
+  | "a vote answers only the probes that its voter has read"
+  | "the highest voted generation is on disk"
+  | "a vote counts only in its own generation"
+  | "a superseded primary refuses votes"
+  | "only the holder of a name votes"
+  | "a primary is elected only once"
+  | "an answer counts only if its voter has stored the election"
+  | "at most one journal is lost at a time"
+  | "a replaced journal is not used again"
+  | "every name has a holder before a failover"
+  | "a restarted primary does not look promoted"
+  | "a promoted primary is elected before the next failover";
+
+export const ACTIONS = [
+  ...(["probe", "vote", "voteSlowly", "deliver", "wait"] as const),
+  ...(["replicate", "promote", "reopen", "restart", "loseJournal", "findJournal"] as const),
+];
+
+export interface Step {
+  readonly action: (typeof ACTIONS)[number];
+  readonly name: 0 | 1 | 2;
+  /** In order of promotion. A number that is too high selects the newest primary. */
+  readonly primary: number;
+  /** Selects a delayed message, or the error of a clock. */
+  readonly choice: number;
+}
+
+interface Journal {
+  readonly id: number;
+  voted: number;
+  elected: number;
+  hasHeldName: boolean;
+}
+
+interface Voter {
+  readonly journal: Journal;
+  readonly startOrder: number;
+  readonly startedAt: number;
+  /** The probe that both other names must answer before this process takes its name over. */
+  claim?: Probe;
+}
+
+interface Probe {
+  readonly primary: number;
+  readonly generation: number;
+  readonly number: number;
+  /** The highest generation and the newest primary that had been trusted when it was sent. */
+  readonly trusted: World["trusted"];
+}
+
+interface Vote {
+  readonly name: Step["name"];
+  readonly voter: Voter;
+  readonly generation: number;
+  readonly answer: number;
+  readonly elected: number;
+  readonly takesOver: boolean;
+}
+
+type Answer = Pick<Vote, "generation" | "answer">;
+
+interface Log {
+  readonly primary: number;
+  generation: number;
+  counter: number;
+  elected: number;
+  /** True from a promotion until the election. */
+  isPromoted: boolean;
+  /** These three are indexed by name. Each vote is also a presence. */
+  readonly holders: (Voter | undefined)[];
+  readonly votes: (Answer | undefined)[];
+  readonly presences: (Answer | undefined)[];
+}
+
+const PRIMARIES_MAX = 3;
+const MAJORITY = 2;
+
+export class World {
+  trusted = { generation: 1, primary: 0 };
+  violation: string | undefined;
+  takeovers = 0;
+  readonly #without: Condition | undefined;
+  readonly #voters: [Voter, Voter, Voter];
+  readonly #replaced: (Journal | undefined)[] = [];
+  /** The newest primary comes first. */
+  readonly #logs: [Log, ...Log[]];
+  readonly #generations = new Set([1]);
+  readonly #delayed: Vote[] = [];
+  #replica: Log;
+  /** The probes that were sent less than W ago. */
+  #probes: Probe[] = [];
+  #now = 0;
+  #ids = 0;
+
+  constructor(without?: Condition) {
+    this.#without = without;
+    const known = { voted: 1, elected: 1, hasHeldName: true };
+    this.#voters = [
+      this.#start({ id: -1, ...known }),
+      this.#start({ id: -2, ...known }),
+      this.#start({ id: -3, ...known }),
+    ];
+    const holders = this.#voters.slice(
+      0,
+      this.#has("every name has a holder before a failover") ? 3 : 2,
+    );
+    const log = { primary: 0, generation: 1, counter: 0, elected: 1, isPromoted: false };
+    this.#logs = [{ ...log, holders, votes: [], presences: [] }];
+    this.#replica = copyOf(this.#logs[0]);
+  }
+
+  wait(): void {
+    this.#now += 1;
+    this.#probes = [];
+  }
+
+  replicate(): void {
+    this.#replica = copyOf(this.#logs[0]);
+  }
+
+  /** The old primary keeps running. The new one starts with the data of the last `replicate`. */
+  promote({ choice }: Step): void {
+    if (this.#logs.length === PRIMARIES_MAX) return;
+    const isEarly = this.#logs[0].isPromoted;
+    if (isEarly && this.#has("a promoted primary is elected before the next failover")) return;
+    const log = { ...copyOf(this.#replica), primary: this.#logs.length, isPromoted: true };
+    this.#logs.unshift(log);
+    this.#open(log, log.generation + choice);
+  }
+
+  /** A restart of Redis, or a lone instance, opens a generation. */
+  reopen(step: Step): void {
+    const log = this.#logOf(step);
+    log.isPromoted ||= !this.#has("a restarted primary does not look promoted");
+    this.#open(log, log.generation + step.choice);
+  }
+
+  restart({ name }: Step): void {
+    const { journal } = this.#voters[name];
+    if (!this.#has("the highest voted generation is on disk")) journal.voted = 0;
+    this.#voters[name] = this.#start(journal);
+  }
+
+  loseJournal({ name }: Step): void {
+    const isAnyLost = this.#voters.some(({ journal }) => !journal.hasHeldName);
+    if (isAnyLost && this.#has("at most one journal is lost at a time")) return;
+    this.#replaced[name] = this.#voters[name].journal;
+    this.#voters[name] = this.#start({ id: this.#ids, voted: 0, elected: 0, hasHeldName: false });
+  }
+
+  findJournal({ name }: Step): void {
+    const journal = this.#replaced[name];
+    if (journal === undefined || this.#has("a replaced journal is not used again")) return;
+    this.#replaced[name] = this.#voters[name].journal;
+    this.#voters[name] = this.#start(journal);
+  }
+
+  probe(step: Step): Probe {
+    const log = this.#logOf(step);
+    log.counter += 1;
+    const { primary, generation, counter: number } = log;
+    const probe = { primary, generation, number, trusted: this.trusted };
+    this.#probes.push(probe);
+    return probe;
+  }
+
+  /** A voter reads a log and sends its vote. Returns nothing if it had to open a generation. */
+  #read(step: Step): Vote | undefined {
+    const { name, choice } = step;
+    const log = this.#logOf(step);
+    const voter = this.#voters[name];
+    const { journal, claim } = voter;
+    if (journal.voted > log.generation) {
+      this.#open(log, journal.voted + choice);
+      return undefined;
+    }
+    const { generation, counter: answer } = log;
+    journal.voted = generation;
+    const isClaimed = claim?.generation === generation;
+    if (!isClaimed && !isHolder(log, name, voter) && this.#now > voter.startedAt)
+      voter.claim = this.probe(step);
+    const others = log.presences.filter((_, other) => other !== name);
+    const takesOver = isClaimed && this.#hasMajority(others, claim);
+    return { name, voter, generation, answer, elected: journal.elected, takesOver };
+  }
+
+  /** The vote arrives at once, and the voter stores the election in the reply. */
+  vote(step: Step): void {
+    const log = this.#logOf(step);
+    const vote = this.#read(step);
+    this.#receive(log, vote);
+    if (vote === undefined || log.isPromoted) return;
+    vote.voter.journal.elected = Math.max(vote.elected, log.elected);
+  }
+
+  voteSlowly(step: Step): void {
+    const vote = this.#read(step);
+    if (vote !== undefined) this.#delayed.push(vote);
+  }
+
+  /** The message stays in flight, so it can arrive again. */
+  deliver(step: Step): void {
+    this.#receive(this.#logOf(step), this.#delayed.at(-1 - step.choice));
+  }
+
+  /** The Redis script. */
+  #receive(log: Log, vote: Vote | undefined): void {
+    if (vote === undefined) return;
+    const { name, voter, generation, elected } = vote;
+    if (generation !== log.generation && this.#has("a vote counts only in its own generation"))
+      return;
+    if (
+      elected > log.elected &&
+      !log.isPromoted &&
+      this.#has("a superseded primary refuses votes")
+    ) {
+      if (log === this.#logs[0]) this.violation = "the newest primary is superseded";
+      return;
+    }
+    const answer = this.#has("a vote answers only the probes that its voter has read")
+      ? vote.answer
+      : log.counter;
+    const presence = { generation: log.generation, answer };
+    log.presences[name] = presence;
+    if (!isHolder(log, name, voter) && this.#has("only the holder of a name votes")) {
+      if (!vote.takesOver) return;
+      this.takeovers += 1;
+    }
+    log.holders[name] = voter;
+    voter.journal.hasHeldName = true;
+    const hasStoredElection = !log.isPromoted && elected >= log.elected;
+    const counts =
+      hasStoredElection || !this.#has("an answer counts only if its voter has stored the election");
+    log.votes[name] = counts ? presence : { ...presence, answer: 0 };
+    const mayElect = log.isPromoted || !this.#has("a primary is elected only once");
+    if (mayElect && this.#hasMajority(log.votes, { generation: log.generation, number: 0 })) {
+      log.elected = log.generation;
+      log.isPromoted = false;
+    }
+    for (const probe of this.#probes) if (this.#hasMajority(log.votes, probe)) this.#trust(probe);
+  }
+
+  #trust({ generation, primary, trusted }: Probe): void {
+    if (primary < trusted.primary) this.violation = "an old primary is trusted again";
+    else if (generation < trusted.generation) this.violation = "a lower generation is trusted";
+    this.trusted = {
+      generation: Math.max(generation, this.trusted.generation),
+      primary: Math.max(primary, this.trusted.primary),
+    };
+  }
+
+  #hasMajority(votes: Log["votes"], probe: Pick<Probe, "generation" | "number">): boolean {
+    const answers = votes.filter(
+      (vote) => vote?.generation === probe.generation && vote.answer >= probe.number,
+    );
+    return answers.length >= MAJORITY;
+  }
+
+  /** A generation is unique, but it can be lower than another primary's. */
+  #open(log: Log, above: number): void {
+    log.generation = above + 1;
+    while (this.#generations.has(log.generation)) log.generation += 1;
+    this.#generations.add(log.generation);
+  }
+
+  #start(journal: Journal): Voter {
+    this.#ids += 1;
+    return { journal, startOrder: this.#ids, startedAt: this.#now };
+  }
+
+  #logOf({ primary }: Step): Log {
+    return this.#logs[this.#logs.length - 1 - primary] ?? this.#logs[0];
+  }
+
+  #has(condition: Condition): boolean {
+    return condition !== this.#without;
+  }
+}
+
+function isHolder({ holders }: Log, name: Step["name"], voter: Voter): boolean {
+  const holder = holders[name] ?? voter;
+  return holder.journal.id === voter.journal.id && holder.startOrder <= voter.startOrder;
+}
+
+function copyOf(log: Log): Log {
+  const { holders, votes, presences } = log;
+  return { ...log, holders: [...holders], votes: [...votes], presences: [...presences] };
+}
