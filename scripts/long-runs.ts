@@ -22,6 +22,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["bench", "npm run bench -- --quick"],
   ["restores", "npm run bench -- journal restores && npm run bench -- failover"],
   ["faults", "npm run suite -- faults --once"],
+  ["votes", "npm run suite -- faults --votes --once"],
   ["crowd", "npm run suite -- crowd"],
   ["stores", "npm run suite -- stores"],
   ["generated", "COATCHECK_TEST_STEPS=100000 npm test -- express-session/generated"],

@@ -13,6 +13,8 @@ import { type Plan, scheduleFaults } from "./schedule.js";
 /** Generous, so that a busy machine does not cause a violation. */
 const RECOVERY_TIMEOUT_MS = 120_000;
 const POLL_MS = 10;
+/** A check of the members scrapes the metrics of every instance. */
+const MEMBERS_POLL_MS = 250;
 
 /**
  * The calls that must succeed after a fault. EVERYWHERE is excluded because it waits for seconds.
@@ -40,11 +42,12 @@ export async function injectFaults(system: SystemUnderTest, plan: Plan): Promise
     const beganMs = machineNowMs();
     const { hits, hasHit, end } = await fault.begin(system, random);
     await sleep(fault.lastsMs ?? 2 * L_MS);
+    const outage = fault.isTolerated === true ? await waitForService(system) : undefined;
     const hasHitYet = await hasHit();
     await end();
     const endedMs = machineNowMs();
     const recovery = await waitForRecovery(system);
-    violation = recovery.violation;
+    violation = outage?.violation ?? recovery.violation;
     const instants = { beganMs, endedMs, wellMs: machineNowMs() };
     const episode = { fault, hits, hasHit: hasHitYet || (await hasHit()), ...instants };
     episodes.push(episode);
@@ -68,8 +71,25 @@ interface Recovery {
   readonly lastSymptoms: string;
 }
 
+/** Waits until no member of the deployment is missing, and then for the service. */
+async function waitForRecovery(system: SystemUnderTest): Promise<Recovery> {
+  const startMs = machineNowMs();
+  for (;;) {
+    const lastSymptoms = (await system.missingMembers()).join(", ");
+    const hasCrashed = system.processes.some(({ crash }) => crash !== undefined);
+    if (lastSymptoms === "" || hasCrashed) return await waitForService(system);
+    if (machineNowMs() - startMs > RECOVERY_TIMEOUT_MS) return timedOut(lastSymptoms);
+    await sleep(MEMBERS_POLL_MS);
+  }
+}
+
+function timedOut(lastSymptoms: string): Recovery {
+  const sentence = `after ${RECOVERY_TIMEOUT_MS} ms ${lastSymptoms}`;
+  return { violation: { label: "I15", atMs: machineNowMs(), sentence }, lastSymptoms };
+}
+
 /** Waits until every cache is fresh and every kind of call has succeeded again. */
-async function waitForRecovery({ services, processes }: SystemUnderTest): Promise<Recovery> {
+async function waitForService({ services, processes }: SystemUnderTest): Promise<Recovery> {
   for (const service of services) service.clearReports();
   const startMs = machineNowMs();
   for (let lastSymptoms = ""; ;) {
@@ -84,10 +104,7 @@ async function waitForRecovery({ services, processes }: SystemUnderTest): Promis
     const missing = REQUIRED_CALLS.filter((kind) => !succeeded.has(kind));
     if (unhealthy.length + missing.length === 0) return { violation: undefined, lastSymptoms };
     lastSymptoms = [...unhealthy, ...missing.map((kind) => `no ${kind} succeeds`)].join(", ");
-    if (atMs - startMs > RECOVERY_TIMEOUT_MS) {
-      const sentence = `after ${RECOVERY_TIMEOUT_MS} ms ${lastSymptoms}`;
-      return { violation: { label: "I15", atMs, sentence }, lastSymptoms };
-    }
+    if (atMs - startMs > RECOVERY_TIMEOUT_MS) return timedOut(lastSymptoms);
     await sleep(POLL_MS);
   }
 }

@@ -3,13 +3,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
+
 import { print } from "../../kit/process/print.js";
 import { SEED } from "../../kit/random/seed.js";
 import { CHECKS } from "./checks/checks.js";
-import { gatherEvidence } from "./checks/evidence.js";
+import { type Bounds, gatherEvidence } from "./checks/evidence.js";
 import type { CheckResult, Violation } from "./checks/violation.js";
 import { L_MS, MAX_LAG_MS, SystemUnderTest } from "./deployment/deployment.js";
-import { faultFamilies, filterFaults } from "./faults/faults.js";
+import { faultFamilies, faultFamiliesWithVotes, filterFaults } from "./faults/faults.js";
 import { PAIR_PREFIX } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
 import { NO_FAULT, injectFaults } from "./inject-faults.js";
@@ -22,35 +24,42 @@ import type { Plan } from "./schedule.js";
  */
 
 const USAGE =
-  "npm run suite -- faults [--seconds 180 | --once] [--seed <whole number>] [<part of a fault's name>…]";
+  "npm run suite -- faults [--votes] [--seconds 180 | --once] [--seed <whole number>] [<part of a fault's name>…]";
 const BOUNDS = { maxStalenessMs: L_MS, maxLagMs: MAX_LAG_MS };
+const VOTE_BOUNDS = { maxStalenessMs: L_MS, voteWindowMs: VOTE_WINDOW_MS };
 const VIOLATIONS_SHOWN = 20;
 /** `inconclusive`: no invariant was violated, but the run did not test what it should. */
 const EXIT = { violated: 1, inconclusive: 2 } as const;
 
-function readPlan(): Plan {
+interface Run extends Plan {
+  readonly hasVotes: boolean;
+}
+
+function readPlan(): Run {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
       seconds: { type: "string" },
       once: { type: "boolean", default: false },
       seed: { type: "string" },
+      votes: { type: "boolean", default: false },
     },
   });
   const seconds = Number(values.seconds ?? 180);
   const seed = Number(values.seed ?? SEED);
+  const kinds = values.votes ? faultFamiliesWithVotes(seed) : faultFamilies(seed);
   // A pair's name contains the names of its faults, which must not select it.
-  const families = filterFaults(faultFamilies(seed), ({ name }) => {
+  const families = filterFaults(kinds, ({ name }) => {
     const selector = name.startsWith(PAIR_PREFIX) ? PAIR_PREFIX : name;
     return positionals.length === 0 || positionals.some((part) => selector.includes(part));
   });
   const hasTwoLengths = values.once && values.seconds !== undefined;
   if (!(seconds > 0) || hasTwoLengths || !Number.isInteger(seed) || families.length === 0)
     throw new RangeError(USAGE);
-  return { families, seed, seconds: values.once ? undefined : seconds };
+  return { families, seed, seconds: values.once ? undefined : seconds, hasVotes: values.votes };
 }
 
-async function main(plan: Plan): Promise<void> {
+async function main(plan: Run): Promise<void> {
   const { seconds, seed } = plan;
   const families = filterFaults(plan.families, ({ name, skipReason }) => {
     const reason = skipReason?.();
@@ -62,12 +71,12 @@ async function main(plan: Plan): Promise<void> {
   const length = seconds === undefined ? "once each" : `for ${seconds} s`;
   print(`seed ${seed}: ${countKinds(families)} kinds of faults, ${length}, L ${L_MS} ms\n`);
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-faults-"));
-  const system = await SystemUnderTest.start(folder, seed);
+  const system = await SystemUnderTest.start(folder, plan);
   const { episodes, violations: runViolations } = await injectFaults(system, { ...plan, families });
   await system.stop();
 
   const records = readHistories(folder);
-  const evidence = gatherEvidence(records, episodes, BOUNDS);
+  const evidence = gatherEvidence(records, episodes, boundsOf(plan));
   const results = CHECKS.map((check) => check(evidence));
   const violations = [
     ...runViolations,
@@ -104,6 +113,10 @@ async function main(plan: Plan): Promise<void> {
   process.exitCode = violations.every(({ label }) => label === NO_FAULT)
     ? EXIT.inconclusive
     : EXIT.violated;
+}
+
+function boundsOf({ hasVotes }: Run): Bounds {
+  return hasVotes ? VOTE_BOUNDS : BOUNDS;
 }
 
 function formatCases(results: readonly CheckResult[]): string {

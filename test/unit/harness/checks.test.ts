@@ -267,6 +267,25 @@ it("a revocation that Redis may have lost does not count as a staleness trial", 
   expect(trials([episode(5_000, 20_000, "writes")])).toBe(0);
 });
 
+it("with votes, a replicated revocation may be late in a failover by the window and no more", () => {
+  const failover = [episode(5_000, 20_000, "unreplicated")];
+  function labelsAt(atMs: number): readonly string[] {
+    const history = [
+      ...CREATED,
+      ...revoked(10_000, { achieved: "replicated" }),
+      validated("t1", "valid from memory", atMs),
+    ];
+    const evidence = gatherEvidence(history, failover, {
+      maxStalenessMs: 1_000,
+      voteWindowMs: 4_000,
+    });
+    return CHECKS.flatMap((check) => check(evidence).violations).map(({ label }) => label);
+  }
+
+  expect(labelsAt(14_900)).not.toContain("I1");
+  expect(labelsAt(15_100)).toContain("I1");
+});
+
 describe("the checks of writes", () => {
   const SESSION = { sessionId: SESSION_ID, version: 1, updates: [], creation: undefined };
 

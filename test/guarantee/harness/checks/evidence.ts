@@ -33,11 +33,13 @@ export interface Evidence {
   readonly expiryLagMs: (atMs: number) => number;
 }
 
-interface Bounds {
-  readonly maxStalenessMs: number;
-  /** `min-replicas-max-lag` of Redis. */
-  readonly maxLagMs: number;
-}
+export type Bounds = { readonly maxStalenessMs: number } & (
+  | {
+      /** `min-replicas-max-lag` of Redis. */
+      readonly maxLagMs: number;
+    }
+  | { readonly voteWindowMs: number }
+);
 
 /** The clock drift that the guarantee allows. */
 const CLOCK_DRIFT = 500e-6;
@@ -51,8 +53,11 @@ const UNSYNCED_MS = 2_000;
 export function gatherEvidence(
   history: readonly HistoryRecord[],
   episodes: readonly Episode[],
-  { maxStalenessMs, maxLagMs }: Bounds,
+  bounds: Bounds,
 ): Evidence {
+  const { maxStalenessMs } = bounds;
+  const stalePrimaryMs =
+    "voteWindowMs" in bounds ? bounds.voteWindowMs : bounds.maxLagMs + FAILOVER_MARGIN_MS;
   const lifetimes = new Lifetimes(history);
   const lossy = episodes.filter(({ fault }) => fault.loses !== undefined);
   const setBackMs = episodes.find(({ fault }) => fault.expires === true)?.endedMs ?? Infinity;
@@ -78,7 +83,7 @@ export function gatherEvidence(
       if (episode === undefined) return 0;
       const survivesFailover =
         episode.fault.loses === "unreplicated" && lifetimes.isReplicated(ticket);
-      return survivesFailover ? maxLagMs + FAILOVER_MARGIN_MS : Infinity;
+      return survivesFailover ? stalePrimaryMs : Infinity;
     },
     expiryLagMs: (atMs) => {
       if (atMs <= setBackMs) return 0;

@@ -12,6 +12,8 @@ interface AuthorityOptions {
   readonly redisUrl: string;
   readonly maxStalenessMs: number;
   readonly clock: WallClock;
+  /** Makes the instance a voter that relies on votes. */
+  readonly voter: { readonly number: number; readonly journal: string } | undefined;
 }
 
 const METRICS_TIMEOUT_MS = 5_000;
@@ -44,8 +46,13 @@ export class AuthorityInstance extends RestartableProcess {
     return authority;
   }
 
+  /** The directory of the instance's journal, if it is a voter. */
+  get journal(): string | undefined {
+    return this.#options.voter?.journal;
+  }
+
   override async start(): Promise<void> {
-    const { owner, maxStalenessMs } = this.#options;
+    const { owner, maxStalenessMs, voter } = this.#options;
     const { child } = await owner.startAuthorityProcess({
       redisUrl: `redis://${this.redisLink.address}`,
       port: this.port,
@@ -54,6 +61,11 @@ export class AuthorityInstance extends RestartableProcess {
         COATCHECK_METRICS_LISTEN: String(this.#metricsPort),
         COATCHECK_MAX_STALENESS: String(maxStalenessMs),
         COATCHECK_CONFIG: `${ROOT}test/guarantee/harness/deployment/authority.yaml`,
+        ...(voter !== undefined && {
+          COATCHECK_VOTER: String(voter.number),
+          COATCHECK_JOURNAL_DIR: voter.journal,
+          COATCHECK_REQUIRE_VOTES: "1",
+        }),
       },
     });
     this.run(child);

@@ -21,6 +21,7 @@ export const L_MS = 1_000;
 export const MAX_LAG_MS = 3_000;
 
 const AUTHORITIES = ["authority-a", "authority-b"] as const;
+const VOTERS = [...AUTHORITIES, "authority-c"] as const;
 const SERVICES = ["service-a", "service-b", "service-c"] as const;
 
 /** The settings that docs/operations/redis.md recommends for a primary with two replicas. */
@@ -29,6 +30,15 @@ const REDIS_CONFIG = {
   "min-replicas-to-write": "1",
   "min-replicas-max-lag": String(MAX_LAG_MS / 1_000),
 };
+
+/** Voters need no Redis replica. */
+const VOTES_REDIS_CONFIG = { appendonly: "yes" };
+
+interface SystemOptions {
+  readonly seed: number;
+  /** True if three instances vote on the Redis primary. */
+  readonly hasVotes: boolean;
+}
 
 type SystemContext = Pick<
   SystemUnderTest,
@@ -57,28 +67,29 @@ export class SystemUnderTest {
   }
 
   /** Starts everything. Logs and histories go into `folder`. */
-  static async start(folder: string, seed: number): Promise<SystemUnderTest> {
+  static async start(folder: string, { seed, hasVotes }: SystemOptions): Promise<SystemUnderTest> {
     mkdirSync(folder, { recursive: true });
     function clockOf(name: string): WallClock {
       return new WallClock(join(folder, `${name}.clock`));
     }
     const redisClocks = [clockOf("redis-a"), clockOf("redis-b"), clockOf("redis-c")];
     const redis = await ReplicatedRedis.start({
-      config: REDIS_CONFIG,
+      config: hasVotes ? VOTES_REDIS_CONFIG : REDIS_CONFIG,
       envs: redisClocks.map(({ env }) => env),
     });
     await redis.reset();
     const owner = new Deployment();
     owner.use(redis);
     const authorities = await Promise.all(
-      AUTHORITIES.map(
-        async (name) =>
+      (hasVotes ? VOTERS : AUTHORITIES).map(
+        async (name, number) =>
           await AuthorityInstance.open({
             name,
             owner,
             redisUrl: redis.url,
             maxStalenessMs: L_MS,
             clock: clockOf(name),
+            voter: hasVotes ? { number, journal: join(folder, `${name}.journal`) } : undefined,
           }),
       ),
     );
@@ -145,6 +156,19 @@ export class SystemUnderTest {
 
   get processes(): readonly RestartableProcess[] {
     return [...this.services, this.listener, ...this.authorities];
+  }
+
+  /** Voters serve without a voter or a Redis replica, so successful calls do not prove recovery. */
+  async missingMembers(): Promise<readonly string[]> {
+    const { authorities, redis } = this;
+    if (authorities.every(({ journal }) => journal === undefined)) return [];
+    const online = (await redis.admin.info("replication")).split("state=online").length - 1;
+    const missing = online < redis.replicas.length ? ["a Redis replica is not online"] : [];
+    for (const authority of authorities) {
+      const voters = await authority.count("coatcheck_store_voter_missing");
+      if (voters > 0) missing.push(`${authority.name} misses a voter`);
+    }
+    return missing;
   }
 
   writeLogs(folder: string): void {

@@ -37,6 +37,8 @@ export interface Fault {
    * True if all authority instances are down for a while, so that none advances the store's time.
    */
   readonly stopsTime?: boolean;
+  /** True if the system must serve every kind of call before the fault ends. */
+  readonly isTolerated?: boolean;
   /** Returns a reason if this machine cannot inject the fault. */
   readonly skipReason?: () => string | undefined;
   begin(system: SystemUnderTest, random: () => number): Promise<ActiveFault> | ActiveFault;

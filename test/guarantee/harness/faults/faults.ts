@@ -9,6 +9,7 @@ import { choosePairs } from "./pairs.js";
 import { PROCESS_FAULTS } from "./processes.js";
 import { REDIS_FAULTS } from "./redis.js";
 import { RESOURCE_FAULTS } from "./resources.js";
+import { VOTE_FAULTS } from "./votes.js";
 
 /** Kinds of faults that disturb the same part of the system. */
 export interface Family {
@@ -28,6 +29,14 @@ export function faultFamilies(seed: number): readonly Family[] {
     { name: "incident mode", faults: INCIDENT_FAULTS },
     { name: "resources", faults: RESOURCE_FAULTS },
     { name: "pairs", faults: choosePairs(seededRandom(seed)) },
+  ];
+}
+
+/** Returns the kinds of faults for instances that vote. Their Redis has no `min-replicas-to-write`. */
+export function faultFamiliesWithVotes(seed: number): readonly Family[] {
+  return [
+    ...filterFaults(faultFamilies(seed), ({ name }) => !name.includes("one authority still asks")),
+    { name: "votes", faults: VOTE_FAULTS },
   ];
 }
 
