@@ -5,7 +5,8 @@
 -- ARGV[1]  JSON: empty for a probe. A vote has voter (0 to 2); generation and answer (the latest
 --          probe that the voter has read in that generation); elected (the latest election that it
 --          has on disk); journal and started (the voter's journal id and start time); and
---          claim (optional: a probe of its own, to take over the name)
+--          claim (optional: a probe of its own, to take over the name). With restore alone,
+--          it makes the current generation the election, if there was one, and frees the names
 --
 -- Returns {status, generation, the latest probe, the latest probe that two voters answered in this
 -- generation, the log's election, the time of the name's latest vote}
@@ -17,7 +18,8 @@
 -- docs/protocol/votes.md has the rules, and docs/internals/storage.md the fields.
 
 -- luacheck: globals cutoffs head_changes
--- luacheck: read globals head head_key info_field load_head now require_same_run text
+-- luacheck: read globals head head_key info_field load_head now refuse_history
+-- luacheck: read globals replication_id text
 
 -- @include lib/base.lua
 
@@ -51,16 +53,20 @@ local function probe()
   head_changes.probe = math.max(tonumber(cutoffs.probe or 0) + 1, now * 1000)
 end
 
+-- A restart from an RDB file sets a former replication id too, but has received nothing.
+local function was_promoted()
+  local former = info_field(redis.call('INFO', 'replication'), 'master_replid2:')
+  return string.find(former or '', '[^0]')
+    and info_field(redis.call('INFO', 'stats'), 'total_net_repl_input_bytes:') ~= '0'
+end
+
 -- Returns this node's election, or nil if it has had none since it was created or promoted.
 local function read_election()
   local election = parse('elected')
-  if election and election.rid ~= head.rid then
-    local former = info_field(redis.call('INFO', 'replication'), 'master_replid2:')
-    if string.find(former or '', '[^0]') then
-      return nil
-    end
+  if election and (election.rid == head.rid or not was_promoted()) then
+    return tonumber(election.generation)
   end
-  return election and tonumber(election.generation)
+  return nil
 end
 
 -- Stores an election once two voters have voted. A log that never had one is no successor, so it
@@ -113,7 +119,16 @@ local function vote(holder, elected)
 end
 
 load_head({ 'probe', 'elected', 'vote:0', 'vote:1', 'vote:2', 'seen:0', 'seen:1', 'seen:2' })
-require_same_run()
+-- Unlike `require_same_run`, this lets the vote go on while the slot is migrating.
+if head.rid ~= replication_id() then
+  refuse_history()
+end
+if command.restore then
+  if cutoffs.elected then
+    store('elected', { generation = text(head.gen), rid = head.rid })
+  end
+  return redis.call('HDEL', head_key, 'vote:0', 'vote:1', 'vote:2')
+end
 local status, holder, elected = 'PROBED', nil, read_election()
 if command.voter then
   holder = parse('vote:' .. command.voter)

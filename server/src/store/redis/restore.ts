@@ -156,7 +156,11 @@ async function scanJournal(
 
 /** Returns the highest generation in which a journal has an event or a vote. */
 async function highestGeneration(directory: JournalDirectory, scan: JournalScan): Promise<number> {
-  const records = await Promise.all(VOTERS.map((voter) => readVoteRecord(directory, voter)));
+  const records = await Promise.all(VOTERS.map((voter) => readVoteRecord(directory, voter))).catch(
+    (error: unknown) => {
+      throw error instanceof RangeError ? new RestoreError(error.message) : error;
+    },
+  );
   return scan.segments
     .flatMap(({ latest }) => latest)
     .reduce(
@@ -176,7 +180,7 @@ async function withStore(
   const store = createRedisStore({
     ...options,
     // It needs no vote, and where the instances vote it needs no Redis replica either.
-    ...(options.needsVotes === true && { replicas: undefined }),
+    ...(options.needsVotes === true && options.replicas?.required !== 0 && { replicas: undefined }),
     voter: undefined,
     needsVotes: false,
     lowestGeneration: Math.max(options.lowestGeneration ?? 0, systemClock.wallMs() * 1_000),

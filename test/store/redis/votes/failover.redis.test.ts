@@ -128,6 +128,7 @@ describe("instances that rely on votes", () => {
 
     await cluster.servers[0].kill();
     expect(await a.outcome(first)).toBe("UNAVAILABLE");
+    await sleep(VOTE_WINDOW_MS);
     expect(await b.firstOutcome(last)).toBe("VALID");
     await replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER");
 

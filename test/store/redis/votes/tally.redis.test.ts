@@ -1,5 +1,8 @@
 // Which votes `vote_primary.lua` counts, and how long a prober trusts them (P-131, P-134).
 
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+
 import { systemClock } from "#server/base/clock.js";
 import { silentLog } from "#server/base/log.js";
 import { connectOnce } from "#server/store/redis/connection/connect-once.js";
@@ -15,14 +18,15 @@ import { JournalDirectory } from "#server/store/redis/journal/journal-directory.
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import type { Reply } from "#server/store/redis/scripts/reply.js";
 import { callScript } from "#server/store/redis/scripts/script-loader.js";
+import { overrideElections } from "#server/store/redis/votes/elections.js";
 import { Voter } from "#server/store/redis/votes/voter.js";
 import { expect, inject, it, onTestFinished, vi } from "vitest";
 
 import { deployment } from "../../../kit/deployment/vitest.js";
 import { eventually } from "../../../kit/time/eventually.js";
 
-/** Opens generation 10 in partition 0. */
-async function open(url = inject("redisUrl")) {
+/** Opens a generation in partition 0. */
+async function open(url = inject("redisUrl"), generation = 10) {
   const keys = createKeySpace(deployment.namespace);
   const client = createScriptClient(parseRedisUrl(url), { name: "test", commandTimeoutMs: 30_000 });
   deployment.defer(() => {
@@ -45,7 +49,7 @@ async function open(url = inject("redisUrl")) {
     const ballot = { voter, answer, generation: 10, elected: 10, ...holder, ...overrides };
     return await sendVote(runner, 0, ballot);
   }
-  await begin(10);
+  await begin(generation);
   return { client, head: keys.head(0), runner, begin, vote, probe: () => sendVote(runner, 0) };
 }
 
@@ -100,19 +104,56 @@ it("lets an empty Redis supersede no other", async () => {
   expect(await vote(1, 0, { elected: 5 })).toMatchObject({ elected: 7 });
 });
 
-it("elects a promoted replica that lacks the latest election, in a new generation", async () => {
+it("elects a promoted replica that lacks the latest election, but not a restarted primary", async () => {
   const primary = await deployment.startRedis();
-  const { client, begin, vote, probe } = await open(primary.url);
+  const replica = await deployment.startRedis({ replicaOf: primary });
+  const before = await open(primary.url);
+  await before.vote(0, 0);
+  await before.vote(1, 0);
+  await before.client.wait(1, 0);
+  await before.client.save();
+  await replica.admin.replicaof("NO", "ONE");
+  await primary.restart();
+  await eventually(() => primary.admin.dbsize());
+  const later = { generation: 30, elected: 20 };
+
+  const [promoted, restarted] = [await open(replica.url, 30), await open(primary.url, 30)];
+
+  await promoted.vote(0, 0, later);
+  expect(await promoted.vote(1, 0, later)).toMatchObject({ elected: 30 });
+  expect(await primary.admin.info("replication")).toMatch(/master_replid2:0*[^0\s]/);
+  expect(await restarted.vote(0, 0, later)).toMatchObject({ status: "SUPERSEDED" });
+});
+
+it("serves no probe under another replication id", async () => {
+  const { client, head, probe } = await open();
+
+  await client.hset(head, "rid", "0f");
+
+  await expect(probe()).rejects.toThrow(/^CLOSED/);
+});
+
+it("lets a restore elect a full Redis, and free the names", async () => {
+  const redis = await deployment.startRedis();
+  const { client, runner, begin, vote } = await open(redis.url);
   await vote(0, 0);
   await vote(1, 0);
-  await client.replicaof("127.0.0.1", "1");
-  await client.replicaof("NO", "ONE");
-  await expect(probe()).rejects.toThrow(/^CLOSED/);
-
   await begin(30);
-  await vote(0, 0, { generation: 30, elected: 20 });
+  await client.config("SET", "maxmemory", "1");
 
-  expect(await vote(1, 0, { generation: 30, elected: 20 })).toMatchObject({ elected: 30 });
+  await overrideElections(client, { ...runner.keys, head: () => runner.keys.head(0) });
+
+  const newcomer = { generation: 30, elected: 20, journal: "new" };
+  expect(await vote(0, 0, newcomer)).toMatchObject({ status: "VOTED", elected: 30 });
+});
+
+it("refuses to start with a record that it cannot read", async () => {
+  const directory = new JournalDirectory(deployment.folder(), "cc:");
+  mkdirSync(join(directory.path, directory.voteName(0)));
+
+  await expect(new Voter({ voter: 0, directory, log: silentLog }).start()).rejects.toThrow(
+    /voter-0\.json.*EISDIR/,
+  );
 });
 
 it("does not repeat a probe's number after the data went back", async () => {
@@ -150,7 +191,8 @@ it("trusts a primary for the window from the time at which the probe was sent", 
   onTestFinished(() => {
     now.mockRestore();
   });
-  const prober = voteProofs(runner).createProber(0);
+  const method = voteProofs(runner);
+  const prober = method.createProber(0);
   async function answerAt(atMs: number, generation: number): Promise<void> {
     const { probe: number } = await probe();
     for (const voter of [0, 1]) await vote(voter, number, { generation });
@@ -162,6 +204,11 @@ it("trusts a primary for the window from the time at which the probe was sent", 
 
   await answerAt(3_000, 10);
   expect(prober.untilMs).toBe(1_000 + VOTE_WINDOW_MS - 5);
+
+  const reconnected = method.createProber(0);
+  expect(reconnected.untilMs).toBe(-Infinity);
+  await reconnected.probe(false);
+  expect(reconnected.untilMs).toBe(prober.untilMs);
 
   await begin(11);
   await answerAt(4_000, 11);

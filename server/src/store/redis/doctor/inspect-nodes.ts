@@ -73,7 +73,8 @@ function checkReplication(
   replicasMax: number,
 ): Verdict {
   if (needsVotes) {
-    return { finding: checkReplicasWithVotes(state), stalePrimaryWindowMs: VOTE_WINDOW_MS };
+    const finding = checkReplicasWithVotes(state, declaration?.declared.total);
+    return { finding, stalePrimaryWindowMs: VOTE_WINDOW_MS };
   }
   if (declaration !== undefined) {
     return checkDeclaration(state, declaration, target.kind === "sentinel");

@@ -35,7 +35,17 @@ export async function inspectVoters(
 }
 
 /** Returns the `replicas` finding of a primary whose instances rely on votes. */
-export function checkReplicasWithVotes({ config, replicas }: NodeState): Finding {
+export function checkReplicasWithVotes(
+  { config, replicas }: NodeState,
+  declared?: number,
+): Finding {
+  if (declared === 0 && replicas > 0) {
+    return warn(
+      "replicas",
+      "COATCHECK_REDIS_REPLICAS is 0, but a Redis replica is connected. While it is missing, a " +
+        "revocation could wrongly count as safe from a failover. Unset the variable",
+    );
+  }
   return readRequirement(config) === undefined
     ? ok(
         "replicas",

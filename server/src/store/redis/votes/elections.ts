@@ -1,14 +1,12 @@
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
 import type { KeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/script-loader.js";
+import { loadScript, type ScriptClient } from "../scripts/script-loader.js";
 
-/* Reads and overrides the votes that `vote_primary.lua` stores, without a script. */
+/* Reads and overrides the votes that `vote_primary.lua` stores. */
 
 /** The names of the voters. */
 export const VOTERS: readonly number[] = [0, 1, 2];
-
-const VOTE_FIELDS = VOTERS.map((voter) => `vote:${voter}`);
 
 /** Whether a voter has a recent vote in every partition, an older one, or none at all. */
 export type VoterState = "voting" | "missing" | "unknown";
@@ -18,9 +16,10 @@ export async function readVoters(
   client: ScriptClient,
   keys: KeySpace,
 ): Promise<readonly VoterState[]> {
+  const fields = VOTERS.map((voter) => `vote:${voter}`);
   const [[seconds], heads] = await Promise.all([
     client.time(),
-    Promise.all(headsOf(keys).map((head) => client.hmget(head, "now", ...VOTE_FIELDS))),
+    Promise.all(headsOf(keys).map((head) => client.hmget(head, "now", ...fields))),
   ]);
   return VOTERS.map((voter) => {
     const agesMs = heads.map(([now, ...votes]) => {
@@ -34,10 +33,9 @@ export async function readVoters(
 
 /** Declares this Redis the primary, and frees the voters' names (P-136). */
 export async function overrideElections(client: ScriptClient, keys: KeySpace): Promise<void> {
+  const command = JSON.stringify({ restore: true });
   for (const head of headsOf(keys)) {
-    const [generation, rid, elected] = await client.hmget(head, "gen", "rid", "elected");
-    if (elected !== null) await client.hset(head, "elected", JSON.stringify({ generation, rid }));
-    await client.hdel(head, ...VOTE_FIELDS);
+    await client.eval(loadScript("vote_primary"), 1, head, command, 0, 0, 0);
   }
 }
 

@@ -24,6 +24,7 @@ export class EndpointWatch {
   readonly #options: EndpointWatchOptions;
   #timer: Timer | undefined;
   #hasStopped = false;
+  #wasOpen = true;
 
   constructor(options: EndpointWatchOptions) {
     this.#options = options;
@@ -48,7 +49,9 @@ export class EndpointWatch {
   async #check(): Promise<void> {
     const { connections, isVoter, readEndpoint, otherClients } = this.#options;
     const { isConnected, openPartitions } = connections.health();
-    const isServing = openPartitions === PARTITION_COUNT;
+    // A new generation closes a partition for a moment, so it takes two checks to count.
+    const isServing = openPartitions === PARTITION_COUNT || this.#wasOpen;
+    this.#wasOpen = openPartitions === PARTITION_COUNT;
     if (!isConnected || (isServing && !isVoter)) return;
     const endpoint = await readEndpoint();
     const infos = await Promise.all(connections.clients.map((each) => each.info("replication")));

@@ -2,7 +2,7 @@ import { z } from "zod";
 
 import { randomBase62 } from "../../../base/random.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { JournalDirectory } from "../journal/journal-directory.js";
+import { codeOf, type JournalDirectory } from "../journal/journal-directory.js";
 
 const generations = z.array(z.int().min(0)).length(PARTITION_COUNT);
 
@@ -18,13 +18,21 @@ const schema = z.object({
 /** The values that a voter keeps through a restart. */
 export type VoteRecord = z.output<typeof schema>;
 
-/** Reads a voter's record. A missing or damaged one is replaced by that of a new journal (P-135). */
+/**
+ * Reads a voter's record. A missing or damaged one is replaced by that of a new journal (P-135).
+ * Rejects with a `RangeError` if the file cannot be read.
+ */
 export async function readVoteRecord(
   directory: JournalDirectory,
   voter: number,
 ): Promise<VoteRecord> {
+  const name = directory.voteName(voter);
+  const text = await directory.read(name).catch((error: unknown) => {
+    if (codeOf(error) === "ENOENT") return "";
+    throw new RangeError(`Cannot read ${name} in ${directory.path} (${codeOf(error)})`);
+  });
   try {
-    return schema.parse(JSON.parse(await directory.read(directory.voteName(voter))));
+    return schema.parse(JSON.parse(text));
   } catch {
     const none = Array<number>(PARTITION_COUNT).fill(0);
     return { journal: randomBase62(22), voted: [...none], elected: [...none] };
