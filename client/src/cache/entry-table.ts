@@ -29,6 +29,8 @@ export interface CacheEntry {
   readonly sendSequence: number;
   /** The staleness bound that came with the response, in ms. */
   readonly leaseDurationMs: number;
+  /** Set if a failed call may have changed the session. Only an adapter's stale result uses it. */
+  readonly isInDoubt?: true;
   /** The wall-clock time of the last cache hit; -Infinity if there was none. */
   lastHitWallMs: number;
   /**

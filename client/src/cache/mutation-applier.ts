@@ -119,7 +119,12 @@ export type OwnMutation =
       readonly validatedBy?: number | undefined;
     }
   /** The call may have changed the session, so its cache entry may be out of date. */
-  | { readonly kind: "uncertain"; readonly sessionId: string }
+  | {
+      readonly kind: "uncertain";
+      readonly sessionId: string;
+      /** True if the call failed, and was not meant to lock out the token's holder. */
+      readonly keepsAccess?: boolean;
+    }
   /** The call revoked a group of sessions. `event` matches the event that the log will deliver. */
   | { readonly kind: "cutoff"; readonly event: RevocationEvent }
   /** Some sessions of a subject may have ended, and the reply does not name them. */

@@ -55,6 +55,10 @@ export class PartitionState {
     return this.#position.state === "reached" ? this.#position.lease : undefined;
   }
 
+  get resetFloor(): Revision | undefined {
+    return this.#position.state === "reached" ? this.#position.resetFloor : undefined;
+  }
+
   get minCacheableRevision(): Revision | undefined {
     return this.#minCacheableRevision;
   }

@@ -34,6 +34,7 @@ import { type CacheEntry, EntryTable } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
 import { Denials, findFillRefusal } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
+import { LeaseHistory } from "./lease-history.js";
 import { LogFollower, type LogChanges, type PendingSync, type SyncResult } from "./log-follower.js";
 import { MutationApplier, type OwnMutation } from "./mutation-applier.js";
 import { MutationOrder } from "./mutation-order.js";
@@ -79,6 +80,8 @@ export class ValidationCache {
   /** Responses to requests from before the last `clear` are discarded. */
   #cacheClearCount = 0;
   #lastContactAt: Instant | undefined;
+  /** Undefined until `prepareForOutages`. */
+  #leaseHistory: LeaseHistory | undefined;
 
   constructor(limits: CacheLimits) {
     this.#limits = limits;
@@ -158,7 +161,7 @@ export class ValidationCache {
     const denial = this.#tombstoneDenialOf(token.sessionId);
     if (denial !== undefined) return denial;
     const entry = this.#entryOf(token, now);
-    if (entry === undefined) return { kind: "miss" };
+    if (entry === undefined || entry.isInDoubt) return { kind: "miss" };
     const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
     if (minRevision !== undefined && !meetsMinRevision(entry, partitionState, minRevision))
@@ -174,23 +177,32 @@ export class ValidationCache {
     };
   }
 
+  /** Starts to retain the lease history and the entries in doubt, which `ridesOutage` uses. */
+  prepareForOutages(): void {
+    this.#leaseHistory ??= new LeaseHistory();
+  }
+
   /**
    * Finds a token's entry even if its lease has expired, for callers that accept stale results
    * (S-22). It never returns a session that is known to have ended, or an entry older than
-   * `minRevision`.
+   * `minRevision`. With `ridesOutage`, an entry also outlasts a reset and a failed call.
    */
   lookupStale(
-    token: TokenLookup & { readonly staleMaxMs: number },
+    token: TokenLookup & { readonly staleMaxMs: number; readonly ridesOutage?: boolean },
     now: Instant,
   ): { readonly entry: CacheEntry; readonly ageMs: number } | undefined {
     if (this.#tombstoneDenialOf(token.sessionId) !== undefined) return undefined;
     const entry = this.#entryOf(token, now);
-    if (entry === undefined) return undefined;
+    const history = token.ridesOutage === true ? this.#leaseHistory : undefined;
+    if (entry === undefined || (entry.isInDoubt && history === undefined)) return undefined;
     const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
     if (minRevision !== undefined && !meetsMinRevision(entry, partitionState, minRevision))
       return undefined;
-    const leaseAgeMs = ageMs(leaseOf(entry, partitionState, now).sentAt, now);
+    const leaseAgeMs = Math.min(
+      ageMs(leaseOf(entry, partitionState, now).sentAt, now),
+      history?.ageMsOf(entry.snapshot.asOf, now) ?? Infinity,
+    );
     if (leaseAgeMs > token.staleMaxMs) return undefined;
     this.#recordHit(entry, now);
     return { entry, ageMs: leaseAgeMs };
@@ -332,12 +344,18 @@ export class ValidationCache {
   applySync(request: PendingSync, reply: SyncReply, now: Instant): SyncResult {
     this.#lastContactAt = now;
     const leaseDurationMs = this.#leaseDurationMs(reply.maxStalenessMs);
-    return this.#logFollower.applySync(request, reply, { leaseDurationMs, now });
+    const result = this.#logFollower.applySync(request, reply, { leaseDurationMs, now });
+    this.#leaseHistory?.record(this.partitions);
+    return result;
   }
 
   /** Applies the effect of one of this client's own calls, before its promise resolves. */
   applyOwnMutation(mutation: OwnMutation): LogChanges {
+    const keepsAccess = mutation.kind === "uncertain" && mutation.keepsAccess === true;
+    const entry = keepsAccess ? this.#entries.get(mutation.sessionId) : undefined;
     const event = this.#mutationApplier.apply(mutation);
+    // An outage begins with such failures, and their users must not lose their stale results.
+    if (entry && this.#leaseHistory) this.#entries.put({ ...entry, isInDoubt: true });
     return { events: event === undefined ? [] : [event], resets: [] };
   }
 
@@ -355,6 +373,7 @@ export class ValidationCache {
     this.#entries.clear();
     this.#revocations.clear();
     this.#deniedTokens.clear();
+    this.#leaseHistory &&= new LeaseHistory();
     this.#mutationOrder.recordCompletionForAll();
     this.#logFollower = this.#createLogFollower();
   }

@@ -140,7 +140,7 @@ export class OldSessions {
         this.#reporter.warn(UNTOUCHED, errorClassOf(error));
       }
     } else if ((expiryOf(record) ?? Infinity) !== oldExpiresAtMs) {
-      await recordExpiry(state, session, record);
+      if (state.validation.kind === "valid") await recordExpiry(state, session, record);
     }
   }
 }
@@ -180,7 +180,6 @@ async function recordExpiry(
 function mayMove(state: VisitState<Request>): boolean {
   const { validation, cookies } = state;
   if (cookies === undefined || cookies.hasHiddenSession) return false;
-  if (validation.kind !== "invalid")
-    return validation.kind === "valid" && validation.session.subject === "";
+  if (validation.kind !== "invalid") return state.session?.subject === "";
   return validation.outcome !== "rotated" && validation.outcome !== "binding-mismatch";
 }

@@ -83,6 +83,7 @@ type SharedOptions = Pick<
   | "clientId"
   | "tenantId"
   | "binding"
+  | "maxStaleOnErrorMs"
   | "logger"
   | "clock"
 >;
@@ -216,6 +217,7 @@ const OPTIONS: Schema<SessionOptions> = {
   clientId: unchecked(),
   tenantId: unchecked(),
   binding: unchecked(),
+  maxStaleOnErrorMs: unchecked(),
   logger: unchecked(),
   clock: unchecked(),
 };

@@ -41,6 +41,7 @@ export class SessionEnding {
    */
   async end(reason: EndReason, hadLogin = false): Promise<void> {
     const state = this.#state;
+    state.expectChecked();
     const { session, cookies, sessions } = state;
     const isLogout = reason === "user-logout";
     const cause = { reason, initiatingEntity: "user" } as const;

@@ -170,7 +170,7 @@ export class SessionLoader {
   #gateOptions(secure: boolean): GateOptions<Request> {
     const options = this.#options;
     const { rotation, guardLogin, clientId, tenantId, binding, logger, clock } = options;
-    const { csrf = { exempt: () => true }, alwaysHttps } = options;
+    const { csrf = { exempt: () => true }, alwaysHttps, maxStaleOnErrorMs } = options;
     const imported = {
       name: oldCookieName(options),
       idOf: (value: string) => this.#oldSessions.idInCookie(value),
@@ -179,7 +179,7 @@ export class SessionLoader {
     const shared = { csrf, rotation, guardLogin, clientId, tenantId, binding, logger, clock };
     const cookie = gateCookie(options, secure);
     // The gate accepts an explicit `undefined` for each of the shared options.
-    return { ...shared, alwaysHttps, imported, cookie } as GateOptions<Request>;
+    return { ...shared, alwaysHttps, maxStaleOnErrorMs, imported, cookie } as GateOptions<Request>;
   }
 }
 

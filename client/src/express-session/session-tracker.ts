@@ -129,6 +129,7 @@ export class SessionTracker implements Operations {
   #wantsRenewal(): boolean {
     const { session } = this.#request;
     if (!(session instanceof SessionObject) || this.#state.session === undefined) return false;
+    if (this.#state.validation.kind === "stale") return false;
     const hasExpiry = session.cookie.originalMaxAge !== null || this.#loadedMaxAge !== null;
     return this.#options.rolling === true || (this.#stored.hasChanged && hasExpiry);
   }

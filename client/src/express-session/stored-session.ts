@@ -88,7 +88,7 @@ export class StoredSession {
 
   /** Reads the session again, bypassing the cache. */
   async read(): Promise<Session> {
-    const { sessionId } = await this.#actions.require({ allowAnonymous: true });
+    const { sessionId } = await this.#actions.require({ allowAnonymous: true, allowStale: false });
     const session = await orUnavailable(this.#state.sessions.get(sessionId));
     if (session.state !== "active") throw new SessionRefusal("not-found");
     return session;

@@ -196,6 +196,7 @@ export class Mutations {
     const reply = await this.#calls.invalidateIfUncertain(pendingReply, {
       kind: "uncertain",
       sessionId,
+      keepsAccess: true,
     });
     const { session, revision, idleTimeoutMs, validation } = reply;
     // Cache first, because the completed update would then disqualify its own validation (P-65).
@@ -240,6 +241,7 @@ export class Mutations {
     const reply = await this.#calls.invalidateIfUncertain(pendingReply, {
       kind: "uncertain",
       sessionId,
+      keepsAccess: options.trigger === "periodic",
     });
     this.#calls.apply(updatesAfterRotate(sessionId, reply));
     const { outcome, session, ended } = reply;

@@ -22,6 +22,17 @@ const BINDING: Schema<PresentedBinding> = {
   deviceId: untrustedString,
 };
 
+/** The key of a web adapter's `maxStaleOnErrorMs`. A fake of the client ignores it. */
+export const OUTAGE_MAX_MS = Symbol("an adapter's maxStaleOnErrorMs");
+
+/**
+ * The options of a web adapter's validation. Its stale results have their own limit, outlast a
+ * failover and obey `--stop-caching`. With this limit, `peek` returns a stale result for a miss.
+ */
+export interface AdapterValidateOptions extends ValidateOptions {
+  readonly [OUTAGE_MAX_MS]?: number;
+}
+
 export const REQUIREMENTS: Schema<Requirements> = {
   minAal: notUndefined(integer(0, 3)),
   maxAuthAgeMs: notUndefined(numberInRange(0, Number.MAX_SAFE_INTEGER, "ms")),

@@ -6,7 +6,13 @@ import type { ValidationCache } from "../cache/validation-cache.js";
 import { readOptions } from "../options/read-options.js";
 import { chooseTenant } from "../options/tenant-choice.js";
 import type { ResolvedConditions } from "./conditions.js";
-import { type Conditions, VALIDATE, type ValidateOptions } from "./validate-options.js";
+import {
+  type AdapterValidateOptions,
+  type Conditions,
+  OUTAGE_MAX_MS,
+  VALIDATE,
+  type ValidateOptions,
+} from "./validate-options.js";
 import type { Validation } from "./validation.js";
 
 /** A followed session as it was last returned, and the token family to validate. */
@@ -42,6 +48,8 @@ export interface ValidationInput {
   /** True for a reread, which no cache entry may answer. */
   readonly skipsCache: boolean;
   readonly staleMaxMs: number;
+  /** True if `staleMaxMs` comes from a web adapter. */
+  readonly ridesOutage: boolean;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -54,7 +62,7 @@ const NO_OPTIONS: ValidateOptions = {};
  */
 export function parseValidationInput(
   token: unknown,
-  input: ValidateOptions | undefined,
+  input: AdapterValidateOptions | undefined,
   { scope, cache }: { readonly scope: TenantScope; readonly cache: ValidationCache },
 ): ValidationInput | Validation {
   const options = input === undefined ? NO_OPTIONS : readOptions(input, VALIDATE);
@@ -69,6 +77,7 @@ export function parseValidationInput(
   const entry = cache.findByDigest(digest);
   const sessionId = entry?.snapshot.session.sessionId ?? sliceSessionId(text);
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
+  const outageMaxMs = input?.[OUTAGE_MAX_MS] ?? 0;
   return {
     kind: "input",
     tenantId,
@@ -82,7 +91,8 @@ export function parseValidationInput(
     minRevision: options.minRevision,
     versionHint: options.versionHint ?? 0,
     skipsCache: false,
-    staleMaxMs: options.maxStaleOnErrorMs ?? 0,
+    staleMaxMs: options.maxStaleOnErrorMs ?? outageMaxMs,
+    ridesOutage: outageMaxMs > 0,
     signal: options.signal,
   };
 }
@@ -109,6 +119,7 @@ export function followedInput(
     versionHint: 0,
     skipsCache: false,
     staleMaxMs: 0,
+    ridesOutage: false,
     signal: undefined,
   };
 }

@@ -7,7 +7,7 @@ import {
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import type { CacheEntry, SessionSnapshot } from "../cache/entry-table.js";
+import type { SessionSnapshot } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { LookupResult, PendingValidation } from "../cache/verdict.js";
 import type { ResolvedOptions } from "../options/client-options.js";
@@ -124,7 +124,8 @@ export class Validator {
   ): ValidationResult | undefined {
     const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
     if (input.kind !== "input") return { validation: input };
-    return this.#fromCache(input, instantOf(this.#clock));
+    const cached = this.#fromCache(input, instantOf(this.#clock));
+    return cached ?? (input.ridesOutage ? this.#fromStaleEntry(input) : undefined);
   }
 
   /** Validates a token. A cache hit returns synchronously. Throws only for an invalid option. */
@@ -136,6 +137,7 @@ export class Validator {
     const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
     if (input.kind !== "input") return { validation: input };
     if (input.staleMaxMs > 0) this.#context.synchronizer.recordStaleAllowed();
+    if (input.ridesOutage) this.#context.cache.prepareForOutages();
     return input.versionHint > 0
       ? this.#versionHintValidator.validate({ ...input })
       : this.#validate(input);
@@ -423,15 +425,13 @@ export class Validator {
     input: ValidationInput,
     error: Pick<SessionAuthorityError, "reason" | "retryAfterMs">,
   ): ValidationResult {
-    const { cache, counters } = this.#context;
-    const now = instantOf(this.#clock);
-    const allowsStaleResult = STALE_ALLOWED_REASONS.has(error.reason) && input.staleMaxMs > 0;
-    const staleHit = allowsStaleResult ? cache.lookupStale(input, now) : undefined;
-    if (staleHit !== undefined) {
-      return this.#resultFromStaleEntry(input, staleHit.entry, { ageMs: staleHit.ageMs, now });
-    }
-    counters.unavailable += 1;
     const { reason, retryAfterMs } = error;
+    // During a failover, the responses of an instance that still uses the old primary are unusable.
+    const isOutage =
+      STALE_ALLOWED_REASONS.has(reason) || (input.ridesOutage && reason === "unusable-reply");
+    const stale = isOutage && input.staleMaxMs > 0 ? this.#fromStaleEntry(input) : undefined;
+    if (stale !== undefined) return stale;
+    this.#context.counters.unavailable += 1;
     return {
       validation: {
         kind: "unavailable",
@@ -441,21 +441,22 @@ export class Validator {
     };
   }
 
-  #resultFromStaleEntry(
-    input: ValidationInput,
-    entry: CacheEntry,
-    timing: { ageMs: number; now: Instant },
-  ): ValidationResult {
-    const { counters, touchReporter, synchronizer } = this.#context;
+  #fromStaleEntry(input: ValidationInput): ValidationResult | undefined {
+    const { cache, counters, touchReporter, synchronizer } = this.#context;
+    if (input.ridesOutage && synchronizer.isCachingStopped) return undefined;
+    const now = instantOf(this.#clock);
+    const staleHit = cache.lookupStale(input, now);
+    if (staleHit === undefined) return undefined;
+    const { entry } = staleHit;
     const { snapshot } = entry;
     if (isOtherTenant(input, snapshot.session.tenantId))
       return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
-    const verdict = checkConditions(snapshot, input.conditions, ageMs(entry.sentAt, timing.now));
+    const verdict = checkConditions(snapshot, input.conditions, ageMs(entry.sentAt, now));
     if (verdict.kind === "refused") return this.#refuseLiveSession(snapshot, verdict);
     counters.staleAccepts += 1;
     synchronizer.recordStaleAccept();
-    if (input.touch) touchReporter.record(snapshot.session, input.digest, timing.now);
-    return { validation: { kind: "stale", session: snapshot.session, ageMs: timing.ageMs } };
+    if (input.touch) touchReporter.record(snapshot.session, input.digest, now);
+    return { validation: { kind: "stale", session: snapshot.session, ageMs: staleHit.ageMs } };
   }
 
   #refuseLiveSession(

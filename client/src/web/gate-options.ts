@@ -9,6 +9,7 @@ import {
   notUndefined,
   oneOf,
   numberInRange,
+  type OptionValidator,
   withMethods,
 } from "../options/option-validators.js";
 import { withRequired, nested, readOptions, type Schema } from "../options/read-options.js";
@@ -81,6 +82,14 @@ export interface GateOptions<Native> {
    */
   readonly whenUnavailable?: "refuse" | "continue";
   /**
+   * If the authority is unreachable or overloaded, accepts a cached session that was last confirmed
+   * up to this many milliseconds ago, at most 300,000. A function chooses the limit for each
+   * request. The request's `validation` then has the kind `stale`, and its session may have been
+   * revoked in the meantime. Changing a stale session fails with 503. Defaults to 0, which disables
+   * stale sessions.
+   */
+  readonly maxStaleOnErrorMs?: number | ((request: Native) => number);
+  /**
    * Receives failures that no handler sees, such as a failed periodic rotation. By default, these
    * failures are not logged. If the service lacks the `issuer` role, the adapter always emits a
    * Node process warning.
@@ -138,12 +147,21 @@ export interface Rule extends Requirements {
   readonly audienceClientIds?: readonly string[];
   /** Whether an anonymous session satisfies the rule. Defaults to `false`. */
   readonly allowAnonymous?: boolean;
+  /**
+   * Set this to `false` to respond with 503 to a stale session that the adapter's
+   * `maxStaleOnErrorMs` accepts. A rule with `minAal`, `maxAuthAgeMs` or `requiredAmr` always does.
+   */
+  readonly allowStale?: boolean;
 }
+
+/** Validates the adapter's `maxStaleOnErrorMs`, or the result of its function (S-22). */
+export const staleLimit: OptionValidator<number> = numberInRange(0, 300_000, "ms");
 
 const RULE: Schema<Rule> = {
   ...REQUIREMENTS,
   audienceClientIds: VALIDATE.audienceClientIds,
   allowAnonymous: flag,
+  allowStale: notUndefined(flag),
 };
 
 /**
@@ -184,6 +202,8 @@ export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions
     binding: callback(),
     trustForwardedBinding: callback(),
     whenUnavailable: oneOf({ refuse: true, continue: true }),
+    maxStaleOnErrorMs: (limit, option) =>
+      typeof limit === "function" ? (limit as () => number) : staleLimit(limit, option),
     logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
     clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
   });

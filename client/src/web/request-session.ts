@@ -73,10 +73,14 @@ interface LoginMarking {
  * a method that issues a token rejects and changes nothing.
  */
 export interface RequestSession extends Added<LoginMarking> {
-  /** The request's valid session, which may be anonymous, or `undefined` if it has none. */
+  /**
+   * The request's session, which may be anonymous, or `undefined` if it has none. It is valid, or
+   * stale if the adapter's `maxStaleOnErrorMs` allows that.
+   */
   readonly session: Session | undefined;
   /**
-   * The latest validation result for the request's token. It explains why `session` is `undefined`.
+   * The latest validation result for the request's token. It explains why `session` is `undefined`,
+   * and has the kind `stale` if the session could not be confirmed.
    */
   readonly validation: Validation;
   /**

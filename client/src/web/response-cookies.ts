@@ -107,6 +107,7 @@ export class ResponseCookies<Native> {
     if (decision === "clear") return this.#clear();
     if (this.#issued !== undefined) return decision === "set" ? this.#issue(this.#issued) : [];
     if (token === undefined || session === undefined) return [];
+    if (current.validation.kind === "stale") return this.#version();
     const renewed = decision === "set" ? [this.#context.cookies.set(token, session)] : [];
     return [...renewed, ...this.#csrf(session), ...this.#version()];
   }

@@ -15,7 +15,7 @@ import type { UpdatedSession } from "../mutations/mutation-results.js";
 import { ROTATE, SESSION_DATA } from "../mutations/mutation-schemas.js";
 import { name } from "../options/option-validators.js";
 import { readArgument, readOptions, type Schema } from "../options/read-options.js";
-import type { Requirements } from "../validation/validate-options.js";
+import { type Requirements, REQUIREMENTS } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
 import { encodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import { readRule, type Rule } from "./gate-options.js";
@@ -63,7 +63,7 @@ export class SessionActions<Native> implements RequestSession {
     const session = #state in coatcheck ? coatcheck.#state.justValidated : undefined;
     return (
       session !== undefined &&
-      Object.keys(rule).every((key) => key === "allowAnonymous" || key === "audienceClientIds") &&
+      !Object.keys(rule).some((key) => key in REQUIREMENTS) &&
       mismatchOf(session, rule) === undefined
     );
   }
@@ -87,13 +87,20 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   async require(rule?: Rule): Promise<Session> {
-    const { allowAnonymous, audienceClientIds, ...requirements } = readRule(rule);
+    const {
+      allowAnonymous,
+      audienceClientIds,
+      allowStale = true,
+      ...requirements
+    } = readRule(rule);
     const mismatch = mismatchOf(this.#validSession(), { allowAnonymous, audienceClientIds });
     if (mismatch !== undefined) throw this.#state.refusal(mismatch);
-    return await this.#revalidate(requirements);
+    const hasRequirements = Object.keys(requirements).length > 0;
+    return await this.#revalidate(requirements, allowStale && !hasRequirements);
   }
 
   async ensure(options: WithMaps<StartOptions> = {}): Promise<Session> {
+    if (this.validation.kind === "stale") return this.#validSession();
     return await this.#change(async ({ validation }) => {
       if (validation.kind === "valid") return validation.session;
       // Do not create a session here, because its cookie would replace the one that a login has
@@ -256,7 +263,7 @@ export class SessionActions<Native> implements RequestSession {
   /** Runs changes one at a time, and refuses them if the token could not be checked. */
   async #change<Result>(change: (state: VisitState<Native>) => Promise<Result>): Promise<Result> {
     const changed = Promise.allSettled([this.#lastChange]).then(async () => {
-      if (this.validation.kind === "unavailable") throw this.#state.refuse();
+      this.#state.expectChecked();
       return await orUnavailable(change(this.#state));
     });
     this.#lastChange = changed;
@@ -269,11 +276,12 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   /** Validates again, because a slow request body may have arrived since the first validation. */
-  async #revalidate(requirements: Requirements = {}): Promise<Session> {
+  async #revalidate(requirements: Requirements = {}, allowsStale = false): Promise<Session> {
     const state = this.#state;
-    const { binding, token, validation } = state;
-    const result = await state.sessions.validate(token, { binding, requirements, touch: false });
-    if (result.kind !== "valid") throw state.refuse(result);
+    const { validation } = state;
+    const result = await state.revalidate(requirements, allowsStale);
+    const isAccepted = result.kind === "valid" || (result.kind === "stale" && allowsStale);
+    if (!isAccepted) throw state.refuse(result);
     // The cache may still hold an older version than the one that this request has reread.
     const isOlder =
       validation.kind === "valid" && result.session.version < validation.session.version;

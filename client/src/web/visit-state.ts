@@ -8,11 +8,17 @@ import type { Session } from "../base/session.js";
 import { sessionIdOf } from "../base/token.js";
 import type { Follow } from "../follow/followers.js";
 import type { TenantSessions } from "../session-client.js";
-import type { PresentedBinding } from "../validation/validate-options.js";
+import {
+  type AdapterValidateOptions,
+  OUTAGE_MAX_MS,
+  type PresentedBinding,
+  type Requirements,
+} from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
 import { type CookieReach, cookieReach, reachBySite } from "./cookie-reach.js";
 import { decodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import type { GateContext, GateRequest } from "./gate-context.js";
+import { staleLimit } from "./gate-options.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
 import type { Issued } from "./request-session.js";
 import { ResponseCookies } from "./response-cookies.js";
@@ -38,6 +44,9 @@ const TRANSIENT_REASONS: ReadonlySet<FailureReason> = new Set([
   "draining",
   "not-started",
 ] as const);
+
+/** How long after a stale result a request's further checks do not wait for the authority again. */
+const STALE_REUSE_MS = 1_000;
 
 export const NO_TOKEN: Validation = { kind: "invalid", outcome: "no-token" };
 
@@ -72,6 +81,9 @@ export class VisitState<Native> {
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
   #reusable: { readonly validation: Validation; readonly calledAt: Instant } | undefined;
+  readonly #staleMaxMs: number;
+  /** When a call to the authority last ended in a stale result. */
+  #staleAt: Instant | undefined;
 
   constructor(
     context: GateContext<Native>,
@@ -83,6 +95,9 @@ export class VisitState<Native> {
     this.context = context;
     this.request = request;
     this.sessions = sessions;
+    const { maxStaleOnErrorMs: limit = 0 } = context.options;
+    this.#staleMaxMs =
+      typeof limit === "number" ? limit : staleLimit(limit(request.native), "maxStaleOnErrorMs");
     this.token = bearer ?? readToken(context, cookie);
     this.cookies = bearer === undefined ? new ResponseCookies(context, request) : undefined;
     const header = bearer === undefined ? undefined : request.header(FORWARDED_HEADER);
@@ -99,7 +114,15 @@ export class VisitState<Native> {
   }
 
   get session(): Session | undefined {
-    return this.validation.kind === "valid" ? this.validation.session : undefined;
+    const { validation } = this;
+    if (validation.kind === "valid") return validation.session;
+    return validation.kind === "stale" && this.#staleMaxMs > 0 ? validation.session : undefined;
+  }
+
+  /** Throws a 503 refusal unless the authority's verdict on the token is known, as a change needs. */
+  expectChecked(): void {
+    const { kind } = this.validation;
+    if (kind === "unavailable" || kind === "stale") throw this.refuse();
   }
 
   get reach(): CookieReach {
@@ -151,10 +174,29 @@ export class VisitState<Native> {
         ? this.#forwardedVersion
         : this.context.cookies.readVersion(this.request.header("cookie"), token);
     const options = versionHint === undefined ? { binding } : { binding, versionHint };
-    this.validation = await this.sessions.validate(token, options);
+    this.validation = await this.#validate(options, this.#staleMaxMs);
     this.#reusable = { validation: this.validation, calledAt };
     // This runs after the pending promise callbacks, and before any timer or I/O callback.
     process.nextTick(() => (this.#reusable = undefined));
+  }
+
+  /** Validates the token again. This is not activity, and leaves `validation` as it is. */
+  async revalidate(requirements: Requirements, allowsStale: boolean): Promise<Validation> {
+    const options = { binding: this.binding, requirements, touch: false };
+    return await this.#validate(options, allowsStale ? this.#staleMaxMs : 0);
+  }
+
+  async #validate(strict: AdapterValidateOptions, staleMaxMs: number): Promise<Validation> {
+    const { sessions, token = "", context } = this;
+    if (staleMaxMs === 0) return await sessions.validate(token, strict);
+    const options: AdapterValidateOptions = { [OUTAGE_MAX_MS]: staleMaxMs, ...strict };
+    const staleMs = this.#staleAt ? ageMs(this.#staleAt, instantOf(context.clock)) : Infinity;
+    // The cache still knows of revocations and expiry, without another wait for the deadline.
+    const cached = staleMs < STALE_REUSE_MS ? sessions.peek(token, options) : undefined;
+    if (cached !== undefined) return cached;
+    const result = await sessions.validate(token, options);
+    if (result.kind === "stale") this.#staleAt = instantOf(context.clock);
+    return result;
   }
 
   /** Takes a new marker for this request's login. */
