@@ -101,6 +101,11 @@ paths:
                 schema: *text,
                 description: A signed JWT that describes the session. Empty unless the rule has an audience.,
               }
+            x-session-stale:
+              {
+                schema: *text,
+                description: Has the value true if the session could not be confirmed and the rule's max_stale_on_error accepted it. Otherwise empty.,
+              }
             set-cookie:
               {
                 schema: *text,
@@ -269,3 +274,8 @@ components:
               }
             act: { type: object, properties: { sub: *text } }
             attributes: { type: object, additionalProperties: *text }
+            stale:
+              {
+                type: boolean,
+                description: Present and true if the session could not be confirmed and the rule's max_stale_on_error accepted it.,
+              }

@@ -162,7 +162,10 @@ export class Decider {
     }
     if (isOptional && coatcheck.session === undefined) return {};
     if (action === "show" || audience === undefined || signer === undefined) {
-      return { identity: identityOf(await coatcheck.require(requirements), attributes) };
+      const shown = identityOf(await coatcheck.require(requirements), attributes);
+      return {
+        identity: coatcheck.validation.kind === "stale" ? { stale: true, ...shown } : shown,
+      };
     }
     const { session, ...times } = await this.#requireLease(coatcheck, requirements);
     const identity = identityOf(session, attributes);

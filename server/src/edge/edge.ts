@@ -28,6 +28,7 @@ import { authorityProblem, withHealth } from "./health.js";
 import { createHttpApi } from "./http-api.js";
 import { listenGrpc, listenHttp } from "./listeners.js";
 import { readSettings } from "./settings.js";
+import { weakenedRules } from "./weakened-rules.js";
 
 const PROTOCOLS = ["http", "grpc", "metrics", "health"] as const;
 type Protocol = (typeof PROTOCOLS)[number];
@@ -93,7 +94,7 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
     if (closing !== undefined) return "shutting down";
     const expiresAtMs = 1000 * (certificates?.current.expiries.get("server") ?? Infinity);
     if (expiresAtMs <= clock.wallMs()) return "the certificate in --tls-cert has expired";
-    return authorityProblem(sessions.status());
+    return authorityProblem(sessions.status(), settings.current);
   }
 
   async function close(): Promise<void> {
@@ -202,11 +203,14 @@ function watchSettings(options: EdgeOptions): Reloadable<GatedSettings> {
             ...settings.client,
             clientName: "coatcheck-edge",
           });
-        return {
-          ...settings,
-          sessions,
-          gate: new SessionGate(sessions, { ...shared, ...settings.gateOptions }),
-        };
+        const gate = new SessionGate(sessions, { ...shared, ...settings.gateOptions });
+        for (const weakened of previous ? weakenedRules(previous, settings) : []) {
+          log.warn(
+            { path, ...weakened },
+            "the reload weakens or removes a rule; if that is not intended, the file may have been read while it was being written, so replace it by a rename",
+          );
+        }
+        return { ...settings, sessions, gate };
       } catch (error) {
         throw error instanceof InvalidArgumentError
           ? new ConfigurationFileError(error.message)

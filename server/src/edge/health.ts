@@ -4,6 +4,7 @@ import type { ClientStatus } from "@coatcheck/client";
 
 import { handleHealthRequest, type Readiness } from "../transport/health-listener.js";
 import { isChunked, isDeclaredTooLarge } from "../transport/http-body.js";
+import type { EdgeSettings } from "./settings.js";
 
 /** The shortest outage that makes the edge unready, so that a small bound does not cause flapping. */
 const OUTAGE_MIN_MS = 3_000;
@@ -14,10 +15,19 @@ const OUTAGE_MIN_MS = 3_000;
  * A successful Sync proves that the authority is reachable, accepts the edge's credentials and can
  * read Redis. The state of the cache would be the wrong test: the edge also works while incident
  * mode has stopped caching, and for most sessions while one shard of a Redis Cluster is down.
+ *
+ * The edge stays ready while a rule accepts stale sessions, or an outage would take every edge out
+ * of service. An authority that refuses the edge gives no stale results.
  */
-export function authorityProblem(status: ClientStatus): string | undefined {
+export function authorityProblem(
+  status: ClientStatus,
+  { rules }: EdgeSettings,
+): string | undefined {
   const { syncAgeMs = Infinity, maxStalenessMs, lastFailure } = status;
   if (syncAgeMs <= Math.max(maxStalenessMs, OUTAGE_MIN_MS)) return undefined;
+  const isRefused = lastFailure?.cause.startsWith("caller-") === true;
+  const acceptsStale = [...rules.values()].some((rule) => syncAgeMs <= rule.maxStaleOnErrorMs);
+  if (acceptsStale && !isRefused) return undefined;
   // The cause is one of the SDK's fixed codes, and never text from the peer.
   return `cannot validate sessions: ${lastFailure?.cause ?? "waiting for the authority"}`;
 }

@@ -2,7 +2,10 @@ import type { Session } from "@coatcheck/client";
 import type { AssertionClaims } from "@coatcheck/client/assertions";
 
 /** The session data that services receive in headers, in JSON and in assertions. */
-export type Identity = Omit<AssertionClaims, "iss" | "aud" | "iat" | "exp">;
+export type Identity = Omit<AssertionClaims, "iss" | "aud" | "iat" | "exp"> & {
+  /** Set if the session could not be confirmed. An assertion is never stale. */
+  readonly stale?: true;
+};
 
 /** Describes a session, with the attributes that a rule names. */
 export function identityOf(session: Session, keys: readonly string[]): Identity {
@@ -36,6 +39,7 @@ export function identityHeaders(identity?: Identity, assertion = ""): Record<str
     "x-session-actor": escape(identity?.act?.sub),
     "x-session-attributes": new URLSearchParams(identity?.attributes).toString(),
     "x-session-assertion": assertion,
+    "x-session-stale": String(identity?.stale ?? ""),
   };
 }
 

@@ -47,7 +47,17 @@ const rule = z
     audience: text.optional(),
     csrf: z.boolean().default(true),
     strip_token: z.boolean().optional(),
+    max_stale_on_error: duration({ min: 1_000, max: 300_000, zero: "off" }).default(0),
   })
+  .refine(
+    (value) =>
+      value.max_stale_on_error === 0 ||
+      (value.min_aal ?? value.max_auth_age ?? value.required_amr ?? value.audience) === undefined,
+    {
+      error:
+        "a rule without min_aal, max_auth_age, required_amr and audience, because it has max_stale_on_error",
+    },
+  )
   .refine(
     (value) =>
       value.session !== "optional" || !Object.keys(requirements).some((key) => key in value),

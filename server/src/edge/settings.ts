@@ -24,6 +24,8 @@ export interface EdgeRule {
   readonly audience: string | undefined;
   /** True if the rule's services do not receive the token. */
   readonly stripsToken: boolean;
+  /** How long after its last confirmation a cached session passes during an outage, or 0. */
+  readonly maxStaleOnErrorMs: number;
 }
 
 /** How the proxy describes a request. The header names are in lower case. */
@@ -138,6 +140,7 @@ function toRule(rule: EdgeFile["rules"][string], file: EdgeFile): EdgeRule {
     attributes: rule.attributes,
     audience: rule.audience,
     stripsToken: rule.strip_token ?? file.strip_token,
+    maxStaleOnErrorMs: rule.max_stale_on_error,
   };
 }
 
@@ -160,6 +163,7 @@ function toGateOptions(
   };
   return {
     tenantId: (rule) => rule.tenantId,
+    maxStaleOnErrorMs: (rule) => rule.maxStaleOnErrorMs,
     cookie: {
       ...(cookie.name !== undefined && { name: cookie.name }),
       ...(cookie.domain !== undefined && { domain: cookie.domain }),

@@ -69,6 +69,7 @@ describe("the edge's configuration file", () => {
 
     expect(await outcomeOf(auth("user", token))).toBe("403 insufficient-aal");
     expect(loggedCauses).toEqual([
+      ...["it was removed", "it was removed"],
       expect.stringContaining("restart the edge to apply this change"),
     ]);
   });

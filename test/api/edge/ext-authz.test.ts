@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
-import { startEdgeDeployment } from "./deployment.js";
+import { BOUND_MS, startEdgeDeployment } from "./deployment.js";
 
 interface CheckResponse {
   readonly status: { readonly code: number };
@@ -26,12 +26,11 @@ const { Check } = contract["envoy.service.auth.v3.Authorization"] as {
   Check: MethodDefinition<object, CheckResponse>;
 };
 
-async function start() {
+async function start(overrides: object = {}) {
   const anyPort = { host: "127.0.0.1", port: 0 };
-  const { edge, logIn } = await startEdgeDeployment(
-    {},
-    { listen: { grpc: anyPort, metrics: anyPort } },
-  );
+  const { edge, logIn, tcpProxy, clock } = await startEdgeDeployment(overrides, {
+    listen: { grpc: anyPort, metrics: anyPort },
+  });
   const client = deployment.use(
     new Client(edge.addresses.grpc ?? "", credentials.createInsecure()),
   );
@@ -51,7 +50,7 @@ async function start() {
       );
     },
   );
-  return { check, cookie: `__Host-session=${await logIn()}` };
+  return { check, tcpProxy, clock, cookie: `__Host-session=${await logIn()}` };
 }
 
 describe("ext_authz", () => {
@@ -69,6 +68,23 @@ describe("ext_authz", () => {
     expect(user?.headersToRemove).not.toContain("x-session-subject");
     expect(anonymous?.headers).toEqual([]);
     expect(anonymous?.headersToRemove).toEqual(expect.arrayContaining(Object.keys(forged)));
+  });
+
+  it("sets x-session-stale by itself, whatever the client sent (S-62)", async () => {
+    const rules = { pages: { max_stale_on_error: "2m" } };
+    const { check, cookie, tcpProxy, clock } = await start({ rules });
+    const headers = { cookie, "x-session-stale": "false" };
+
+    const fresh = (await check({ rule: "pages" }, headers))?.okResponse;
+    await tcpProxy.close();
+    clock.shiftMs += 2 * BOUND_MS;
+    const stale = (await check({ rule: "pages" }, headers))?.okResponse;
+
+    expect(fresh?.headersToRemove).toContain("x-session-stale");
+    expect(stale?.headers).toContainEqual({
+      header: { key: "x-session-stale", value: "true" },
+      appendAction: 2,
+    });
   });
 
   it("overrides a service's CDN caching headers if it sets a cookie", async () => {

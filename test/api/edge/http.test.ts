@@ -29,6 +29,7 @@ describe("forward-auth", () => {
       "x-session-actor": "help@desk",
       "x-session-attributes": "locale=de%26x%3D1",
       "x-session-assertion": "",
+      "x-session-stale": "",
     });
     expect(identityIn(await auth("public", "", identity))).toEqual(
       Object.fromEntries(Object.keys(identity).map((name) => [name, ""])),
