@@ -1,7 +1,5 @@
 // Redis only: pages that accept stale sessions ride out a failover (S-22).
 
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { session } from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
@@ -55,8 +53,8 @@ it("serves cached users while the primary and an instance die and a replica is p
   await Promise.all([primary.kill(), doomed.close()]);
   const pages = [await readPages()];
   clock.shiftMs += OUTAGE_MS - WAITED_MS;
-  for (const end = performance.now() + WAITED_MS; performance.now() < end; await sleep(50))
-    pages.push(await readPages());
+  const endsAtMs = performance.now() + WAITED_MS;
+  while (performance.now() < endsAtMs) pages.push(await readPages());
   await replica.admin.replicaof("NO", "ONE");
   endpoint.redirect(replica.port);
   endpoint.heal();
