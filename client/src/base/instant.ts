@@ -43,3 +43,8 @@ export function ageMs(sentAt: Instant, now: Instant): number {
   if (wallElapsedMs < -WALL_STEP_BACK_MAX_MS) return Number.POSITIVE_INFINITY;
   return Math.max(now.monotonicMs - sentAt.monotonicMs, wallElapsedMs, 0);
 }
+
+/** Returns the time between two instants. Unlike `ageMs`, it ignores a wall clock that was set back. */
+export function elapsedMs(from: Instant, to: Instant): number {
+  return Math.max(to.monotonicMs - from.monotonicMs, to.wallMs - from.wallMs);
+}

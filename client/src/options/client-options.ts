@@ -184,6 +184,7 @@ export interface ResolvedOptions {
   readonly meterProvider: MeterProvider | undefined;
   readonly tracer: Tracer | undefined;
   readonly clock: Clock;
+  readonly hasSystemClock: boolean;
   /** Reports a call to a `ManualClock`, which waits for it. Undefined for any other clock. */
   readonly onCall: ((call: Promise<unknown>) => void) | undefined;
   readonly randomness: Randomness;
@@ -359,6 +360,7 @@ export function resolveOptions(input: SessionClientOptions): ResolvedOptions {
     meterProvider: options.meterProvider,
     tracer: options.tracerProvider?.getTracer("@coatcheck/client", SDK_VERSION),
     clock,
+    hasSystemClock: (options.clock ?? systemClock) === systemClock,
     onCall: Object.getOwnPropertyDescriptor(options.clock ?? {}, ON_CALL)
       ?.value as ResolvedOptions["onCall"],
     randomness,

@@ -2,9 +2,16 @@ import type { Timer } from "../base/clock.js";
 import { retryAfterMsOf, type SessionAuthorityError } from "../base/errors.js";
 import type { WatchMessage } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
+import { proxyFaultOf } from "../transport/proxy-failure.js";
 import type { WatchStream } from "../transport/transport.js";
 import { Backoff, startOverPauseMs, STABLE_STREAM_MS } from "./backoff.js";
 import { isPositionRefused, type SyncContext } from "./sync-context.js";
+
+/**
+ * After a full proxy has refused the stream, the next one waits between this and twice this, in ms.
+ * It would otherwise take the place that another client has freed for a logout (P-128).
+ */
+const FULL_PROXY_WAIT_MS = 15_000;
 
 /** The state of one attempt to open a stream. In the state `ended`, its callbacks are ignored. */
 type AttemptState =
@@ -126,7 +133,7 @@ export class StreamLoop {
   }
 
   #onEnd(attempt: StreamAttempt, error: SessionAuthorityError): void {
-    const { clock, counters, failures } = this.#context;
+    const { clock, counters, failures, randomness } = this.#context;
     const { phase } = attempt;
     if (phase.state === "ended") return;
     attempt.phase = { state: "ended" };
@@ -142,8 +149,10 @@ export class StreamLoop {
     if (phase.state === "open" && clock.monotonicMs() - phase.openedAtMs >= STABLE_STREAM_MS) {
       this.#backoff.reset();
     }
+    const fullProxyMs =
+      proxyFaultOf(error) === "full" ? FULL_PROXY_WAIT_MS * (1 + randomness.fraction()) : 0;
     // Add backoff to the requested delay, because all rejected clients received the same delay.
-    this.#scheduleReopen(retryAfterMsOf(error) + this.#backoff.nextMs());
+    this.#scheduleReopen(fullProxyMs + retryAfterMsOf(error) + this.#backoff.nextMs());
   }
 
   #scheduleReopen(delayMs: number): void {

@@ -66,28 +66,30 @@ export function createGrpcTransport(
       for (const stream of [...streams]) stream.retire();
     },
   });
-  const { calls, watch } = routes;
+  const { calls, watch, pauses } = routes;
   const syncStreams = options.batching ? new SyncStreams(routes.syncs) : undefined;
 
-  return {
+  const methods: Omit<Transport, "close"> = {
     ...validateCalls(calls),
     ...sessionCalls(calls),
     ...streamedWrites(routes, options.batching),
     ...otherMutations(calls),
     ...otherRevocations(routes.revocations),
     sync: async (call, { deadlineMs }) => {
-      const reply = await sendSync(routes.syncs, call, {
-        deadlineMs,
-        streams: syncStreams,
-        nextSignal: () => (syncInFlight = new AbortController()).signal,
-      });
+      const reply = await pauses.repeatIfLate(deadlineMs, () =>
+        sendSync(routes.syncs, call, {
+          deadlineMs,
+          streams: syncStreams,
+          nextSignal: () => (syncInFlight = new AbortController()).signal,
+        }),
+      );
       routes.recordSyncSuccess();
       syncStreams?.maintain();
       return reply;
     },
     watch: (call, listener) => {
-      const { ejector } = watch.retries;
-      const { cancel } = openWatch({ client: watch.client(), ejector, streams }, call, listener);
+      const context = { ...watch.retries, client: watch.client(), streams, pauses };
+      const { cancel } = openWatch(context, call, listener);
       return { cancel, redial: watch.redial };
     },
     listExpiries: async ({ cursors, tenantIds }, callOptions) =>
@@ -102,8 +104,8 @@ export function createGrpcTransport(
     connect: () => {
       calls.channel.connect();
     },
-    close: routes.close,
   };
+  return { ...pauses.guard(methods), close: routes.close };
 }
 
 function sessionCalls(

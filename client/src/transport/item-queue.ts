@@ -18,11 +18,8 @@ import {
   type PendingItem,
 } from "./item-backlog.js";
 import { ITEM_BYTES_MAX, ItemStream, type StreamContext, type StreamEnd } from "./item-stream.js";
-import { withAppliedUnknown, isStoreFailure, withRetries } from "./retry.js";
+import { isStoreFailure, planRetry, withAppliedUnknown, withRetries } from "./retry.js";
 import { closedError } from "./unary-call.js";
-
-const ATTEMPTS_MAX = 3;
-const BACKOFF_STEP_MS = 20;
 
 /** The failure reasons of an older authority, or of a proxy with a method allowlist. */
 const STREAM_UNSUPPORTED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
@@ -80,6 +77,9 @@ export class ItemQueue {
     this.#clock = context.retries.clock;
     context.open.add(() => {
       this.#close();
+    });
+    context.onProxyFull?.add(() => {
+      if (this.#backlog.size === 0) this.#currentStream?.retireIfIdle();
     });
   }
 
@@ -254,19 +254,20 @@ export class ItemQueue {
    * retried (P-86). The stream costs the retry budget one token, however many items it had.
    */
   #retry(items: readonly PendingItem[], error: SessionAuthorityError): void {
-    const { budget, randomness } = this.#context.retries;
-    // The authority has not processed the items of a stream that it refused or drained.
-    const bypassesRetryBudget = error.reason === "overloaded" || error.reason === "draining";
-    const mayRetry =
-      error.retryable && !this.#context.open.isClosed && (bypassesRetryBudget || budget.spend());
-    const backoffCeilingMs = BACKOFF_STEP_MS * (1 + (items[0]?.failures ?? 0));
-    const backoffMs = Math.max(randomness.fraction() * backoffCeilingMs, retryAfterMsOf(error));
+    if (!error.retryable || this.#context.open.isClosed) {
+      for (const item of items) fail(item, error);
+      return;
+    }
+    const { attemptsMax, backoffMs } = planRetry(this.#context.retries, error, {
+      attempts: 1 + (items[0]?.failures ?? 0),
+      // The authority has not processed the items of a stream that it drained.
+      isFree: error.reason === "draining",
+    });
     const retryAtMs = this.#clock.monotonicMs() + backoffMs;
     const retryItems: PendingItem[] = [];
     for (const item of items) {
       item.failures += 1;
-      if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.deadlineAtMs)
-        retryItems.push(item);
+      if (item.failures < attemptsMax && retryAtMs < item.deadlineAtMs) retryItems.push(item);
       else fail(item, error);
     }
     if (retryItems.length === 0) return;

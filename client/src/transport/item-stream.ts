@@ -51,8 +51,8 @@ const STREAM_BYTES_MAX = 524_288;
  */
 const STREAM_LIFETIME_MIN_MS = 4_000;
 
-/** The time after which a stream without any response is half-closed, in ms (P-117). */
-const FIRST_RESPONSE_WAIT_MS = 400;
+/** The time after which a proxy may be holding a stream's response back, in ms (P-113, P-117). */
+const RESPONSE_WAIT_MS = 400;
 
 /** A first response within this time after that half-close was waiting for it, in ms. */
 const HELD_BACK_WITHIN_MS = 200;
@@ -192,6 +192,11 @@ export class ItemStream {
     );
   }
 
+  /** True if a caller is waiting for a result. */
+  get #isAwaited(): boolean {
+    return this.#outstandingItems.size > this.#timedOutItemCount;
+  }
+
   get #isChannelReplaced(): boolean {
     return this.#initialChannelCall.client !== this.#context.channel.client;
   }
@@ -227,10 +232,7 @@ export class ItemStream {
       messageBytes += item.outgoing.request.length + FRAME_BYTES_MAX;
     }
     if (items.length === 0) return false;
-    const message = encodeRequestFrames(items);
-    this.#call.write(message);
-    this.#sentBytes += message.length + 5;
-    if (this.#sentBytes >= STREAM_BYTES_MAX) this.retire();
+    this.#send(items);
     return messageBytes >= MESSAGE_BYTES_MAX || (backlog.size > 0 && !this.isUsable);
   }
 
@@ -259,6 +261,10 @@ export class ItemStream {
     this.#call.end();
   }
 
+  retireIfIdle(): void {
+    if (!this.#isAwaited) this.retire();
+  }
+
   /** Ends the stream now, and hands the items without a result to the listener. */
   end(error: SessionAuthorityError, code: Code, isWithdrawn = false): void {
     if (this.#state === "ended") return;
@@ -278,6 +284,13 @@ export class ItemStream {
     }
     const items = unexpiredItems.map(({ item }) => item);
     this.#listener.onEnd(this, { error, items, hadResponse, isWithdrawn });
+  }
+
+  #send(items: readonly RequestFrame[]): void {
+    const message = encodeRequestFrames(items);
+    this.#call.write(message);
+    this.#sentBytes += message.length + 5;
+    if (this.#sentBytes >= STREAM_BYTES_MAX) this.retire();
   }
 
   #registerItem(item: PendingItem, channelCall: ChannelCall, sentAtMs: number): RequestFrame {
@@ -396,8 +409,7 @@ export class ItemStream {
     const lastItemId = this.#lastItemId;
     return clock.setTimer(method.ageCheckIntervalMs, () => {
       const nowMs = clock.monotonicMs();
-      const isAwaited = this.#outstandingItems.size > this.#timedOutItemCount;
-      if (this.#state === "retired" && !isAwaited) {
+      if (this.#state === "retired" && !this.#isAwaited) {
         this.end(
           connectionLost(method.name, "the authority did not end the stream"),
           Code.CANCELLED,
@@ -407,11 +419,14 @@ export class ItemStream {
       const isSilent =
         this.#state === "open" &&
         this.#peerAddress === undefined &&
-        nowMs - this.#openedAtMs >= FIRST_RESPONSE_WAIT_MS &&
+        nowMs - this.#openedAtMs >= RESPONSE_WAIT_MS &&
         this.isConnected;
       if (isSilent) this.#silentAtMs = nowMs;
-      const isIdle = !isAwaited && lastItemId === this.#lastItemId;
-      if (isSilent || isIdle || nowMs >= this.#retiresAtMs) this.retire();
+      const isQuiet = lastItemId === this.#lastItemId;
+      if (isSilent || (isQuiet && !this.#isAwaited) || nowMs >= this.#retiresAtMs) this.retire();
+      const isStalled = isQuiet && nowMs - this.#lastResponseAtMs >= RESPONSE_WAIT_MS;
+      // Traefik reports that it has lost the instance only when the client next writes (P-113).
+      if (isStalled && this.#state === "open" && this.#peerAddress !== undefined) this.#send([]);
       this.#ageCheckTimer = this.#scheduleAgeCheck();
     });
   }

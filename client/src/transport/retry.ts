@@ -1,6 +1,7 @@
 import { type Clock, sleep } from "../base/clock.js";
 import { retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 import type { Randomness } from "../base/random.js";
+import { proxyFaultOf } from "./proxy-failure.js";
 
 const ATTEMPTS_MAX = 3;
 /** Behind a proxy with one failing instance of two, each attempt has an even chance. */
@@ -8,6 +9,12 @@ const MIXED_ATTEMPTS_MAX = 20;
 const TOKENS_MAX = 10;
 const TOKENS_PER_SUCCESS = 0.1;
 const BACKOFF_STEP_MS = 20;
+/** The time in which the streams that a client gives up leave a full proxy, in ms. */
+const FULL_PROXY_STEP_MS = 50;
+/** If a proxy's failures last this long without a success, it has no instance left, in ms. */
+const PARTIAL_OUTAGE_MS = 1_000;
+/** A failure this long after the previous one begins another outage, in ms. */
+const OUTAGE_GAP_MS = 5_000;
 /** The longest time that a failed call waits for its channel to reach a healthy instance, in ms. */
 const MOVE_WAIT_MAX_MS = 2_000;
 
@@ -20,10 +27,21 @@ const MOVE_WAIT_MAX_MS = 2_000;
  */
 export class RetryBudget {
   #tokens = TOKENS_MAX;
+  #outageSinceMs = 0;
+  /** When a proxy last failed to reach an instance, if no call has succeeded since. */
+  #instanceLostAtMs = Number.NEGATIVE_INFINITY;
 
   /** Records that a call succeeded. */
   credit(): void {
     this.#tokens = Math.min(TOKENS_MAX, this.#tokens + TOKENS_PER_SUCCESS);
+    this.#instanceLostAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Records that a proxy failed to reach an instance. Returns true if it may still have another. */
+  recordInstanceLost(nowMs: number): boolean {
+    if (nowMs - this.#instanceLostAtMs >= OUTAGE_GAP_MS) this.#outageSinceMs = nowMs;
+    this.#instanceLostAtMs = nowMs;
+    return nowMs - this.#outageSinceMs < PARTIAL_OUTAGE_MS;
   }
 
   /** Records that a call failed as unavailable. Returns true if it may be tried again. */
@@ -53,16 +71,13 @@ export interface RetryContext {
  * Only UNAVAILABLE is retried: any other failure is final, or the call may still be running.
  * `round_robin` sends each attempt to the next authority instance. A retry delay that the authority
  * requests is honoured; if it does not fit in the deadline, the error is thrown with that delay.
- *
- * Two kinds of retry bypass the budget, because they add no work to a struggling instance: after a
- * store failure if a healthy instance is within reach, and after a refused HTTP/2 stream.
  */
 export async function withRetries<T>(
   context: RetryContext,
   deadlineMs: number,
   attempt: (remainingMs: number) => Promise<T>,
 ): Promise<T> {
-  const { clock, randomness, budget } = context;
+  const { clock, budget } = context;
   const endsAtMs = clock.monotonicMs() + deadlineMs;
   let mayHaveApplied = false;
   for (let attempts = 1; ; attempts += 1) {
@@ -79,18 +94,52 @@ export async function withRetries<T>(
       if (!error.retryable) throw withAppliedUnknown(error, mayHaveApplied);
       const hasMoved = await awaitHealthyInstance(context, error, endsAtMs);
       const isMixed = isStoreFailure(error) && context.ejector.isMixed;
-      const backoffMs = Math.max(
-        randomness.fraction() * BACKOFF_STEP_MS * (isMixed ? 1 : attempts),
-        hasMoved || isMixed ? 0 : retryAfterMsOf(error),
-      );
-      const isInTime = clock.monotonicMs() + backoffMs < endsAtMs;
-      const isAllowed = hasMoved || isMixed || error.reason === "overloaded" || budget.spend();
-      if (!isAllowed || attempts >= (isMixed ? MIXED_ATTEMPTS_MAX : ATTEMPTS_MAX) || !isInTime) {
+      const { attemptsMax, backoffMs } = planRetry(context, error, { attempts, hasMoved, isMixed });
+      if (attempts >= attemptsMax || clock.monotonicMs() + backoffMs >= endsAtMs) {
         throw withAppliedUnknown(error, mayHaveApplied);
       }
       await sleep(clock, backoffMs, "keeps-alive");
     }
   }
+}
+
+/** The circumstances of a failed attempt. */
+interface FailedAttempt {
+  /** The number of attempts so far. */
+  readonly attempts: number;
+  /** True if the next attempt goes to another instance than the one that failed. */
+  readonly hasMoved?: boolean;
+  /** True if the retry costs the budget nothing, whatever the error. */
+  readonly isFree?: boolean;
+  /** True if the failure came through a proxy that is known to have a healthy instance too. */
+  readonly isMixed?: boolean;
+}
+
+/**
+ * Returns the number of attempts that a call may have after a retryable failure, which is 0 if the
+ * budget is spent, and the pause before the next one.
+ *
+ * A retry bypasses the budget if it adds no work to a struggling instance: if a healthy instance is
+ * within reach, or if the call was refused before it reached one.
+ */
+export function planRetry(
+  { clock, randomness, budget }: RetryContext,
+  error: SessionAuthorityError,
+  { attempts, hasMoved = false, isFree = hasMoved, isMixed = false }: FailedAttempt,
+): { readonly attemptsMax: number; readonly backoffMs: number } {
+  const fault = proxyFaultOf(error);
+  const jitterMs = randomness.fraction() * BACKOFF_STEP_MS;
+  if (isMixed || (fault === "instance-lost" && budget.recordInstanceLost(clock.monotonicMs()))) {
+    return { attemptsMax: MIXED_ATTEMPTS_MAX, backoffMs: jitterMs };
+  }
+  if (fault === "full") {
+    return { attemptsMax: ATTEMPTS_MAX, backoffMs: (FULL_PROXY_STEP_MS + jitterMs) * attempts };
+  }
+  const isAllowed = isFree || error.reason === "overloaded" || budget.spend();
+  return {
+    attemptsMax: isAllowed ? ATTEMPTS_MAX : 0,
+    backoffMs: Math.max(jitterMs * attempts, hasMoved ? 0 : retryAfterMsOf(error)),
+  };
 }
 
 /** True if the authority instance could not use the store for this call. */

@@ -1,9 +1,11 @@
 import { type RevocationServiceClient, type WatchRevocationsResponse } from "@coatcheck/proto";
 import type { ServiceError } from "@grpc/grpc-js";
 
+import { sleep } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
-import { awaitHealthyInstance, type Ejection, isStoreFailure } from "./retry.js";
+import type { PauseDetector } from "./pause-detector.js";
+import { awaitHealthyInstance, isStoreFailure, type RetryContext } from "./retry.js";
 import {
   fromSyncResponse,
   fromWatchResponse,
@@ -72,35 +74,39 @@ export interface OpenWatch {
   readonly retire: () => void;
 }
 
-interface WatchContext {
+interface WatchContext extends RetryContext {
   readonly client: RevocationServiceClient;
-  readonly ejector: Ejection;
+  readonly pauses: PauseDetector;
   /** The transport's open streams. The new stream is a member until it ends. */
   readonly streams: Set<OpenWatch>;
 }
 
 /** Opens a watch stream, and reports to the ejector if its instance seems to have lost the store. */
 export function openWatch(
-  { client, ejector, streams }: WatchContext,
+  { client, clock, ejector, pauses, streams }: WatchContext,
   call: WatchCall,
   listener: WatchListener,
 ): OpenWatch {
   const stream = client.watchRevocations(toWatchRequest(call));
   let hasEnded = false;
   let isCancelled = false;
+  let isRetired = false;
 
   function end(error: SessionAuthorityError): void {
     if (hasEnded) return;
+    pauses.check();
     hasEnded = true;
     streams.delete(watch);
     stream.cancel();
     function report(): void {
       if (!isCancelled) listener.onEnd(error);
     }
-    const search = isStoreFailure(error) ? ejector.suspect() : undefined;
     // Report the end after the search, so that the next stream goes to the instance that it found.
-    if (search === undefined) report();
-    else search.then(report, report);
+    const search = isStoreFailure(error) ? ejector.suspect() : undefined;
+    // The end of a retired stream is no failure, once the listener has opened the next one.
+    const wait = search ?? (isRetired ? sleep(clock, 0) : undefined);
+    if (wait === undefined) report();
+    else wait.then(report, report);
   }
   stream.on("data", (response: WatchRevocationsResponse) => {
     if (hasEnded) return;
@@ -129,6 +135,7 @@ export function openWatch(
       stream.cancel();
     },
     retire: () => {
+      isRetired = true;
       if (!hasEnded) listener.onMessage({ kind: "goaway", reconnectWithinMs: 0 });
     },
   };

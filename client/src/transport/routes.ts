@@ -20,6 +20,8 @@ import {
 } from "./channel-options.js";
 import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
 import { DialBudget, Ejector } from "./ejector.js";
+import { PauseDetector } from "./pause-detector.js";
+import { reportFullProxy } from "./proxy-failure.js";
 import { RedialingChannel } from "./redialing-channel.js";
 import { withDnsRefresh } from "./refreshing-channel.js";
 import { type Ejection, RetryBudget } from "./retry.js";
@@ -33,6 +35,8 @@ export interface RouteOptions extends SecurityOptions {
   readonly watchTarget: string;
   readonly randomness: Randomness;
   readonly tracer?: Tracer | undefined;
+  /** False if a test controls the client's time, which then shows no pause of the process. */
+  readonly hasSystemClock: boolean;
 }
 
 /** The callbacks through which calls in flight learn that their channel was replaced. */
@@ -53,6 +57,8 @@ export interface Routes {
     /** Replaces the connection, and moves its streams. */
     readonly redial: () => void;
   };
+  /** Replaces all channels after a pause of this process. */
+  readonly pauses: PauseDetector;
   /** A successful Sync proves that some instance can use the store. */
   readonly recordSyncSuccess: () => void;
   /** Closes all channels and cancels the calls in flight. */
@@ -116,6 +122,14 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
     watch.channel.replace();
     listener.onWatchMoved();
   }
+  const pauses = new PauseDetector(options.hasSystemClock, (pausedMs) => {
+    logger?.info("this process was paused, or its clock jumped; the client is reconnecting", {
+      pausedMs: Math.round(pausedMs),
+    });
+    for (const route of [calls, revocations, syncs]) if (route !== watch) route.channel.replace();
+    listener.onSyncsLost();
+    redialWatch();
+  });
   factory.watchFiles();
   return {
     calls: { ...calls, tracer, logger },
@@ -129,10 +143,12 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
         return factory.client(RevocationServiceClient, watchTarget, borrowed);
       },
     },
+    pauses,
     recordSyncSuccess: () => {
       factory.dials.refill(1);
     },
     close: () => {
+      pauses.close();
       factory.close();
     },
   };
@@ -145,6 +161,7 @@ class RouteFactory {
   readonly #security: ChannelSecurity;
   readonly #budget = new RetryBudget();
   readonly #openCalls = new OpenCalls();
+  readonly #onProxyFull = new Set<() => void>();
   readonly #ejectors: Pick<Ejection, "suspect">[] = [];
   readonly #closables: { close(): void }[] = [];
 
@@ -156,7 +173,11 @@ class RouteFactory {
 
   client<Client>(Class: ClientClass<Client>, target: string, options: ClientOptions): Client {
     const { credentials } = this.#security;
-    const interceptors = [...this.#security.interceptors, START_IN_BACKGROUND];
+    const interceptors = [
+      ...this.#security.interceptors,
+      reportFullProxy(this.#onProxyFull),
+      START_IN_BACKGROUND,
+    ];
     return inBackground(() => new Class(target, credentials, { ...options, interceptors }));
   }
 
@@ -200,7 +221,8 @@ class RouteFactory {
     this.#ejectors.push(ejector);
     this.#closables.push(ejector, channel);
     const retries = { clock, randomness, budget: this.#budget, ejector };
-    return { channel, open: this.#openCalls, retries, serviceKey: this.#security.serviceKey };
+    const { serviceKey } = this.#security;
+    return { channel, open: this.#openCalls, retries, serviceKey, onProxyFull: this.#onProxyFull };
   }
 
   close(): void {

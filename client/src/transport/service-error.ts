@@ -14,6 +14,7 @@ import {
   type FailureReason,
 } from "../base/errors.js";
 import { RECEIVE_BYTES_MAX } from "./channel-options.js";
+import { fromProxyFailure } from "./proxy-failure.js";
 import { fromDuration } from "./wire-values.js";
 
 /**
@@ -92,7 +93,11 @@ export function fromServiceError(method: string, error: ServiceError): SessionAu
   const details = detailsOf(() =>
     trailer instanceof Buffer ? Status.decode(trailer).details : [],
   );
-  return fromOversizedRequest(method, error) ?? fromFailure(method, error, details);
+  return (
+    fromOversizedRequest(method, error) ??
+    fromProxyFailure(method, error.details) ??
+    fromFailure(method, error, details)
+  );
 }
 
 /**

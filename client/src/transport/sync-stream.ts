@@ -26,7 +26,10 @@ import { type CallContext, timeoutError } from "./unary-call.js";
 
 type Context = CallContext<RevocationServiceClient>;
 
-/** A stream is replaced at a random age between this and twice this, so that streams spread. */
+/**
+ * A stream is replaced at a random age between this and twice this, so that streams spread. A client
+ * that a full proxy has refused does without a stream for as long.
+ */
 const LIFETIME_MIN_MS = 180_000;
 
 /** nginx limits a whole request stream to 1 MB by default. */
@@ -46,9 +49,13 @@ export class SyncStreams {
   readonly #context: Context;
   #stream: SyncStream | undefined;
   #confirmWithinMs = CONFIRM_MIN_MS;
+  #givenUpUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context) {
     this.#context = context;
+    context.onProxyFull?.add(() => {
+      this.#giveUp();
+    });
   }
 
   /** The stream for the next Sync, or undefined if that must be a unary call. */
@@ -62,6 +69,7 @@ export class SyncStreams {
     if (this.#context.open.isClosed) return;
     // This lets a DNS name be looked up when that is due, so the next stream has current addresses.
     this.#context.channel.client.getChannel().getConnectivityState(true);
+    if (this.#context.retries.clock.monotonicMs() < this.#givenUpUntilMs) return;
     if (stream?.isConfirmed === false) {
       if (stream.ageMs < this.#confirmWithinMs) return;
       this.#confirmWithinMs = Math.min(2 * this.#confirmWithinMs, CONFIRM_MAX_MS);
@@ -78,6 +86,21 @@ export class SyncStreams {
     }
     stream?.close();
     this.#stream = new SyncStream(this.#context);
+  }
+
+  /** Leaves the stream's share of a full proxy to logins and logouts (P-128). */
+  #giveUp(): void {
+    const { clock, randomness } = this.#context.retries;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#givenUpUntilMs) return;
+    this.#givenUpUntilMs = nowMs + LIFETIME_MIN_MS * (1 + randomness.fraction());
+    this.#stream?.close();
+    this.#stream = undefined;
+    this.#context.logger?.warn(
+      "a proxy in front of the authority seems to be full; Syncs are unary calls for some " +
+        "minutes. Raise Envoy's max_requests or nginx's worker_connections",
+      {},
+    );
   }
 }
 

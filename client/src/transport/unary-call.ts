@@ -73,6 +73,8 @@ export interface CallContext<Client extends AnyClient> {
   readonly logger?: Logger | undefined;
   /** Returns the service key that a new call would carry, if the key can change. */
   readonly serviceKey?: (() => string | undefined) | undefined;
+  /** The functions that give up a stream when a full proxy refuses any of the client's calls. */
+  readonly onProxyFull?: Set<() => void>;
 }
 
 /** Makes a unary call, and retries it if it fails with UNAVAILABLE. */
@@ -224,7 +226,7 @@ function refusedError(method: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "overloaded",
     applied: "no",
-    message: `${method} failed: the authority refused the HTTP/2 stream without processing it`,
+    message: `${method} failed: the authority or a proxy refused the HTTP/2 stream without processing it`,
     retryable: true,
   });
 }

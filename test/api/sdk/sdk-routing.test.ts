@@ -78,6 +78,21 @@ describe("the SDK keeps its connections (P-118)", () => {
     expect(paths.filter((path) => String(path).endsWith("/StreamIssuerWrites"))).toHaveLength(30);
     expect(connections).toBeLessThanOrEqual(3);
   });
+
+  it("and warns once if a proxy refuses its calls as a full nginx does (P-128)", async () => {
+    const server = createServer().on("stream", (stream) => {
+      stream.on("error", () => undefined).respond({ ":status": 500 });
+      stream.end("<html>500 Internal Server Error</html>");
+    });
+    await new Promise<void>((resolve) => deployment.use(server).listen(0, "127.0.0.1", resolve));
+    const warnings: string[] = [];
+    const logger = { info: () => undefined, warn: (line: string) => warnings.push(line) };
+    const { port } = server.address() as AddressInfo;
+    const service = deployment.sdk(`127.0.0.1:${port}`, { logger });
+
+    await expect(service.create({ subject: "ada" })).rejects.toThrow(/proxy.*worker_connections/);
+    expect(warnings).toEqual([expect.stringContaining("seems to be full")]);
+  });
 });
 
 describe("a direct connection to one address of a target (P-118)", () => {

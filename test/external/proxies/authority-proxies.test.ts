@@ -1,81 +1,21 @@
-// The SDK's item streams through real gRPC proxies with their default settings (P-120).
-
-import { once } from "node:events";
-import { writeFileSync } from "node:fs";
-import { connect } from "node:net";
-import { join } from "node:path";
+// The SDK through real gRPC proxies with their default settings (P-120).
 
 import type { Authority } from "#server/authority/create-authority.js";
-import { describe, expect, it } from "vitest";
+import { systemClock } from "@coatcheck/client";
+import { describe, expect, it, vi } from "vitest";
 
 import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { launch } from "../../kit/reverse-proxies/start-proxy.js";
+import { startGrpcProxy } from "../../kit/reverse-proxies/grpc-proxy.js";
+import { haproxy, traefik } from "../../kit/reverse-proxies/programs.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const HOST = "127.0.0.1";
 const CONCURRENCY = 32;
 /** An item takes more than 70 bytes, so this many exceed nginx's `client_max_body_size` of 1 MB. */
 const ITEMS = 16_000;
-
-const CONFIGURATIONS = {
-  nginx: (port: number, upstreams: readonly number[], locations = "") => `
-    pid nginx.pid;
-    error_log stderr;
-    events {}
-    http {
-      access_log off;
-      client_body_temp_path tmp; proxy_temp_path tmp;
-      fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
-      upstream authority { ${upstreams.map((one) => `server ${HOST}:${one};`).join(" ")} }
-      server {
-        listen ${HOST}:${port} http2;
-        ${locations}
-        location / { grpc_pass grpc://authority; }
-      }
-    }`,
-  Envoy: (port: number, upstreams: readonly number[]) => `
-    static_resources:
-      listeners:
-      - address: ${envoyAddress(port)}
-        filter_chains:
-        - filters:
-          - name: http
-            typed_config:
-              "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
-              stat_prefix: authority
-              route_config:
-                virtual_hosts:
-                - name: all
-                  domains: ["*"]
-                  routes: [{ match: { prefix: / }, route: { cluster: authority } }]
-                  retry_policy:
-                    retry_on: connect-failure
-                    host_selection_retry_max_attempts: 3
-                    retry_host_predicate:
-                    - name: previous_hosts
-                      typed_config: { "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate }
-              http_filters:
-              - name: router
-                typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router }
-      clusters:
-      - name: authority
-        circuit_breakers: { thresholds: [{ max_retries: 1024 }] }
-        load_assignment:
-          cluster_name: authority
-          endpoints:
-          - lb_endpoints: [${upstreams.map((one) => `{ endpoint: { address: ${envoyAddress(one)} } }`).join(", ")}]
-        typed_extension_protocol_options:
-          envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
-            "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
-            explicit_http_config: { http2_protocol_options: {} }`,
-};
-
-function envoyAddress(port: number): string {
-  return `{ socket_address: { address: ${HOST}, port_value: ${port} } }`;
-}
 
 async function startInstance(url: string, port = 0): Promise<Authority> {
   const authority = await deployment.startAuthority({
@@ -86,28 +26,6 @@ async function startInstance(url: string, port = 0): Promise<Authority> {
   });
   await eventually(() => authority.isReady);
   return authority;
-}
-
-/** Starts a proxy in front of the instances, and returns its address. */
-async function startProxy(
-  name: keyof typeof CONFIGURATIONS,
-  instances: readonly Authority[],
-  nginxLocations?: string,
-): Promise<string> {
-  const port = await freePort();
-  const folder = deployment.folder();
-  const file = join(folder, name === "Envoy" ? "envoy.yaml" : "nginx.conf");
-  const upstreams = instances.map((instance) => instance.port);
-  writeFileSync(file, CONFIGURATIONS[name](port, upstreams, nginxLocations));
-  const child = deployment.adopt(launch(name, file, port));
-  await eventually(async () => {
-    if (child.hasEnded) return true;
-    const socket = connect(port, HOST);
-    await once(socket, "connect");
-    return socket.destroy();
-  });
-  if (child.hasEnded) throw new Error(`${name} did not start: ${child.stderr}`);
-  return `${HOST}:${port}`;
 }
 
 /** Returns how many calls of a method the instances have completed with OK. */
@@ -121,12 +39,26 @@ async function callsOf(method: string, ...instances: readonly Authority[]): Prom
     .reduce((sum, { value }) => sum + value, 0);
 }
 
+/** Advances a clock, more slowly than real time, until the call has ended. */
+async function advanceUntil<Result>(call: Promise<Result>, clock: ManualClock): Promise<Result> {
+  const onEnd = vi.fn();
+  call.then(onEnd, onEnd);
+  await eventually(
+    () => {
+      clock.advance(2);
+      return onEnd.mock.calls.length > 0;
+    },
+    { intervalMs: 5 },
+  );
+  return await call;
+}
+
 describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
   /** Starts two instances behind the proxy, and an SDK that validates without pause. */
   async function startLoad() {
     const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
-    const service = deployment.sdk(await startProxy(name, instances), { cacheEntriesMax: 0 });
+    const service = deployment.sdk(await startGrpcProxy(name, instances), { cacheEntriesMax: 0 });
     await service.ready();
     const sessions = await Promise.all(
       Array.from({ length: CONCURRENCY }, (_, user) => service.create({ subject: `user-${user}` })),
@@ -183,7 +115,7 @@ describe.each(["nginx", "Envoy"] as const)("writes through %s", (name) => {
   it("each take effect once, past 1 MB of requests and while an instance drains", async () => {
     const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
-    const service = deployment.sdk(await startProxy(name, instances));
+    const service = deployment.sdk(await startGrpcProxy(name, instances));
     async function write(user: number): Promise<void> {
       const { session, token } = await service.create({ subject: `user-${user}` });
       for (let version = 1; version <= 12; version += 1) {
@@ -209,7 +141,7 @@ describe.each(["nginx", "Envoy"] as const)("Syncs through %s (P-128)", (name) =>
   it("stay on one stream, which is replaced when its instance restarts", async () => {
     const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
-    const address = await startProxy(name, instances);
+    const address = await startGrpcProxy(name, instances);
     const options = { maxStalenessMs: 3_000 };
     // Both forms are measured as SyncRevocations, but the proxy spreads unary calls over instances.
     const unary = deployment.use(new SteppedSdk(address, { ...options, batching: false }));
@@ -237,7 +169,9 @@ describe.each(["nginx", "Envoy"] as const)("Syncs through %s (P-128)", (name) =>
 describe("Syncs through an nginx that refuses their stream (P-128)", () => {
   it("are unary calls, and none fails", async () => {
     const instance = await startInstance((await deployment.startRedis()).url);
-    const address = await startProxy("nginx", [instance], "location ~ Syncs$ { return 403; }");
+    const address = await startGrpcProxy("nginx", [instance], {
+      locations: "location ~ Syncs$ { return 403; }",
+    });
     const sdk = await deployment.use(new SteppedSdk(address)).start();
 
     await sdk.sync(5);
@@ -250,7 +184,9 @@ describe("Syncs through an nginx that refuses their stream (P-128)", () => {
 describe("writes through an nginx that refuses the write streams (P-117)", () => {
   it.each([403, 404, 405])("are unary calls after HTTP status %i", async (code) => {
     const instance = await startInstance((await deployment.startRedis()).url);
-    const address = await startProxy("nginx", [instance], `location ~ Writes$ { return ${code}; }`);
+    const address = await startGrpcProxy("nginx", [instance], {
+      locations: `location ~ Writes$ { return ${code}; }`,
+    });
     const service = deployment.sdk(address);
 
     const { token } = await service.create({ subject: "ada" });
@@ -266,7 +202,7 @@ describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
     const redis = await deployment.startRedis();
     const path = await deployment.startProxy(redis);
     const cutOffInstance = await startInstance(`redis://${HOST}:${path.port}`);
-    const address = await startProxy(name, [cutOffInstance, await startInstance(redis.url)]);
+    const address = await startGrpcProxy(name, [cutOffInstance, await startInstance(redis.url)]);
     await path.close();
     await eventually(() => !cutOffInstance.isReady);
 
@@ -279,5 +215,101 @@ describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
         await service.revoke({ token });
       }
     }
+  });
+});
+
+describe.each([
+  ["Envoy", true],
+  ["Caddy", true],
+  ["Traefik", traefik() !== undefined],
+  ["HAProxy", haproxy() !== undefined],
+] as const)("an SDK behind %s (P-86)", (name, isInstalled) => {
+  it.runIf(isInstalled)("is served while one of two instances has stopped", async () => {
+    const instance = await deployment.startAuthority();
+    // To the proxy, each path is an instance that can stop without a drain.
+    const paths = [await deployment.startProxy(instance), await deployment.startProxy(instance)];
+    const address = await startGrpcProxy(name, paths, { defaults: "option redispatch 1" });
+    // Time stands still, so that a stall of the machine does not look like a total outage.
+    const options = { clock: { ...systemClock, monotonicMs: () => 0 }, cacheEntriesMax: 0 };
+    const services = [true, false].map((batching) =>
+      deployment.sdk(address, { ...options, batching }),
+    );
+    for (const service of services) await service.create({ subject: "ada" });
+
+    await paths[0]?.close();
+
+    for (const [at, service] of [...services, ...services].entries()) {
+      const logins = Array.from({ length: 8 }, async (_, user) => {
+        const { token } = await service.create({ subject: `user-${at}-${user}` });
+        expect(await service.validate(token)).toMatchObject({ kind: "valid" });
+        expect(await service.revoke({ token })).toMatchObject({ found: true });
+      });
+      await Promise.all(logins);
+    }
+  });
+});
+
+describe("a write through Traefik (P-113)", () => {
+  it.runIf(traefik() !== undefined)(
+    "is retried if its instance stops before the result",
+    async () => {
+      const path = await deployment.startProxy(await deployment.startAuthority());
+      const clock = new ManualClock(Date.now() + 600_000);
+      const startMs = clock.monotonicMs();
+      const service = deployment.sdk(await startGrpcProxy("Traefik", [path]), { clock });
+      await service.create({ subject: "ada" });
+      path.stall("client-to-server");
+      const { faultCount } = path;
+      const created = service.create({ subject: "grace" });
+      await eventually(() => path.faultCount > faultCount);
+
+      path.resetAll();
+      path.heal();
+
+      expect(await advanceUntil(created, clock)).toMatchObject({ session: { subject: "grace" } });
+      // At the age of 4 s, the end of the stream would reveal the failure too.
+      expect(clock.monotonicMs() - startMs).toBeLessThan(4_000);
+    },
+  );
+});
+
+describe("a proxy that permanent streams have filled (P-128)", () => {
+  const REVOCATIONS = `{ safe_regex: { regex: "/coatcheck.v1.SessionService/(Stream)?Revoke.*" } }`;
+
+  // nginx counts its listener, and both sides of the connections of the two streams.
+  it.each([
+    ["Envoy", 2],
+    ["nginx", 5],
+  ] as const)(
+    "serves a logout, because the SDK gives up its Sync stream: %s",
+    async (name, limit) => {
+      const metricsListen = { host: HOST, port: 0 };
+      const instance = await deployment.startAuthority({ maxStalenessMs: 3_000, metricsListen });
+      const { token } = await instance.api.create();
+      const logger = { info: vi.fn(), warn: vi.fn() };
+      const sdk = deployment.use(
+        new SteppedSdk(await startGrpcProxy(name, [instance], { limit }), { logger }),
+      );
+      await sdk.start();
+      await eventually(async () => (await callsOf("StreamSyncs", instance)) > 0);
+
+      expect(await advanceUntil(sdk.client.revoke({ token }), sdk.clock)).toMatchObject({
+        found: true,
+      });
+      expect(logger.warn).toHaveBeenCalledWith(expect.stringContaining("seems to be full"), {});
+    },
+  );
+
+  it("is named in the error, and serves logouts from an Envoy cluster of their own", async () => {
+    const instance = await deployment.startAuthority();
+    const { token } = await instance.api.create();
+    const address = await startGrpcProxy("Envoy", [instance], { limit: 1, separate: REVOCATIONS });
+    const watcher = deployment.sdk(address, { batching: false });
+    watcher.ready().catch(() => undefined);
+    await eventually(() => watcher.status().isStreaming);
+    const service = deployment.sdk(address);
+
+    await expect(service.create({ subject: "ada" })).rejects.toThrow(/Envoy.*max_requests/);
+    expect(await service.revoke({ token })).toMatchObject({ found: true });
   });
 });

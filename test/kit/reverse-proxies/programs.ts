@@ -50,6 +50,11 @@ export function traefik(): string | undefined {
   return onPath("traefik") ?? fromCondaForge("traefik", "3.7.1");
 }
 
+/** Returns undefined if it is not installed: apt install haproxy. */
+export function haproxy(): string | undefined {
+  return onPath("haproxy");
+}
+
 function buildCaddy(): string {
   if (onPath("go") === undefined)
     throw new Error("This needs caddy, or micromamba or go to get it");

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { type Child, ROOT, startProcess } from "../process/child.js";
 import { freePort } from "../process/free-port.js";
 import { eventually } from "../time/eventually.js";
-import { caddy, envoy, nginx, traefik } from "./programs.js";
+import { caddy, envoy, haproxy, nginx, traefik } from "./programs.js";
 
 export const PROXIES = ["nginx", "Caddy", "Envoy"] as const;
 export type ProxyName = (typeof PROXIES)[number] | "Traefik";
@@ -22,7 +22,7 @@ export interface Ports {
   readonly service: number;
 }
 
-const FILES = {
+export const FILES = {
   nginx: "nginx.conf",
   Caddy: "Caddyfile",
   Envoy: "envoy.yaml",
@@ -59,7 +59,7 @@ export async function startProxy(
 }
 
 /** Runs a proxy as one process with one worker. */
-export function launch(name: ProxyName, file: string, port: number): Child {
+export function launch(name: ProxyName | "HAProxy", file: string, port: number): Child {
   const folder = dirname(file);
   switch (name) {
     case "nginx":
@@ -81,6 +81,8 @@ export function launch(name: ProxyName, file: string, port: number): Child {
         `--providers.file.filename=${file}`,
         "--global.checknewversion=false",
       ]);
+    case "HAProxy":
+      return startProcess(haproxy() ?? "haproxy", ["-db", "-f", file]);
     case "Envoy":
       return startProcess(envoy(), [
         "-c",

@@ -32,7 +32,7 @@ function requestIdsOf(call: FakeValidationCall): (string | undefined)[] {
 function start() {
   const clock = new ManualClock();
   const channel = new FakeValidationChannel();
-  const context = channel.context(clock);
+  const context = { ...channel.context(clock), onProxyFull: new Set<() => void>() };
   const send = writeStream(context, "StreamRevokerWrites", true);
   async function advance(ms = 0): Promise<void> {
     await clock.advanceAsync(ms);
@@ -168,6 +168,48 @@ describe("a write stream (P-115)", () => {
     await advance(100);
 
     expect([await result, channel.last.state]).toEqual(["done", "half-closed"]);
+  });
+
+  it("gets empty messages while a result is overdue, so that a proxy reports a failure (P-113)", async () => {
+    const { channel, advance, write, respond } = start();
+    void write("a");
+    await advance();
+    respond(channel.last, []);
+
+    await advance(399);
+    expect(channel.last.encodedMessages).toHaveLength(1);
+    await advance(1);
+    expect(channel.last.encodedMessages.slice(1)).toEqual([Buffer.alloc(0)]);
+  });
+
+  it("is given up for a full proxy only while it is idle (P-128)", async () => {
+    const { channel, context, advance, write, respond } = start();
+    function refuseAnotherCall(): string {
+      for (const giveUp of context.onProxyFull) giveUp();
+      return channel.last.state;
+    }
+    void write("a");
+    await advance();
+
+    expect(refuseAnotherCall()).toBe("open");
+    respond(channel.last, [1]);
+    expect(refuseAnotherCall()).toBe("half-closed");
+  });
+
+  it("is replaced outside the retry budget if a proxy loses its instance (P-86)", async () => {
+    const { channel, context, advance, write, respond } = start();
+    while (context.retries.budget.spend());
+    const result = write("a");
+    await advance();
+
+    for (let streams = 0; streams < 4; streams += 1) {
+      respond(channel.last, []);
+      channel.last.fail(status.INTERNAL, "Received RST_STREAM with code 2 (Internal server error)");
+      await advance(10);
+    }
+    respond(channel.last, [1]);
+
+    expect(await result).toBe("done");
   });
 
   it("is not replaced without limit while large writes await their results", async () => {

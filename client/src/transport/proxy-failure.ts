@@ -1,0 +1,97 @@
+/**
+ * Recognizes the failures that a gRPC proxy causes (P-86, P-128). The authority's own errors never
+ * have these messages, which are those of Envoy and of grpc-js.
+ */
+import { InterceptingCall, type Interceptor } from "@grpc/grpc-js";
+
+import { SessionAuthorityError } from "../base/errors.js";
+
+/** `full`: the proxy is at a limit. `instance-lost`: the instance that it chose is gone. */
+type ProxyFault = "full" | "instance-lost";
+
+interface Symptom {
+  readonly details: RegExp;
+  readonly fault: ProxyFault;
+  readonly cause: string;
+}
+
+/** HTTP 429 and 503 are not listed, because a proxy's rate limit responds with them. */
+const SYMPTOMS: readonly Symptom[] = [
+  {
+    details: /^upstream connect error .* reason: overflow/,
+    fault: "full",
+    cause:
+      "an Envoy proxy in front of the authority refused the call; raise its circuit breakers, " +
+      "such as max_requests",
+  },
+  {
+    details: /^Received HTTP status code 500$/,
+    fault: "full",
+    cause:
+      "a proxy in front of the authority responded with HTTP status 500; nginx does that if " +
+      "worker_connections is too low",
+  },
+  {
+    details:
+      /^upstream connect error .* reason: (remote )?connection|^Received HTTP status code 502$/,
+    fault: "instance-lost",
+    cause: "a proxy could not reach the authority instance that it chose",
+  },
+  {
+    details: /^Received RST_STREAM with code [02] \(|^Call cancelled$/,
+    fault: "instance-lost",
+    cause: "the peer reset the call, as a proxy does if it loses an authority instance",
+  },
+];
+
+/** The proxy may have forwarded the call, even before it refused its own retry of it. */
+class ProxyError extends SessionAuthorityError {
+  readonly #fault: ProxyFault;
+
+  constructor(method: string, { fault, cause }: Symptom) {
+    super({
+      reason: "unreachable",
+      applied: "unknown",
+      message: `${method} failed: ${cause}`,
+      retryable: true,
+      connectionFailure: "connection-lost",
+    });
+    this.#fault = fault;
+  }
+
+  static faultOf(error: SessionAuthorityError): ProxyFault | undefined {
+    return #fault in error ? error.#fault : undefined;
+  }
+}
+
+function symptomOf(details: string): Symptom | undefined {
+  return SYMPTOMS.find((symptom) => symptom.details.test(details));
+}
+
+/** Returns the error for the details of a status, or undefined if no proxy has caused it. */
+export function fromProxyFailure(
+  method: string,
+  details: string,
+): SessionAuthorityError | undefined {
+  const symptom = symptomOf(details);
+  return symptom && new ProxyError(method, symptom);
+}
+
+export function proxyFaultOf(error: SessionAuthorityError): ProxyFault | undefined {
+  return ProxyError.faultOf(error);
+}
+
+/** Calls the listeners whenever a full proxy refuses a call or a stream of a channel. */
+export function reportFullProxy(listeners: ReadonlySet<() => void>): Interceptor {
+  return (callOptions, nextCall) =>
+    new InterceptingCall(nextCall(callOptions), {
+      start: (metadata, _listener, next) => {
+        next(metadata, {
+          onReceiveStatus: (status, forward) => {
+            if (symptomOf(status.details)?.fault === "full") for (const each of listeners) each();
+            forward(status);
+          },
+        });
+      },
+    });
+}

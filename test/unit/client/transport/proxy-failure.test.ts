@@ -1,0 +1,118 @@
+import type { SessionAuthorityError } from "#client/base/errors.js";
+import { withRetries } from "#client/transport/retry.js";
+import { fromServiceError } from "#client/transport/service-error.js";
+import { SyncStreams } from "#client/transport/sync-stream.js";
+import type { CallContext } from "#client/transport/unary-call.js";
+import type { RevocationServiceClient } from "@coatcheck/proto";
+import { Metadata, status } from "@grpc/grpc-js";
+import { describe, expect, it, vi } from "vitest";
+
+import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { createHarness } from "../support/client-harness.js";
+import { FakeValidationChannel } from "../support/fake-validation-streams.js";
+
+const ENVOY = "upstream connect error or disconnect/reset before headers. reset reason:";
+const OVERFLOW = `${ENVOY} overflow`;
+const BAD_GATEWAY = "Received HTTP status code 502";
+
+function failure(details: string, code = status.UNAVAILABLE): SessionAuthorityError {
+  return fromServiceError(
+    "M",
+    Object.assign(new Error(), { code, details, metadata: new Metadata() }),
+  );
+}
+
+describe("a proxy's failure", () => {
+  it.each([
+    [OVERFLOW, status.UNAVAILABLE, /Envoy.*max_requests/],
+    ["Received HTTP status code 500", status.UNKNOWN, /proxy.*worker_connections/],
+    [`${ENVOY} remote connection failure`, status.UNAVAILABLE, /proxy.*instance that it chose/],
+    [BAD_GATEWAY, status.UNAVAILABLE, /proxy.*instance that it chose/],
+    ["Received RST_STREAM with code 0 (Call ended without gRPC status)", status.INTERNAL, /proxy/],
+    ["Call cancelled", status.CANCELLED, /proxy/],
+  ])("names the proxy, and is retried: %s", (details, code, message) => {
+    const error = failure(details, code);
+
+    expect(error).toMatchObject({ reason: "unreachable", applied: "unknown", retryable: true });
+    expect(error.message).toMatch(message);
+  });
+});
+
+describe("a call whose retry budget is spent (P-86)", () => {
+  function start() {
+    const clock = new ManualClock();
+    const { retries } = new FakeValidationChannel().context(clock);
+    while (retries.budget.spend());
+    /** Lets every attempt fail, and returns their times. It takes one second. */
+    async function attemptsAfter(details: string): Promise<number[]> {
+      const startMs = clock.monotonicMs();
+      const times: number[] = [];
+      withRetries(retries, 1_000, () => {
+        times.push(clock.monotonicMs() - startMs);
+        return Promise.reject(failure(details));
+      }).catch(() => undefined);
+      await clock.advanceAsync(1_000);
+      return times;
+    }
+    return { clock, retries, attemptsAfter };
+  }
+
+  it("has 20 attempts if a proxy loses an instance, but not in a total outage", async () => {
+    const { clock, retries, attemptsAfter } = start();
+
+    expect(await attemptsAfter(BAD_GATEWAY)).toHaveLength(20);
+    expect(await attemptsAfter(BAD_GATEWAY)).toHaveLength(1);
+    retries.budget.credit();
+    expect(await attemptsAfter(BAD_GATEWAY)).toHaveLength(20);
+    clock.advance(5_000);
+    expect(await attemptsAfter(BAD_GATEWAY)).toHaveLength(20);
+  });
+
+  it("has three attempts at a full proxy, with time for a stream to end in between", async () => {
+    expect(await start().attemptsAfter(OVERFLOW)).toEqual([0, 60, 180]);
+  });
+
+  it.each([
+    "Received HTTP status code 429",
+    "Received HTTP status code 503",
+    `${ENVOY} remote refused stream reset`,
+  ])("is not retried after a rate limit or backpressure: %s", async (details) => {
+    expect(await start().attemptsAfter(details)).toHaveLength(1);
+  });
+});
+
+describe("after a full proxy has refused a call (P-128)", () => {
+  it("the Sync stream is given up for some minutes, with one warning", () => {
+    const clock = new ManualClock();
+    const channel = new FakeValidationChannel();
+    Object.assign(channel.client, { getChannel: () => ({ getConnectivityState: vi.fn() }) });
+    const logger = { info: vi.fn(), warn: vi.fn() };
+    const context = { ...channel.context(clock), logger, onProxyFull: new Set<() => void>() };
+    const streams = new SyncStreams(context as unknown as CallContext<RevocationServiceClient>);
+    streams.maintain();
+    channel.last.respond();
+
+    for (const giveUp of [...context.onProxyFull, ...context.onProxyFull]) giveUp();
+
+    expect([channel.last.state, streams.ready]).toEqual(["half-closed", undefined]);
+    expect(logger.warn).toHaveBeenCalledOnce();
+    clock.advance(269_999);
+    streams.maintain();
+    expect(channel.calls).toHaveLength(1);
+    clock.advance(1);
+    streams.maintain();
+    expect(channel.calls).toHaveLength(2);
+  });
+
+  it("a refused watch stream leaves the free places to other calls for a while", async () => {
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
+
+    transport.lastStream.listener.onEnd(failure(OVERFLOW));
+
+    await clock.advanceAsync(15_000);
+    expect(transport.streams).toHaveLength(1);
+    await clock.advanceAsync(15_000);
+    expect(transport.streams).toHaveLength(2);
+  });
+});
