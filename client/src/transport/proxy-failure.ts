@@ -44,25 +44,8 @@ const SYMPTOMS: readonly Symptom[] = [
   },
 ];
 
-/** The proxy may have forwarded the call, even before it refused its own retry of it. */
-class ProxyError extends SessionAuthorityError {
-  readonly #fault: ProxyFault;
-
-  constructor(method: string, { fault, cause }: Symptom) {
-    super({
-      reason: "unreachable",
-      applied: "unknown",
-      message: `${method} failed: ${cause}`,
-      retryable: true,
-      connectionFailure: "connection-lost",
-    });
-    this.#fault = fault;
-  }
-
-  static faultOf(error: SessionAuthorityError): ProxyFault | undefined {
-    return #fault in error ? error.#fault : undefined;
-  }
-}
+/** The fault is not a member of the error, whose type is public. */
+const faults = new WeakMap<SessionAuthorityError, ProxyFault>();
 
 function symptomOf(details: string): Symptom | undefined {
   return SYMPTOMS.find((symptom) => symptom.details.test(details));
@@ -74,11 +57,21 @@ export function fromProxyFailure(
   details: string,
 ): SessionAuthorityError | undefined {
   const symptom = symptomOf(details);
-  return symptom && new ProxyError(method, symptom);
+  if (symptom === undefined) return undefined;
+  const error = new SessionAuthorityError({
+    reason: "unreachable",
+    // A proxy may have forwarded the call before it refused its own retry of it.
+    applied: "unknown",
+    message: `${method} failed: ${symptom.cause}`,
+    retryable: true,
+    connectionFailure: "connection-lost",
+  });
+  faults.set(error, symptom.fault);
+  return error;
 }
 
 export function proxyFaultOf(error: SessionAuthorityError): ProxyFault | undefined {
-  return ProxyError.faultOf(error);
+  return faults.get(error);
 }
 
 /** Calls the listeners whenever a full proxy refuses a call or a stream of a channel. */
