@@ -10,8 +10,6 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 
-const RECONNECTING = /was paused/;
-
 /** Returns a function that moves a system clock forward, until the test ends. */
 function shift(clock: { now(): number }): (ms: number) => void {
   const now = clock.now.bind(clock);
@@ -33,7 +31,7 @@ async function start(options: Partial<SessionClientOptions> = {}, maxStalenessMs
   await eventually(() => service.status().isStreaming);
   const { token } = await service.create({ subject: "ada" });
   function reconnects(): number {
-    return logger.info.mock.calls.filter(([message]) => RECONNECTING.test(message)).length;
+    return logger.info.mock.calls.filter(([message]) => message.includes("was paused")).length;
   }
   return { firewall, logger, service, token, reconnects };
 }

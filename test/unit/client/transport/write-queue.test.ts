@@ -172,7 +172,7 @@ describe("a write stream (P-115)", () => {
 
   it("gets empty messages while a result is overdue, so that a proxy reports a failure (P-113)", async () => {
     const { channel, advance, write, respond } = start();
-    void write("a");
+    const result = write("a");
     await advance();
     respond(channel.last, []);
 
@@ -180,6 +180,8 @@ describe("a write stream (P-115)", () => {
     expect(channel.last.encodedMessages).toHaveLength(1);
     await advance(1);
     expect(channel.last.encodedMessages.slice(1)).toEqual([Buffer.alloc(0)]);
+    respond(channel.last, [1]);
+    expect(await result).toBe("done");
   });
 
   it("is given up for a full proxy only while it is idle (P-128)", async () => {
@@ -188,12 +190,12 @@ describe("a write stream (P-115)", () => {
       for (const giveUp of context.onProxyFull) giveUp();
       return channel.last.state;
     }
-    void write("a");
+    const result = write("a");
     await advance();
 
     expect(refuseAnotherCall()).toBe("open");
     respond(channel.last, [1]);
-    expect(refuseAnotherCall()).toBe("half-closed");
+    expect([refuseAnotherCall(), await result]).toEqual(["half-closed", "done"]);
   });
 
   it("is replaced outside the retry budget if a proxy loses its instance (P-86)", async () => {
