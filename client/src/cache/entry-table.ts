@@ -31,6 +31,8 @@ export interface CacheEntry {
   readonly leaseDurationMs: number;
   /** Set if a failed call may have changed the session. Only an adapter's stale result uses it. */
   readonly isInDoubt?: true;
+  /** Set if a discarded response has rejected the token. No adapter then gets a stale result. */
+  isContradicted?: true;
   /** The wall-clock time of the last cache hit; -Infinity if there was none. */
   lastHitWallMs: number;
   /**

@@ -82,6 +82,8 @@ export class ValidationCache {
   #lastContactAt: Instant | undefined;
   /** Undefined until `prepareForOutages`. */
   #leaseHistory: LeaseHistory | undefined;
+  /** True if the latest Sync, stream opening or valid response granted no lease. */
+  #isCachingStopped = false;
 
   constructor(limits: CacheLimits) {
     this.#limits = limits;
@@ -195,6 +197,7 @@ export class ValidationCache {
     const entry = this.#entryOf(token, now);
     const history = token.ridesOutage === true ? this.#leaseHistory : undefined;
     if (entry === undefined || (entry.isInDoubt && history === undefined)) return undefined;
+    if (history !== undefined && (this.#isCachingStopped || entry.isContradicted)) return undefined;
     const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
     if (minRevision !== undefined && !meetsMinRevision(entry, partitionState, minRevision))
@@ -300,8 +303,13 @@ export class ValidationCache {
   ): FillRefusal | undefined {
     const { digest, reply } = response;
     const verdict = this.checkResponse(request, reply, now);
+    const entry = this.#entries.get(request.sessionId);
+    if (reply.outcome === "valid") this.#isCachingStopped = reply.maxStalenessMs <= 0;
+    // An old primary may not know the session, but its other rejections are true.
+    const isRejection = reply.outcome !== "valid" && reply.outcome !== "not-found";
+    if (isRejection && this.#leaseHistory && entry?.digest === digest) entry.isContradicted = true;
     if (verdict.kind === "deny") {
-      if (this.#entries.get(request.sessionId)?.digest === digest) this.drop(request.sessionId);
+      if (entry?.digest === digest) this.drop(request.sessionId);
       this.#deniedTokens.record(digest, reply.asOf, request.sendSequence);
     }
     if (verdict.kind !== "accept") return undefined;
@@ -331,6 +339,7 @@ export class ValidationCache {
 
   /** Applies a message of the stream, which arrived at `now`. It renews no lease. */
   applyMessage(message: WatchMessage, now: Instant): LogChanges {
+    if (message.kind === "opened") this.#isCachingStopped = message.maxStalenessMs <= 0;
     this.#lastContactAt = now;
     return this.#logFollower.applyMessage(message);
   }
@@ -345,6 +354,7 @@ export class ValidationCache {
     this.#lastContactAt = now;
     const leaseDurationMs = this.#leaseDurationMs(reply.maxStalenessMs);
     const result = this.#logFollower.applySync(request, reply, { leaseDurationMs, now });
+    this.#isCachingStopped = reply.maxStalenessMs <= 0;
     this.#leaseHistory?.record(this.partitions);
     return result;
   }

@@ -213,7 +213,9 @@ export class SessionTracker implements Operations {
           finish();
         },
         (error: unknown) => {
-          this.#failure = { error, isReported: done !== undefined };
+          // Callbacks often ignore their error, and without the option the request got a 503.
+          const isReported = done !== undefined && this.#state.validation.kind !== "stale";
+          this.#failure = { error, isReported };
           if (done === undefined && this.#state.hasResponded) {
             this.#options.logger?.warn("could not change a session after the response", {
               error: errorClassOf(error),

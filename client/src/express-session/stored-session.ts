@@ -83,7 +83,13 @@ export class StoredSession {
 
   /** True if the authority already has this draft. */
   has(draft: Draft): boolean {
-    return isSameDraft(draft, this.#saved);
+    const saved = this.#saved;
+    if (this.#state.validation.kind !== "stale") return isSameDraft(draft, saved);
+    // connect-flash adds an empty object while it reads, which must not fail the page.
+    const values = [...draft.values].filter(
+      ([key, text]) => text !== "{}" || saved?.values.has(key) === true,
+    );
+    return isSameDraft({ ...draft, values: new Map(values) }, saved);
   }
 
   /** Reads the session again, bypassing the cache. */

@@ -196,7 +196,8 @@ export class Mutations {
     const reply = await this.#calls.invalidateIfUncertain(pendingReply, {
       kind: "uncertain",
       sessionId,
-      keepsAccess: true,
+      // A removal may be a logout or a demotion.
+      keepsAccess: (options.remove ?? []).length === 0,
     });
     const { session, revision, idleTimeoutMs, validation } = reply;
     // Cache first, because the completed update would then disqualify its own validation (P-65).

@@ -101,11 +101,6 @@ export class CacheSynchronizer {
     return this.#boundMs;
   }
 
-  /** True if the authority's last word was that incident mode has stopped caching. */
-  get isCachingStopped(): boolean {
-    return this.#isCachingStopped;
-  }
-
   get isStreaming(): boolean {
     return this.#stream.isOpen;
   }

@@ -188,7 +188,7 @@ export class Validator {
     const elapsedMs = ageMs(lookup.entry.sentAt, now);
     // Near the idle deadline a background touch could arrive too late, so ask the authority
     // directly.
-    if (input.touch && this.#isNearIdleExpiry(snapshot, elapsedMs)) return undefined;
+    if (input.touch && this.#isNearIdleExpiry(snapshot, elapsedMs, input)) return undefined;
     counters.hits += 1;
     if (isOtherTenant(input, snapshot.session.tenantId))
       return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
@@ -382,7 +382,7 @@ export class Validator {
     if (lookup.kind !== "hit" || input.skipsCache) return false;
     return (
       !input.touch ||
-      !this.#isNearIdleExpiry(lookup.entry.snapshot, ageMs(lookup.entry.sentAt, now))
+      !this.#isNearIdleExpiry(lookup.entry.snapshot, ageMs(lookup.entry.sentAt, now), input)
     );
   }
 
@@ -443,7 +443,6 @@ export class Validator {
 
   #fromStaleEntry(input: ValidationInput): ValidationResult | undefined {
     const { cache, counters, touchReporter, synchronizer } = this.#context;
-    if (input.ridesOutage && synchronizer.isCachingStopped) return undefined;
     const now = instantOf(this.#clock);
     const staleHit = cache.lookupStale(input, now);
     if (staleHit === undefined) return undefined;
@@ -469,9 +468,18 @@ export class Validator {
     return { validation: { kind: "invalid", outcome } };
   }
 
-  #isNearIdleExpiry(snapshot: SessionSnapshot, elapsedMs: number): boolean {
+  #isNearIdleExpiry(
+    snapshot: SessionSnapshot,
+    elapsedMs: number,
+    input?: ValidationInput,
+  ): boolean {
     if (snapshot.session.idleExpiresAtMs === undefined) return false;
-    return snapshot.validForMs - elapsedMs <= 2 * this.#context.options.touchFlushMs;
+    // An adapter refetches early, so that an active user's entry lasts through an outage.
+    const outageMs =
+      input?.ridesOutage === true ? Math.min(input.staleMaxMs, snapshot.validForMs / 2) : 0;
+    return (
+      snapshot.validForMs - elapsedMs <= Math.max(outageMs, 2 * this.#context.options.touchFlushMs)
+    );
   }
 }
 

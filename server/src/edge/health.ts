@@ -17,7 +17,7 @@ const OUTAGE_MIN_MS = 3_000;
  * mode has stopped caching, and for most sessions while one shard of a Redis Cluster is down.
  *
  * The edge stays ready while a rule accepts stale sessions, or an outage would take every edge out
- * of service. An authority that refuses the edge gives no stale results.
+ * of service. That does not apply if the authority refuses the edge.
  */
 export function authorityProblem(
   status: ClientStatus,
@@ -25,7 +25,7 @@ export function authorityProblem(
 ): string | undefined {
   const { syncAgeMs = Infinity, maxStalenessMs, lastFailure } = status;
   if (syncAgeMs <= Math.max(maxStalenessMs, OUTAGE_MIN_MS)) return undefined;
-  const isRefused = lastFailure?.cause.startsWith("caller-") === true;
+  const isRefused = /^(?:caller-|client-certificate-)/.test(lastFailure?.cause ?? "");
   const acceptsStale = [...rules.values()].some((rule) => syncAgeMs <= rule.maxStaleOnErrorMs);
   if (acceptsStale && !isRefused) return undefined;
   // The cause is one of the SDK's fixed codes, and never text from the peer.

@@ -17,6 +17,13 @@ async function start() {
       request.session.touch();
       request.session.save(() => response.send(request.coatcheck.validation.kind));
     });
+    app.get("/flash", (request, response) => {
+      Object.assign(request.session, { flash: {} });
+      response.send("read");
+    });
+    app.get("/careless/:method", (request, response) => {
+      request.session[request.params.method as "destroy" | "regenerate"](() => response.send("ok"));
+    });
     app.get("/late/:method", (request, _response, next) => {
       end();
       request.session[request.params.method as "destroy" | "regenerate"](next);
@@ -41,18 +48,23 @@ describe("a stale req.session (S-22)", () => {
     expect(response.headers.getSetCookie()).toEqual([]);
     expect(sessions.status().counters.misses - before).toBe(1);
     expect(await visitor.read("/touch")).toBe("200 stale");
+    expect(await visitor.read("/flash")).toBe("200 read");
   });
 
-  it.for(["/set?cart=coat", "/logout", "/late/destroy", "/late/regenerate"])(
-    "responds to %s with 503, and changes nothing",
-    async (path) => {
-      const { visitor, end } = await start();
+  it.for([
+    "/set?cart=coat",
+    "/logout",
+    "/late/destroy",
+    "/late/regenerate",
+    "/careless/destroy",
+    "/careless/regenerate",
+  ])("responds to %s with 503, and changes nothing", async (path) => {
+    const { visitor, end } = await start();
 
-      const response = await visitor.send(path);
+    const response = await visitor.send(path);
 
-      expect([response.status, response.headers.getSetCookie()]).toEqual([503, []]);
-      end();
-      expect(await visitor.open()).toMatchObject({ user: { id: 7 }, cart: "hat" });
-    },
-  );
+    expect([response.status, response.headers.getSetCookie()]).toEqual([503, []]);
+    end();
+    expect(await visitor.open()).toMatchObject({ user: { id: 7 }, cart: "hat" });
+  });
 });

@@ -65,6 +65,52 @@ describe("an adapter's stale result (S-22)", () => {
     expect(await kindsOnFailure(harness)).toEqual(["unavailable", "stale"]);
   });
 
+  it("is refused once a validation has shown that caching is stopped", async () => {
+    await using harness = await start();
+    harness.transport.syncAt = undefined;
+    await harness.clock.advanceAsync(2 * L_MS);
+
+    const result = harness.validate(ADAPTER);
+    await harness.respond({ ...validReply(), maxStalenessMs: 0, cacheable: false });
+    await result;
+
+    expect(await kindsOnFailure(harness)).toEqual(["unavailable", "stale"]);
+  });
+
+  it.for([
+    ["revoked", "unavailable"],
+    ["not-found", "stale"],
+  ] as const)("after an old primary's response %s is %s", async ([outcome, kind]) => {
+    await using harness = await start();
+    await openGeneration(harness, 2);
+    await harness.clock.advanceAsync(L_MS);
+
+    const result = harness.validate(ADAPTER);
+    for (let count = 0; count < 3; count += 1) await harness.respond({ ...validReply(), outcome });
+
+    expect((await result).kind).toBe(kind);
+  });
+
+  it("comes from an entry that was fetched again before its idle deadline", async () => {
+    await using harness = await createHarness();
+    const reply = validReply({ validForMs: 100_000 });
+    const session = reply.session && { ...reply.session, idleExpiresAtMs: Date.now() + 100_000 };
+    async function fetchSession(): Promise<object> {
+      const result = harness.validate(ADAPTER);
+      await harness.respond({ ...reply, session });
+      return await result;
+    }
+    await fetchSession();
+    await harness.clock.advanceAsync(75_000);
+    expect(await harness.validate()).toMatchObject({ source: "cache" });
+    expect(await fetchSession()).toMatchObject({ source: "authority" });
+
+    harness.transport.syncAt = undefined;
+    await harness.clock.advanceAsync(28_000);
+
+    expect(await kindsOnFailure(harness)).toEqual(["stale", "stale"]);
+  });
+
   it("replaces responses that are all unusable", async () => {
     await using harness = await start();
     await openGeneration(harness, 2);
@@ -81,6 +127,7 @@ describe("an adapter's stale result (S-22)", () => {
 
   it.for<[string, string, (client: Harness["client"]) => Promise<unknown>]>([
     ["an update", "stale", (client) => client.update(SESSION_ID, { set: { cart: "hat" } })],
+    ["a removal", "unavailable", (client) => client.update(SESSION_ID, { remove: ["role"] })],
     ["a periodic rotation", "stale", (client) => client.rotate(TOKEN, { trigger: "periodic" })],
     ["a step-up", "unavailable", (client) => client.rotate(TOKEN, { trigger: "privilege-change" })],
     ["a logout", "unavailable", (client) => client.revoke({ token: TOKEN })],
