@@ -21,6 +21,11 @@ const LATE_MS = 250;
 /** Fake timers neither see nor stop the heartbeat. */
 const CLOCK = backgroundClock(realClock);
 
+/** The fake timers of Jest and Vitest move the clocks without a pause. */
+function isDateFaked(): boolean {
+  return "clock" in Date;
+}
+
 /** Calls `onPause` once after each long pause. It starts with the first `check`. */
 export class PauseDetector {
   readonly #onPause: (pausedMs: number) => void;
@@ -35,8 +40,8 @@ export class PauseDetector {
 
   check(): void {
     if (!this.#isOn) return;
-    const now = instantOf(CLOCK);
-    const pausedMs = elapsedMs(this.#runningAt ?? now, now);
+    const now = isDateFaked() ? undefined : instantOf(CLOCK);
+    const pausedMs = now === undefined ? 0 : elapsedMs(this.#runningAt ?? now, now);
     this.#runningAt = now;
     this.#heartbeat ??= CLOCK.setTimer(HEARTBEAT_MS, () => {
       this.#heartbeat = undefined;
@@ -62,7 +67,8 @@ export class PauseDetector {
     try {
       return await call();
     } catch (error) {
-      if (!this.#isOn || elapsedMs(startedAt, instantOf(CLOCK)) < deadlineMs + LATE_MS) throw error;
+      const isLate = elapsedMs(startedAt, instantOf(CLOCK)) >= deadlineMs + LATE_MS;
+      if (!this.#isOn || !isLate || isDateFaked()) throw error;
       this.check();
       return await call();
     }

@@ -8,6 +8,9 @@ const ATTEMPTS_MAX = 3;
 const MIXED_ATTEMPTS_MAX = 20;
 const TOKENS_MAX = 10;
 const TOKENS_PER_SUCCESS = 0.1;
+/** The retries of a proxy's failures have their own allowance, in case they mean overload. */
+const PROXY_RETRIES_MAX = 1_000;
+const PROXY_RETRIES_PER_SUCCESS = 3;
 const BACKOFF_STEP_MS = 20;
 /** The time in which the streams that a client gives up leave a full proxy, in ms. */
 const FULL_PROXY_STEP_MS = 50;
@@ -27,6 +30,7 @@ const MOVE_WAIT_MAX_MS = 2_000;
  */
 export class RetryBudget {
   #tokens = TOKENS_MAX;
+  #proxyRetries = PROXY_RETRIES_MAX;
   #outageSinceMs = 0;
   /** When a proxy last failed to reach an instance, if no call has succeeded since. */
   #instanceLostAtMs = Number.NEGATIVE_INFINITY;
@@ -34,6 +38,10 @@ export class RetryBudget {
   /** Records that a call succeeded. */
   credit(): void {
     this.#tokens = Math.min(TOKENS_MAX, this.#tokens + TOKENS_PER_SUCCESS);
+    this.#proxyRetries = Math.min(
+      PROXY_RETRIES_MAX,
+      this.#proxyRetries + PROXY_RETRIES_PER_SUCCESS,
+    );
     this.#instanceLostAtMs = Number.NEGATIVE_INFINITY;
   }
 
@@ -42,6 +50,12 @@ export class RetryBudget {
     if (nowMs - this.#instanceLostAtMs >= OUTAGE_GAP_MS) this.#outageSinceMs = nowMs;
     this.#instanceLostAtMs = nowMs;
     return nowMs - this.#outageSinceMs < PARTIAL_OUTAGE_MS;
+  }
+
+  /** Records a failure of a proxy. Returns true if its retry is exempt from the budget. */
+  spendProxyRetry(): boolean {
+    this.#proxyRetries = Math.max(0, this.#proxyRetries - 1);
+    return this.#proxyRetries > 0;
   }
 
   /** Records that a call failed as unavailable. Returns true if it may be tried again. */
@@ -127,7 +141,8 @@ export function planRetry(
   error: SessionAuthorityError,
   { attempts, hasMoved = false, isFree = hasMoved, isMixed = false }: FailedAttempt,
 ): { readonly attemptsMax: number; readonly backoffMs: number } {
-  const fault = proxyFaultOf(error);
+  const proxyFault = proxyFaultOf(error);
+  const fault = proxyFault !== undefined && budget.spendProxyRetry() ? proxyFault : undefined;
   const jitterMs = randomness.fraction() * BACKOFF_STEP_MS;
   if (isMixed || (fault === "instance-lost" && budget.recordInstanceLost(clock.monotonicMs()))) {
     return { attemptsMax: MIXED_ATTEMPTS_MAX, backoffMs: jitterMs };

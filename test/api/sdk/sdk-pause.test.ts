@@ -118,3 +118,22 @@ describe("an idle process", () => {
     expect(onPause).toHaveBeenCalledOnce();
   });
 });
+
+it("does not take fake timers for a pause", () => {
+  const onPause = vi.fn();
+  const detector = new PauseDetector(true, onPause);
+  onTestFinished(() => {
+    detector.close();
+    vi.useRealTimers();
+  });
+  detector.check();
+
+  vi.useFakeTimers({ toFake: ["Date"], now: 0 });
+  detector.check();
+  vi.setSystemTime(3_600_000);
+  detector.check();
+  vi.useRealTimers();
+  detector.check();
+
+  expect(onPause).not.toHaveBeenCalled();
+});

@@ -68,6 +68,18 @@ describe("a call whose retry budget is spent (P-86)", () => {
     expect(await attemptsAfter(BAD_GATEWAY)).toHaveLength(20);
   });
 
+  it("cannot multiply the load on a proxy that refuses most calls", async () => {
+    const { retries, attemptsAfter } = start();
+    let attempts = 0;
+
+    for (let call = 0; call < 70; call += 1) {
+      retries.budget.credit();
+      attempts = (await attemptsAfter(BAD_GATEWAY)).length;
+    }
+
+    expect(attempts).toBe(3);
+  });
+
   it("has three attempts at a full proxy, with time for a stream to end in between", async () => {
     expect(await start().attemptsAfter(OVERFLOW)).toEqual([0, 60, 180]);
   });
