@@ -21,7 +21,11 @@ import { AvailabilityLog } from "./connection/availability-log.js";
 import { createPlainClient, readReplication, sentinelsOf } from "./connection/create-client.js";
 import { failureReason } from "./connection/failure-reason.js";
 import type { RedisCredentials } from "./connection/login.js";
-import { disconnect, RedisConnections } from "./connection/redis-connections.js";
+import {
+  disconnect,
+  RedisConnections,
+  type RedisConnectionsOptions,
+} from "./connection/redis-connections.js";
 import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.js";
 import { type DeclaredReplicas, ReplicaDeclaration } from "./connection/replica-declaration.js";
 import type { Sentinels } from "./connection/sentinels.js";
@@ -150,11 +154,11 @@ class RedisStore implements Store {
     this.#options = options;
     this.#held = new HeldRecords(options.clock);
     const { commandTimeoutMs = COMMAND_TIMEOUT_MS, pubSub = true } = options;
-    const { logRetention, credentials, namespace = "cc:" } = options;
+    const { credentials, namespace = "cc:" } = options;
     const target = parseRedisUrl(options.url);
     const keys = createKeySpace(namespace);
     this.#channel = keys.notificationChannel;
-    const { clock, log = silentLog, meter: command } = options;
+    const { clock, log = silentLog } = options;
     this.#repair = new LossRepair({ ...options, namespace, log });
     this.#state = new AvailabilityLog(clock, log, PARTITION_COUNT);
     const { replicas, skippedChecks, voter, needsVotes = false } = options;
@@ -163,43 +167,13 @@ class RedisStore implements Store {
     const declaration = replicas && new ReplicaDeclaration(replicas, this.#recheck);
     const sentinels = this.#createSentinels(target, log);
     const connection = { commandTimeoutMs, credentials, sentinels };
-    this.#connections = new RedisConnections({
-      target,
-      declaration,
-      needsVotes,
-      connection,
-      keys,
-      logRetention,
-      senderTag: pubSub ? this.#senderTag : undefined,
-      meter: command === undefined ? undefined : { clock: systemClock, command },
-      auditLength: options.auditLength ?? AUDIT_LENGTH,
-      auditRetentionMs: options.auditRetentionMs ?? AUDIT_RETENTION_MS,
-      partitionState: this.#repair.state,
-      states: this.#state,
-      onDenied: this.#checkPermissions,
-      onReady: () => {
-        this.#checkPermissions();
-        // After startup, a failed check is only logged and counted in a metric. It never stops the
-        // authority.
-        if (this.#hasStarted) this.#preflight.check().catch(ignore);
-      },
-      onNodes: () => {
-        this.#preflight.expire();
-      },
-    });
+    const shared = { target, declaration, needsVotes, keys };
+    this.#connections = this.#createConnections({ ...shared, connection });
     const { client } = this.#connections;
     const noAudit = options.auditLength === 0;
     const user = target.username;
     this.#permissions = new PermissionMonitor({ client, keys, user, noAudit, clock, log });
-    this.#preflight = new Preflight({
-      client,
-      target,
-      declaration,
-      needsVotes,
-      skippedChecks,
-      clock,
-      log,
-    });
+    this.#preflight = new Preflight({ ...shared, client, skippedChecks, clock, log });
     this.audit = createAuditTrail(this.#connections.calls);
     this.#log = new RedisLog({
       connections: this.#connections,
@@ -217,9 +191,7 @@ class RedisStore implements Store {
       ? createPlainClient(target, { name: "nudges", ...connection })
       : undefined;
     this.#replicaWaits = new ReplicaWaits({
-      keys,
-      declaration,
-      needsVotes,
+      ...shared,
       createClient: () => createPlainClient(target, { name: "waits", ...connection }),
     });
     // Without a listener, the driver would print errors. The other connections already log the same
@@ -332,6 +304,36 @@ class RedisStore implements Store {
     this.#preflight.expire();
     this.#preflight.check().catch(ignore);
   };
+
+  #createConnections(
+    shared: Pick<
+      RedisConnectionsOptions,
+      "target" | "declaration" | "needsVotes" | "keys" | "connection"
+    >,
+  ): RedisConnections {
+    const options = this.#options;
+    const { pubSub = true, meter: command } = options;
+    return new RedisConnections({
+      ...shared,
+      logRetention: options.logRetention,
+      senderTag: pubSub ? this.#senderTag : undefined,
+      meter: command === undefined ? undefined : { clock: systemClock, command },
+      auditLength: options.auditLength ?? AUDIT_LENGTH,
+      auditRetentionMs: options.auditRetentionMs ?? AUDIT_RETENTION_MS,
+      partitionState: this.#repair.state,
+      states: this.#state,
+      onDenied: this.#checkPermissions,
+      onReady: () => {
+        this.#checkPermissions();
+        // After startup, a failed check is only logged and counted in a metric. It never stops the
+        // authority.
+        if (this.#hasStarted) this.#preflight.check().catch(ignore);
+      },
+      onNodes: () => {
+        this.#preflight.expire();
+      },
+    });
+  }
 
   get #usesVotes(): boolean {
     return this.#voter !== undefined || this.#options.needsVotes === true;

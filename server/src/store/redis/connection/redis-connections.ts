@@ -24,7 +24,7 @@ import { CONNECT_TIMEOUT_MS } from "./socket.js";
  */
 
 /** The options of both connections. */
-interface RedisConnectionsOptions extends Omit<
+export interface RedisConnectionsOptions extends Omit<
   ScriptRunnerOptions,
   "client" | "state" | "waitMaxMs" | "isOpenElsewhere"
 > {

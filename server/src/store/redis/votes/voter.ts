@@ -105,16 +105,8 @@ export class Voter {
 
   async #vote(runner: VoteRunner, file: VoteFile, { head, probe }: ReadProbe): Promise<void> {
     const { partition, generation } = head;
-    const save = async (field: "voted" | "elected", value: number): Promise<void> => {
-      await file.raise(field, partition, value).catch((error: unknown) => {
-        this.#recordProblem(
-          partition,
-          `COATCHECK_JOURNAL_DIR cannot be written (${codeOf(error)})`,
-        );
-        throw error;
-      });
-    };
-    await save("voted", generation);
+    const reportDisk = this.#reportDisk.bind(this, partition);
+    await file.raise("voted", partition, generation).catch(reportDisk);
     const silence = this.#silences.get(partition);
     const tally = await sendVote(runner, partition, {
       voter: this.#options.voter,
@@ -126,7 +118,7 @@ export class Voter {
       claim: silence?.generation === generation ? silence.claim : undefined,
     });
     if (tally.status === "OUTDATED") return;
-    await save("elected", tally.elected);
+    await file.raise("elected", partition, tally.elected).catch(reportDisk);
     this.#trackSilence(partition, tally);
     this.#recordProblem(partition, REFUSALS[tally.status]);
   }
@@ -141,6 +133,11 @@ export class Voter {
     } else if (nowMs - silence.sinceMs > VOTE_WINDOW_MS + VOTE_INTERVAL_MS) {
       silence.claim ??= probe;
     }
+  }
+
+  #reportDisk(partition: number, error: unknown): never {
+    this.#recordProblem(partition, `COATCHECK_JOURNAL_DIR cannot be written (${codeOf(error)})`);
+    throw error;
   }
 
   #recordProblem(partition: number, problem: string | undefined): void {
