@@ -61,7 +61,10 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     onHeaders(response, () => {
       visit.writeHeaders(new ExpiringHeaders(response, tracker.finishCookie()));
     });
-    HeldResponse.install(response, { prepare: () => tracker.prepare(), onError });
+    HeldResponse.install(response, {
+      prepare: () => tracker.prepare(response.statusCode),
+      onError,
+    });
   }
 
   async function pass(request: Request, response: ServerResponse, next: Next): Promise<void> {

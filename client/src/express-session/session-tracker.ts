@@ -47,6 +47,8 @@ export class SessionTracker implements Operations {
   #lastOperation: Promise<void> | undefined;
   /** Set once an operation has failed. The session is then no longer saved automatically. */
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
+  /** True if a change of a stale session was refused. Callbacks often ignore that error. */
+  #mustFail = false;
 
   constructor(loaded: LoadedRequest) {
     const { state, options } = loaded;
@@ -99,10 +101,11 @@ export class SessionTracker implements Operations {
   }
 
   /** Saves the session for the response. Returns undefined if there is nothing to wait for. */
-  prepare(): Promise<void> | undefined {
+  prepare(status: number): Promise<void> | undefined {
     try {
-      if (this.#lastOperation !== undefined) return this.#lastOperation.then(() => this.prepare());
-      return this.#saveIfNeeded()?.then(() => this.#checkToken()) ?? this.#checkToken();
+      if (this.#lastOperation !== undefined)
+        return this.#lastOperation.then(() => this.prepare(status));
+      return this.#saveIfNeeded(status)?.then(() => this.#checkToken()) ?? this.#checkToken();
     } catch (error) {
       // A value that JSON cannot encode must reach the error handler like any other failure.
       return Promise.reject(error instanceof Error ? error : new Error(String(error)));
@@ -147,10 +150,11 @@ export class SessionTracker implements Operations {
       this.#recent.set(id, NO_SESSION);
   }
 
-  #saveIfNeeded(): Promise<void> | undefined {
+  #saveIfNeeded(status: number): Promise<void> | undefined {
     const failure = this.#failure;
-    if (failure?.isReported === false) {
+    if (failure !== undefined && (!failure.isReported || (this.#mustFail && status < 400))) {
       failure.isReported = true;
+      this.#mustFail = false;
       throw failure.error;
     }
     if (failure !== undefined || this.#id === undefined) return undefined;
@@ -213,9 +217,8 @@ export class SessionTracker implements Operations {
           finish();
         },
         (error: unknown) => {
-          // Callbacks often ignore their error, and without the option the request got a 503.
-          const isReported = done !== undefined && this.#state.validation.kind !== "stale";
-          this.#failure = { error, isReported };
+          this.#failure = { error, isReported: done !== undefined };
+          this.#mustFail = this.#state.validation.kind === "stale";
           if (done === undefined && this.#state.hasResponded) {
             this.#options.logger?.warn("could not change a session after the response", {
               error: errorClassOf(error),

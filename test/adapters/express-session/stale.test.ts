@@ -64,6 +64,8 @@ describe("a stale req.session (S-22)", () => {
     const response = await visitor.send(path);
 
     expect([response.status, response.headers.getSetCookie()]).toEqual([503, []]);
+    // Express's default error page would have a stack trace.
+    expect(await response.text()).not.toContain("<pre>");
     end();
     expect(await visitor.open()).toMatchObject({ user: { id: 7 }, cart: "hat" });
   });

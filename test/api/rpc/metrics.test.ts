@@ -41,6 +41,7 @@ const REDIS_ONLY: readonly string[] = [
   "coatcheck_store_memory_used_bytes",
   "coatcheck_store_memory_limit_bytes",
   "coatcheck_audit_shortfall_bytes",
+  "coatcheck_store_voter_missing",
 ];
 
 /** This metric has a value only if TLS is configured. */

@@ -13,7 +13,7 @@ import { FILES, launch } from "./start-proxy.js";
 const HOST = "127.0.0.1";
 
 /** The settings that differ from a proxy's defaults. */
-export interface ProxySettings {
+interface ProxySettings {
   /** nginx: further `location` blocks. */
   readonly locations?: string;
   /** Envoy's `max_requests`, or nginx's `worker_connections`. */

@@ -18,7 +18,7 @@ import { measurePartitions, readStatistics, setIncident } from "./admin.js";
 import { createAuditTrail, exportArchive } from "./audit.js";
 import { catchUpOnAudit, eraseSession, reapSessions, sweepSessions } from "./cleanup.js";
 import { AvailabilityLog } from "./connection/availability-log.js";
-import { createPlainClient, readReplication, sentinelsOf } from "./connection/create-client.js";
+import { createPlainClient, sentinelsOf } from "./connection/create-client.js";
 import { failureReason } from "./connection/failure-reason.js";
 import type { RedisCredentials } from "./connection/login.js";
 import {
@@ -345,7 +345,9 @@ class RedisStore implements Store {
     return new EndpointWatch({
       connections: this.#connections,
       isVoter: this.#voter !== undefined,
-      readEndpoint: () => readReplication(target, this.#options.credentials),
+      target,
+      credentials: this.#options.credentials,
+      log: this.#options.log ?? silentLog,
       otherClients: () => [this.#subscriber, this.#replicaWaits.client],
     });
   }

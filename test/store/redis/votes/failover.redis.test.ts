@@ -77,6 +77,9 @@ describe("instances that rely on votes", () => {
     expect(await stranded.firstOutcome(onOld.token)).toBe("REVOKED");
     for (const voter of voters) expect(await voter.firstOutcome(onNew.token)).toBe("REVOKED");
 
+    // An endpoint that leads back to the old primary moves nobody.
+    b.endpoint.targetPort = old.port;
+    await b.untilLogged("Correct the endpoint");
     await b.until(live.token, "VALID");
     await b.revoke(live.sessionId);
     await next.kill();

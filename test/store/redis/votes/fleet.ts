@@ -91,7 +91,7 @@ export class Member {
 }
 
 /** A member with its own endpoint, which a test can lead to either Redis. */
-export interface RoutedMember extends Member {
+interface RoutedMember extends Member {
   readonly endpoint: TcpProxy;
 }
 

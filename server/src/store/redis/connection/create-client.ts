@@ -86,22 +86,23 @@ export function sentinelsOf(
 
 /** False if a node does not reply, or is a Redis replica. An error reply proves neither. */
 async function isWorking(node: RedisTarget, credentials: () => RedisCredentials): Promise<boolean> {
-  return await readReplication(node, credentials).then(
+  return await readOnce(node, credentials, (client) => client.info("replication")).then(
     (info) => !info.includes("role:slave"),
     (error: unknown) => replyCode(error) !== undefined,
   );
 }
 
-/** Returns a node's `INFO replication`, from a new connection. */
-export async function readReplication(
+/** Reads from a node on a new connection. */
+export async function readOnce<Result>(
   node: RedisTarget,
-  credentials: () => RedisCredentials = noCredentials,
-): Promise<string> {
+  credentials: (() => RedisCredentials) | undefined,
+  read: (client: ScriptClient) => Promise<Result>,
+): Promise<Result> {
   const options = { name: "check", commandTimeoutMs: WORKING_TIMEOUT_MS, credentials };
   const client = createPlainClient(node, options);
   try {
-    await connectOnce(client, credentials());
-    return await client.info("replication");
+    await connectOnce(client, credentials?.());
+    return await read(client);
   } finally {
     client.disconnect();
   }

@@ -45,7 +45,7 @@ export class RedisConnections {
   readonly revocations: ScriptRunner;
   /** The client behind `calls`, for requests about Redis itself. */
   readonly client: ScriptClient;
-  /** The clients behind both. */
+  /** The clients behind `calls` and `revocations`, in that order. */
   readonly clients: readonly ScriptClient[];
   /** The connections on which all scripts have been loaded into Redis. */
   readonly #prepared = new Set<ScriptClient>();

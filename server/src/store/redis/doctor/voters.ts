@@ -30,7 +30,11 @@ export async function inspectVoters(
   const names = missing.map((each) => `voter ${each}`).join(" and ");
   const consequence =
     missing.length === 1 ? "Losing another voter is an outage" : "There is no majority";
-  const detail = `no vote from ${names} for ${VOTE_WINDOW_MS} ms. ${consequence}. Check that each runs, and its log`;
+  const advice =
+    missing.length === VOTERS.length
+      ? "If the voters are running, this Redis may be a replaced primary: see their logs"
+      : "Find the instance by its COATCHECK_VOTER, and check its log";
+  const detail = `no vote from ${names} for ${VOTE_WINDOW_MS} ms. ${consequence}. ${advice}`;
   return [missing.length > 1 && needsVotes ? refuse("voters", detail) : warn("voters", detail)];
 }
 

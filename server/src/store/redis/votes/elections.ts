@@ -9,7 +9,7 @@ import { loadScript, type ScriptClient } from "../scripts/script-loader.js";
 export const VOTERS: readonly number[] = [0, 1, 2];
 
 /** Whether a voter has a recent vote in every partition, an older one, or none at all. */
-export type VoterState = "voting" | "missing" | "unknown";
+type VoterState = "voting" | "missing" | "unknown";
 
 /** Returns the state of each voter. */
 export async function readVoters(

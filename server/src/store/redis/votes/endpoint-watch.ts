@@ -1,30 +1,48 @@
 import { systemClock, type Timer } from "../../../base/clock.js";
+import type { Log } from "../../../base/log.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
+import { readOnce } from "../connection/create-client.js";
+import type { RedisCredentials } from "../connection/login.js";
 import type { RedisConnections } from "../connection/redis-connections.js";
+import type { RedisTarget } from "../connection/redis-url.js";
 import type { ScriptClient } from "../scripts/script-loader.js";
 
 /** The pause between two checks of the endpoint, in ms. Each opens a connection. */
 const INTERVAL_MS = 1_000;
 
+/** The least time between two warnings about the endpoint, in ms. */
+const WARNING_INTERVAL_MS = 60_000;
+
 interface EndpointWatchOptions {
   readonly connections: RedisConnections;
+  readonly target: RedisTarget;
+  readonly credentials: (() => RedisCredentials) | undefined;
+  readonly log: Log;
   /** False if the endpoint is checked only while this instance cannot serve. */
   readonly isVoter: boolean;
-  /** Returns `INFO replication` from a new connection. */
-  readonly readEndpoint: () => Promise<string>;
   /** Returns the instance's other connections, which move too. */
   readonly otherClients: () => readonly (ScriptClient | undefined)[];
 }
 
+/** The Redis behind a connection. */
+interface Node {
+  readonly isPrimary: boolean;
+  readonly id: string | undefined;
+  readonly formerId: string | undefined;
+  /** The number of the first partition's election, or 0. */
+  readonly elected: number;
+}
+
 /**
  * Moves an instance to the primary behind its endpoint (P-137). A replaced primary may keep its
- * connections open, and its majority with them.
+ * connections open, and its majority with them. An endpoint may also lead to both in turn.
  */
 export class EndpointWatch {
   readonly #options: EndpointWatchOptions;
   #timer: Timer | undefined;
   #hasStopped = false;
   #wasOpen = true;
+  #warnedAtMs = -Infinity;
 
   constructor(options: EndpointWatchOptions) {
     this.#options = options;
@@ -47,26 +65,54 @@ export class EndpointWatch {
   }
 
   async #check(): Promise<void> {
-    const { connections, isVoter, readEndpoint, otherClients } = this.#options;
+    const { connections, target, credentials, log, isVoter, otherClients } = this.#options;
     const { isConnected, openPartitions } = connections.health();
     // A new generation closes a partition for a moment, so it takes two checks to count.
     const isServing = openPartitions === PARTITION_COUNT || this.#wasOpen;
     this.#wasOpen = openPartitions === PARTITION_COUNT;
     if (!isConnected || (isServing && !isVoter)) return;
-    const endpoint = await readEndpoint();
-    const infos = await Promise.all(connections.clients.map((each) => each.info("replication")));
-    // An instance that serves moves only to a successor, because a name can lead to an old primary.
-    const mustMove = infos
-      .map((info) => idIn(info, "master_replid"))
-      .filter((id) => id !== idIn(endpoint, "master_replid"))
-      .some((id) => !isServing || id === idIn(endpoint, "master_replid2"));
-    if (!mustMove || !endpoint.includes("role:master") || this.#hasStopped) return;
-    for (const client of [...connections.clients, ...otherClients()]) client?.disconnect(true);
+    const endpoint = await readOnce(target, credentials, this.#readNode);
+    const nodes = await Promise.all(connections.clients.map(this.#readNode));
+    if (!endpoint.isPrimary || this.#hasStopped) return;
+    const moving = connections.clients.filter((_, index) => {
+      const { id, elected } = nodes[index] ?? endpoint;
+      if (id === endpoint.id) return false;
+      if (id === endpoint.formerId || endpoint.elected > elected) return true;
+      return !isServing && endpoint.elected === elected;
+    });
+    if (moving.length > 0) {
+      log.info({}, "The Redis endpoint leads to another primary, so this instance reconnects");
+      for (const client of [...moving, ...otherClients()]) client?.disconnect(true);
+    } else if (nodes.some(({ elected }) => elected > endpoint.elected)) {
+      this.#warn();
+    }
   }
-}
 
-function idIn(info: string, field: string): string | undefined {
-  return new RegExp(`^${field}:(\\w+)`, "m").exec(info)?.[1];
+  readonly #readNode = async (client: ScriptClient): Promise<Node> => {
+    const head = this.#options.connections.calls.keys.head(0);
+    const [info, election] = await Promise.all([
+      client.info("replication"),
+      client.hget(head, "elected"),
+    ]);
+    const { generation = 0 } = JSON.parse(election ?? "{}") as { readonly generation?: string };
+    return {
+      isPrimary: info.includes("role:master"),
+      id: /^master_replid:(\w+)/m.exec(info)?.[1],
+      formerId: /^master_replid2:(\w+)/m.exec(info)?.[1],
+      elected: Number(generation),
+    };
+  };
+
+  #warn(): void {
+    const nowMs = systemClock.monotonicMs();
+    if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
+    this.#warnedAtMs = nowMs;
+    this.#options.log.warn(
+      {},
+      "A new connection to Redis led to a replaced primary or to another Redis. This instance " +
+        "stays with its primary until a connection closes. Correct the endpoint",
+    );
+  }
 }
 
 function ignore(): void {

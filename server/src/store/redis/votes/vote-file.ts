@@ -16,7 +16,7 @@ const schema = z.object({
 });
 
 /** The values that a voter keeps through a restart. */
-export type VoteRecord = z.output<typeof schema>;
+type VoteRecord = z.output<typeof schema>;
 
 /**
  * Reads a voter's record. A missing or damaged one is replaced by that of a new journal (P-135).
