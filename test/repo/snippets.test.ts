@@ -69,7 +69,7 @@ describe("the manual's configuration files", () => {
     // These are for Kubernetes, Envoy and Prometheus.
     .filter(
       ({ code }) =>
-        !/^(?:command:|- alert:|- record:|# (?:Ingress|Istio|Envoy|values|certificates))/.test(
+        !/^(?:command:|- alert:|- record:|# (?:Ingress|Istio|Envoy|Helm|values|certificates))/.test(
           code,
         ),
     )

@@ -82,7 +82,7 @@ export class ValidationCache {
   #lastContactAt: Instant | undefined;
   /** Undefined until `prepareForOutages`. */
   #leaseHistory: LeaseHistory | undefined;
-  /** True if the latest Sync, stream opening or valid response granted no lease. */
+  /** True if the latest Sync or stream opening granted no lease, or any valid response since. */
   #isCachingStopped = false;
 
   constructor(limits: CacheLimits) {
@@ -304,7 +304,7 @@ export class ValidationCache {
     const { digest, reply } = response;
     const verdict = this.checkResponse(request, reply, now);
     const entry = this.#entries.get(request.sessionId);
-    if (reply.outcome === "valid") this.#isCachingStopped = reply.maxStalenessMs <= 0;
+    if (reply.outcome === "valid") this.#isCachingStopped ||= reply.maxStalenessMs <= 0;
     // An old primary may not know the session, but its other rejections are true.
     const isRejection = reply.outcome !== "valid" && reply.outcome !== "not-found";
     if (isRejection && this.#leaseHistory && entry?.digest === digest) entry.isContradicted = true;

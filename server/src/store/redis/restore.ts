@@ -62,7 +62,7 @@ export async function applyJournals(
   const defects: string[] = [];
   const newestEventsMs: number[] = [];
   let sinceMs = Infinity;
-  let lowestGeneration = 0;
+  let highest = 0;
   for (const directory of otherJournals) {
     const scan = await scanJournal(directory, data);
     const expiredMs = systemClock.wallMs() - Math.max(scan.state.lifetimeMs, data.lifetimeMs);
@@ -76,7 +76,7 @@ export async function applyJournals(
     );
     newestEventsMs.push(scan.segments.reduce((latest, each) => Math.max(latest, each.newestMs), 0));
     sinceMs = Math.min(sinceMs, scan.state.sinceMs);
-    lowestGeneration = Math.max(lowestGeneration, 1 + (await highestGeneration(directory, scan)));
+    highest = Math.max(highest, await highestGeneration(directory, scan));
   }
   if (defects.length === 0 && sinceMs > data.untilMs + CLOCK_TOLERANCE_MS) {
     defects.push(
@@ -85,6 +85,7 @@ export async function applyJournals(
     );
   }
   if (defects.length > 0) throw new RestoreError(defects.join("; "), true);
+  const lowestGeneration = generationAbove(highest, data);
   const restored = await withStore(
     { ...options, otherJournals, lowestGeneration },
     async (store, partition) => {
@@ -99,25 +100,28 @@ export async function applyJournals(
 }
 
 export async function revokeEverything(options: RestoreOptions): Promise<Replication> {
-  await readData(options);
+  const lowestGeneration = generationAbove(0, await readData(options));
   const eventId = randomBase62(22);
-  const { replication } = await withStore(options, async (store, partition) => {
-    const result = await store.sessions.revokeScope({
-      partition,
-      scope: { kind: "all" },
-      cause: {
-        reason: "security-policy",
-        initiatingEntity: "admin",
-        reasonAdmin: "Redis was restored from a backup",
-        reasonUser: "",
-      },
-      request: undefined,
-      eventId: `${eventId}.${partition}`,
-      audit: { method: "coatcheck.v1.AdminService/RevokeAllSessions", caller: "coatcheck" },
-    });
-    if (result.kind !== "revoked") throw new RestoreError(`Redis responded with ${result.kind}`);
-    return result.revision;
-  });
+  const { replication } = await withStore(
+    { ...options, lowestGeneration },
+    async (store, partition) => {
+      const result = await store.sessions.revokeScope({
+        partition,
+        scope: { kind: "all" },
+        cause: {
+          reason: "security-policy",
+          initiatingEntity: "admin",
+          reasonAdmin: "Redis was restored from a backup",
+          reasonUser: "",
+        },
+        request: undefined,
+        eventId: `${eventId}.${partition}`,
+        audit: { method: "coatcheck.v1.AdminService/RevokeAllSessions", caller: "coatcheck" },
+      });
+      if (result.kind !== "revoked") throw new RestoreError(`Redis responded with ${result.kind}`);
+      return result.revision;
+    },
+  );
   return replication;
 }
 
@@ -154,6 +158,11 @@ async function scanJournal(
   return scan;
 }
 
+/** Only voters need a new generation, which gives every watcher a gap. */
+function generationAbove(highest: number, { hasElection }: RestoredData): number {
+  return hasElection ? Math.max(highest + 1, systemClock.wallMs() * 1_000) : 0;
+}
+
 /** Returns the highest generation in which a journal has an event or a vote. */
 async function highestGeneration(directory: JournalDirectory, scan: JournalScan): Promise<number> {
   const records = await Promise.all(VOTERS.map((voter) => readVoteRecord(directory, voter))).catch(
@@ -170,7 +179,7 @@ async function highestGeneration(directory: JournalDirectory, scan: JournalScan)
 }
 
 /**
- * Runs `repair` in a new generation of every partition. It then lets the voters vote for this Redis,
+ * Runs `repair` in every partition. It then lets the voters vote for this Redis,
  * and waits until the Redis replicas have the revisions.
  */
 async function withStore(
@@ -183,7 +192,6 @@ async function withStore(
     ...(options.needsVotes === true && options.replicas?.required !== 0 && { replicas: undefined }),
     voter: undefined,
     needsVotes: false,
-    lowestGeneration: Math.max(options.lowestGeneration ?? 0, systemClock.wallMs() * 1_000),
     clock: systemClock,
     commandTimeoutMs: INSPECTION_TIMEOUT_MS,
     reapIntervalMs: 0,

@@ -16,6 +16,8 @@ export interface RestoredData {
   /** The time of the backup: the latest time that all partitions have stored. */
   readonly untilMs: number;
   readonly lifetimeMs: number;
+  /** True if voters have elected a primary. */
+  readonly hasElection: boolean;
   /** The periods between the log generations of all partitions. */
   readonly gaps: readonly Gap[];
 }
@@ -27,7 +29,7 @@ export async function readRestoredData(
 ): Promise<RestoredData | undefined> {
   const heads = Array.from({ length: PARTITION_COUNT }, (_, partition) => keys.head(partition));
   const values = await Promise.all(
-    heads.map((head) => client.hmget(head, "now", "amax", "deployment")),
+    heads.map((head) => client.hmget(head, "now", "amax", "deployment", "elected")),
   );
   const stored = values.filter(([now]) => now !== null);
   if (stored.length === 0) return undefined;
@@ -36,6 +38,7 @@ export async function readRestoredData(
     // The nodes of a cluster may have been restored from backups of different ages.
     untilMs: Math.min(...stored.map(([now]) => Number(now))),
     lifetimeMs: Math.max(...stored.map(([, lifetime]) => Number(lifetime))),
+    hasElection: stored.some(([, , , elected]) => elected !== null),
     gaps: (await Promise.all(heads.map((head) => readGaps(client, head)))).flat(),
   };
 }

@@ -70,9 +70,12 @@ describe("an adapter's stale result (S-22)", () => {
     harness.transport.syncAt = undefined;
     await harness.clock.advanceAsync(2 * L_MS);
 
-    const result = harness.validate(ADAPTER);
-    await harness.respond({ ...validReply(), maxStalenessMs: 0, cacheable: false });
-    await result;
+    // The second response may be from an instance that lags.
+    for (const maxStalenessMs of [0, L_MS]) {
+      const result = harness.validate(ADAPTER);
+      await harness.respond({ ...validReply(), maxStalenessMs, cacheable: false });
+      await result;
+    }
 
     expect(await kindsOnFailure(harness)).toEqual(["unavailable", "stale"]);
   });
