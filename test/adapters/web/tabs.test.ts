@@ -1,14 +1,15 @@
 import { expect, it } from "vitest";
 
+import { repetitions } from "../../kit/random/scale.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
 
-const REQUESTS = 10_000;
+const REQUESTS = repetitions(10_000, 4_000);
 const TABS = 8;
 const everyMs = 3_600_000;
 
-it("loses no session in 10,000 requests of 8 tabs, which rotate it at one instance of each framework", async () => {
+it(`loses no session in ${REQUESTS} requests of 8 tabs, which rotate it at one instance of each framework`, async () => {
   const { authority } = await openSite(onNode);
   const clock = new ShiftedClock();
   const options = { clock, rotation: { everyMs, when: () => true } };

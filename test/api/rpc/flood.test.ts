@@ -16,6 +16,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { grpcMessage } from "../../kit/clients/http2-frames.js";
 import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { heapBytes } from "../../kit/process/heap-bytes.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
@@ -33,6 +34,8 @@ let storeCalls: number;
 beforeEach(async () => {
   storeCalls = 0;
   authority = await deployment.startAuthority({
+    // The watcher of a cancelled stream ends at its next heartbeat, a fraction of the bound.
+    ...PRODUCTION_TIMING.authority,
     createStore: wrappedStore({
       before: () => {
         storeCalls += 1;

@@ -40,7 +40,8 @@ export class Build {
   }
 
   start(args: readonly string[], env: Environment = {}, input?: string): Child {
-    return startProcess(process.execPath, [this.cli, ...args], { env, input });
+    const bundled = join(this.root, "bundled/coatcheck.js");
+    return startProcess(process.execPath, [bundled, ...args], { env, input });
   }
 
   /** Starts `coatcheck serve`, on the memory store unless `env` names a Redis. */

@@ -1,12 +1,13 @@
 // Lays out one folder per build: the three workspaces compiled to dist/, and node_modules that
 // resolves @coatcheck/* to them. Every other dependency is the one installed in this repository.
 
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { TestProject } from "vitest/node";
 
 import { runTool } from "../../../scripts/run-tool.js";
+import { bundle } from "../../kit/process/bundle.js";
 import { ROOT } from "../../kit/process/child.js";
 import { createRoot, createTemporaryFolder, WORKSPACES } from "../../kit/process/compile.js";
 import { compileRelease } from "../../kit/process/release.js";
@@ -19,7 +20,7 @@ declare module "vitest" {
   }
 }
 
-export function setup(project: TestProject): void {
+export async function setup(project: TestProject): Promise<void> {
   const folder = createTemporaryFolder("versions");
   for (const { commit, name } of RELEASES) compileRelease(commit, join(folder, name));
   extendRedisTimeout(join(folder, "12c9e9ef"));
@@ -28,6 +29,10 @@ export function setup(project: TestProject): void {
   if (!ok) throw new Error(`Cannot build the workspaces:\n${output}`);
   const current = createRoot(join(folder, "current"));
   for (const name of WORKSPACES) symlinkSync(ROOT + name, join(current, name));
+  // The tests run each build's command hundreds of times, and a bundle starts in half the time.
+  for (const name of readdirSync(folder)) {
+    await bundle(join(folder, name), ["cli/coatcheck.js"], join(folder, name, "bundled"));
+  }
   project.provide("buildsFolder", folder);
 }
 

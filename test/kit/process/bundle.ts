@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
@@ -14,9 +14,18 @@ const EXTERNAL = ["@grpc/*", "grpc-health-check", "@opentelemetry/*", "pino", "e
  * load fewer files. The package and deployment tests run the shipped layout.
  */
 export async function bundlePrograms(root: string): Promise<void> {
-  const outdir = join(root, "server/dist");
+  await bundle(root, ENTRIES, join(root, "server/dist"));
+}
+
+/** Bundles programs of `root`'s `server/dist` into `outdir`. */
+export async function bundle(
+  root: string,
+  entries: readonly string[],
+  outdir: string,
+): Promise<void> {
+  const compiled = realpathSync(join(root, "server/dist"));
   await build({
-    entryPoints: ENTRIES.map((entry) => join(outdir, entry)),
+    entryPoints: entries.map((entry) => join(compiled, entry)),
     outdir,
     allowOverwrite: true,
     bundle: true,
@@ -29,17 +38,17 @@ export async function bundlePrograms(root: string): Promise<void> {
     banner: {
       js: 'const require = process.getBuiltinModule("module").createRequire(import.meta.url);',
     },
-    plugins: [keepModuleUrls(root)],
+    plugins: [keepModuleUrls(compiled)],
   });
 }
 
 /** Keeps each module's `import.meta.url`, by which it finds files such as the Lua scripts. */
-function keepModuleUrls(root: string): Plugin {
+function keepModuleUrls(compiled: string): Plugin {
   return {
     name: "keep-module-urls",
     setup(bundler) {
       bundler.onLoad({ filter: /\/server\/dist\/.*\.js$/ }, ({ path }) => {
-        if (!path.startsWith(root)) return undefined;
+        if (!path.startsWith(compiled)) return undefined;
         const url = JSON.stringify(pathToFileURL(path).href);
         return { contents: readFileSync(path, "utf8").replaceAll("import.meta.url", url) };
       });

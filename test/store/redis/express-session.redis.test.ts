@@ -17,9 +17,12 @@ import { Browser, listen, OIDC_CLIENT, startProvider } from "../../adapters/oidc
 import { connect } from "../../adapters/web/site.js";
 import { freshNamespace } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const PARALLEL = 20;
+const REDIRECTS = repetitions(10_000);
+const RACES = repetitions(2_000);
 
 /** Starts two authority instances on one Redis, and returns a client of each. */
 async function connectTwice() {
@@ -155,12 +158,12 @@ it("moves an application with Passport, flash and OpenID Connect, and logs nobod
 });
 
 it(
-  "shows no stale value in 10,000 redirects to the other instance",
+  `shows no stale value in ${REDIRECTS} redirects to the other instance`,
   { timeout: 600_000 },
   async () => {
     const { instances } = await startTwice();
 
-    const stale = await countOf(10_000, () => {
+    const stale = await countOf(REDIRECTS, () => {
       const visitor = new Visitor(instances);
       return async (index) => (await visitor.open(`/set?cart=${index}`)).cart !== String(index);
     });
@@ -170,13 +173,13 @@ it(
 );
 
 it(
-  "leaves no live session after 2,000 races of a write against a logout",
+  `leaves no live session after ${RACES} races of a write against a logout`,
   { timeout: 600_000 },
   async () => {
     const { instances, sessions } = await startTwice();
     const statuses = new Set<string>();
 
-    const live = await countOf(2_000, () => async (id) => {
+    const live = await countOf(RACES, () => async (id) => {
       const visitor = new Visitor(instances);
       await visitor.read(`/login?username=${id}&password=right`);
       const sessionId = sessionIdOf(visitor.token ?? "") ?? "";
