@@ -82,8 +82,8 @@ export class ValidationCache {
   #lastContactAt: Instant | undefined;
   /** Undefined until `prepareForOutages`. */
   #leaseHistory: LeaseHistory | undefined;
-  /** True if the latest Sync or stream opening granted no lease, or any valid response since. */
-  #isCachingStopped = false;
+  /** When a message last granted no lease. Only a Sync that is sent later clears it. */
+  #stoppedAtMs: number | undefined;
 
   constructor(limits: CacheLimits) {
     this.#limits = limits;
@@ -197,7 +197,8 @@ export class ValidationCache {
     const entry = this.#entryOf(token, now);
     const history = token.ridesOutage === true ? this.#leaseHistory : undefined;
     if (entry === undefined || (entry.isInDoubt && history === undefined)) return undefined;
-    if (history !== undefined && (this.#isCachingStopped || entry.isContradicted)) return undefined;
+    const isRefused = this.#stoppedAtMs !== undefined || entry.isContradicted;
+    if (history !== undefined && isRefused) return undefined;
     const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
     if (minRevision !== undefined && !meetsMinRevision(entry, partitionState, minRevision))
@@ -304,7 +305,7 @@ export class ValidationCache {
     const { digest, reply } = response;
     const verdict = this.checkResponse(request, reply, now);
     const entry = this.#entries.get(request.sessionId);
-    if (reply.outcome === "valid") this.#isCachingStopped ||= reply.maxStalenessMs <= 0;
+    if (reply.outcome === "valid" && reply.maxStalenessMs <= 0) this.#stoppedAtMs = now.monotonicMs;
     // An old primary may not know the session, but its other rejections are true.
     const isRejection = reply.outcome !== "valid" && reply.outcome !== "not-found";
     if (isRejection && this.#leaseHistory && entry?.digest === digest) entry.isContradicted = true;
@@ -339,7 +340,8 @@ export class ValidationCache {
 
   /** Applies a message of the stream, which arrived at `now`. It renews no lease. */
   applyMessage(message: WatchMessage, now: Instant): LogChanges {
-    if (message.kind === "opened") this.#isCachingStopped = message.maxStalenessMs <= 0;
+    if (message.kind === "opened" && message.maxStalenessMs <= 0)
+      this.#stoppedAtMs = now.monotonicMs;
     this.#lastContactAt = now;
     return this.#logFollower.applyMessage(message);
   }
@@ -354,7 +356,8 @@ export class ValidationCache {
     this.#lastContactAt = now;
     const leaseDurationMs = this.#leaseDurationMs(reply.maxStalenessMs);
     const result = this.#logFollower.applySync(request, reply, { leaseDurationMs, now });
-    this.#isCachingStopped = reply.maxStalenessMs <= 0;
+    if (reply.maxStalenessMs <= 0) this.#stoppedAtMs = now.monotonicMs;
+    else if (request.sentAt.monotonicMs > (this.#stoppedAtMs ?? 0)) this.#stoppedAtMs = undefined;
     this.#leaseHistory?.record(this.partitions);
     return result;
   }

@@ -4,7 +4,7 @@ import { type AdapterValidateOptions, OUTAGE_MAX_MS } from "#client/validation/v
 import { describe, expect, it } from "vitest";
 
 import { createHarness, SESSION_ID, TOKEN, validReply } from "../support/client-harness.js";
-import { allPartitionsAt, authorityError } from "../support/fake-transport.js";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
 import { L_MS } from "../support/fixtures.js";
 
 type Harness = Awaited<ReturnType<typeof createHarness>>;
@@ -78,6 +78,26 @@ describe("an adapter's stale result (S-22)", () => {
     }
 
     expect(await kindsOnFailure(harness)).toEqual(["unavailable", "stale"]);
+  });
+
+  it("stays refused after an older Sync's response, and returns after a newer one's", async () => {
+    await using harness = await start();
+    const { transport, clock } = harness;
+    const heads = allPartitionsAt(0);
+    transport.syncAt = undefined;
+    await clock.advanceAsync(2 * L_MS);
+    const result = harness.validate(ADAPTER);
+    await harness.respond({ ...validReply(), maxStalenessMs: 0, cacheable: false });
+    await result;
+    await clock.advanceAsync(1);
+
+    for (const { reply } of transport.syncs) reply.resolve(emptySync(heads));
+    await clock.advanceAsync(2 * L_MS);
+    expect(await kindsOnFailure(harness)).toEqual(["unavailable", "stale"]);
+
+    for (const { reply } of transport.syncs) reply.resolve(emptySync(heads));
+    await clock.advanceAsync(2 * L_MS);
+    expect(await kindsOnFailure(harness)).toEqual(["stale", "stale"]);
   });
 
   it.for([
