@@ -62,7 +62,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
       visit.writeHeaders(new ExpiringHeaders(response, tracker.finishCookie()));
     });
     HeldResponse.install(response, {
-      prepare: () => tracker.prepare(response.statusCode),
+      prepare: (status) => tracker.prepare(status),
       onError,
     });
   }

@@ -6,7 +6,7 @@ import { callbackOf, HeldOutput, type Method, type Output, refuseLate } from "./
 /** The work that a response waits for. */
 interface Hold {
   /** Runs before the headers and again before the end. Returns a promise if there is work to do. */
-  readonly prepare: () => Promise<void> | undefined;
+  readonly prepare: (status: number) => Promise<void> | undefined;
   /** Receives the failure of that work. The held output has been discarded by then. */
   readonly onError: (error: unknown) => void;
 }
@@ -60,7 +60,8 @@ export class HeldResponse {
     if (phase !== "unsent" && output !== "end") return this.#pass(output, args);
     this.#phase = output === "end" ? "ended" : "streaming";
     try {
-      if (this.#held === undefined) this.#prepare();
+      const status = output === "writeHead" ? Number(args[0]) : this.#response.statusCode;
+      if (this.#held === undefined) this.#prepare(status);
       else this.#isPrepareDue = true;
       return this.#pass(output, args);
     } catch (error) {
@@ -88,8 +89,8 @@ export class HeldResponse {
     return response;
   }
 
-  #prepare(): void {
-    const work = this.#hold.prepare();
+  #prepare(status: number): void {
+    const work = this.#hold.prepare(status);
     if (work === undefined) return;
     const held = (this.#held = new HeldOutput(this.#response, this.#original));
     // Only `onError` itself can fail here.
@@ -102,7 +103,7 @@ export class HeldResponse {
         await first;
         while (this.#isPrepareDue) {
           this.#isPrepareDue = false;
-          await this.#hold.prepare();
+          await this.#hold.prepare(this.#response.statusCode);
         }
       } finally {
         this.#held = undefined;

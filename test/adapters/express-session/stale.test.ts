@@ -24,6 +24,9 @@ async function start() {
     app.get("/careless/:method", (request, response) => {
       request.session[request.params.method as "destroy" | "regenerate"](() => response.send("ok"));
     });
+    app.get("/own-page", (request, response) => {
+      request.session.destroy(() => response.writeHead(503).end("later"));
+    });
     app.get("/late/:method", (request, _response, next) => {
       end();
       request.session[request.params.method as "destroy" | "regenerate"](next);
@@ -49,6 +52,12 @@ describe("a stale req.session (S-22)", () => {
     expect(sessions.status().counters.misses - before).toBe(1);
     expect(await visitor.read("/touch")).toBe("200 stale");
     expect(await visitor.read("/flash")).toBe("200 read");
+  });
+
+  it("keeps an error page whose status comes from writeHead", async () => {
+    const { visitor } = await start();
+
+    expect(await visitor.read("/own-page")).toBe("503 later");
   });
 
   it.for([
