@@ -63,6 +63,22 @@ describe("applying journals", () => {
     expect(await dumpKeys(redis, namespace)).toEqual(before);
   });
 
+  it("opens no generation without voters, which would give every watcher a gap", async () => {
+    const { apply, redis, namespace } = await run();
+    const heads = await redis.keys(`${namespace}*}:head`);
+    async function generations() {
+      return await Promise.all(heads.map((head) => redis.hget(head, "gen")));
+    }
+    const before = await generations();
+    // This stands for a running instance, which confirms that Redis has lost nothing.
+    for (const head of heads) await redis.hset(head, "witnessed", 1_000);
+
+    await apply();
+
+    expect(before.filter((generation) => generation !== null)).toHaveLength(PARTITION_COUNT);
+    expect(await generations()).toEqual(before);
+  });
+
   it("applies only the lost event to a backup whose log has aged out", async () => {
     const harness = await startHarness(url, { journalPath: folder, logRetentionMs: 1_000 });
     const world = await World.join(harness);

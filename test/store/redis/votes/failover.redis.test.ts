@@ -1,5 +1,7 @@
 // The vote through the loss of a replica and through failovers (P-131 to P-138).
 
+import { copyFileSync } from "node:fs";
+import { join as joinPath } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { partitionOf } from "#server/session/partition.js";
@@ -109,6 +111,30 @@ describe("instances that rely on votes", () => {
     a.endpoint.redirect(next.port);
     await a.start();
     expect(await other.firstOutcome(token)).toBe("REVOKED");
+  });
+
+  it("move to a backup of their primary only after a restore", async () => {
+    const { old, voters, join, restore } = await startFleet();
+    const [[a], other, copy] = [voters, await join(undefined), await deployment.startRedis()];
+    const before = await a.login();
+    await old.admin.save();
+    copyFileSync(joinPath(old.folder, "dump.rdb"), joinPath(copy.folder, "dump.rdb"));
+    await copy.restart();
+    await eventually(() => copy.admin.dbsize());
+    await withLeastPrivilege(copy.url);
+    const after = await a.login();
+
+    for (const { endpoint } of voters) endpoint.targetPort = copy.port;
+    other.endpoint.redirect(copy.port);
+    await sleep(3_000);
+    for (const voter of voters) expect(await voter.outcome(after.token)).toBe("VALID");
+    // An instance that cannot serve moves to an equal election.
+    expect(await other.outcome(after.token)).toBe("UNAVAILABLE");
+    other.endpoint.targetPort = old.port;
+    await other.until(after.token, "VALID");
+
+    await restore(copy, { revokeAll: true });
+    await a.until(before.token, "REVOKED");
   });
 
   it("judge each primary of a cluster alone", async () => {

@@ -2,7 +2,7 @@ import { systemClock } from "#server/base/clock.js";
 import type { Finding } from "#server/store/redis/doctor/finding.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { applyJournals } from "#server/store/redis/restore.js";
+import { applyJournals, revokeEverything } from "#server/store/redis/restore.js";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
@@ -130,10 +130,11 @@ export async function startFleet() {
     await next.admin.replicaof("NO", "ONE");
   }
 
-  async function restore(server: RedisServer): Promise<void> {
-    const options = { url: urlOf(server), namespace, maxStalenessMs: L_MS, logRetention: 10_000 };
+  async function restore(server: RedisServer, { revokeAll = false } = {}): Promise<void> {
+    const settings = { maxStalenessMs: L_MS, logRetention: 10_000, needsVotes: true, voter: 0 };
+    const options = { url: urlOf(server), namespace, ...settings };
     const paths = voters.map(({ journalPath }) => journalPath);
-    await applyJournals({ ...options, needsVotes: true, voter: 0 }, paths);
+    await (revokeAll ? revokeEverything(options) : applyJournals(options, paths));
   }
 
   const voters = await Promise.all([join(0), join(1), join(2)]);

@@ -28,6 +28,7 @@ interface EndpointWatchOptions {
 interface Node {
   readonly isPrimary: boolean;
   readonly id: string | undefined;
+  /** The replication id of the primary that it was promoted from. */
   readonly formerId: string | undefined;
   /** The number of the first partition's election, or 0. */
   readonly elected: number;
@@ -90,15 +91,18 @@ export class EndpointWatch {
 
   readonly #readNode = async (client: ScriptClient): Promise<Node> => {
     const head = this.#options.connections.calls.keys.head(0);
-    const [info, election] = await Promise.all([
+    const [info, stats, election] = await Promise.all([
       client.info("replication"),
+      client.info("stats"),
       client.hget(head, "elected"),
     ]);
     const { generation = 0 } = JSON.parse(election ?? "{}") as { readonly generation?: string };
+    // A Redis that starts from a backup has a former id too, but has received nothing.
+    const wasReplica = !/^total_net_repl_input_bytes:0\b/m.test(stats);
     return {
       isPrimary: info.includes("role:master"),
       id: /^master_replid:(\w+)/m.exec(info)?.[1],
-      formerId: /^master_replid2:(\w+)/m.exec(info)?.[1],
+      formerId: wasReplica ? /^master_replid2:(\w+)/m.exec(info)?.[1] : undefined,
       elected: Number(generation),
     };
   };
