@@ -44,6 +44,15 @@ const SYMPTOMS: readonly Symptom[] = [
   },
 ];
 
+/** The message of grpc-js for an HTTP/2 stream that the peer refused without processing it. */
+export const REFUSED_STREAM = "Stream refused by server";
+/** A retry can meet a second instance that stops at the same time, so two are too few. */
+const REFUSALS_MIN = 3;
+
+/** Ends the message of a failure that a full proxy and the authority can both cause. */
+export const MAYBE_FULL_PROXY =
+  "; a full proxy is one possible cause, such as an nginx whose worker_connections is too low";
+
 /** The fault is not a member of the error, whose type is public. */
 const faults = new WeakMap<SessionAuthorityError, ProxyFault>();
 
@@ -74,14 +83,28 @@ export function proxyFaultOf(error: SessionAuthorityError): ProxyFault | undefin
   return faults.get(error);
 }
 
-/** Calls the listeners whenever a full proxy refuses a call or a stream of a channel. */
+/**
+ * Calls the listeners whenever a full proxy refuses a call or a stream of a channel.
+ *
+ * A full nginx also closes new connections, which refuses their first call. The authority refuses
+ * calls too, but only on a busy connection, or once per connection when it stops. Refusals
+ * therefore count only if they are consecutive and the channel had no other call.
+ */
 export function reportFullProxy(listeners: ReadonlySet<() => void>): Interceptor {
+  let openCalls = 0;
+  let refusals = 0;
   return (callOptions, nextCall) =>
     new InterceptingCall(nextCall(callOptions), {
       start: (metadata, _listener, next) => {
+        const wasIdle = openCalls === 0;
+        openCalls += 1;
         next(metadata, {
           onReceiveStatus: (status, forward) => {
-            if (symptomOf(status.details)?.fault === "full") for (const each of listeners) each();
+            openCalls -= 1;
+            if (status.details !== REFUSED_STREAM) refusals = 0;
+            else if (wasIdle) refusals += 1;
+            const isFull = refusals >= REFUSALS_MIN || symptomOf(status.details)?.fault === "full";
+            if (isFull) for (const each of listeners) each();
             forward(status);
           },
         });

@@ -14,7 +14,7 @@ import {
   type FailureReason,
 } from "../base/errors.js";
 import { RECEIVE_BYTES_MAX } from "./channel-options.js";
-import { fromProxyFailure } from "./proxy-failure.js";
+import { fromProxyFailure, MAYBE_FULL_PROXY } from "./proxy-failure.js";
 import { fromDuration } from "./wire-values.js";
 
 /**
@@ -184,10 +184,12 @@ export function neverConnected(
   connectionFailure: ConnectionFailure,
   details?: string,
 ): SessionAuthorityError {
+  const mayBeFull = ["connection-closed", "connection-failed"].includes(connectionFailure);
+  const hint = mayBeFull ? MAYBE_FULL_PROXY : "";
   return new SessionAuthorityError({
     reason: connectionFailure === "connect-timeout" ? "timeout" : "unreachable",
     applied: "no",
-    message: `${method} failed: ${describeConnectionFailure(connectionFailure, details)}`,
+    message: `${method} failed: ${describeConnectionFailure(connectionFailure, details)}${hint}`,
     retryable: true,
     connectionFailure,
   });

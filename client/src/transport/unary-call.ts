@@ -11,6 +11,7 @@ import type { Tracer } from "@opentelemetry/api";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
 import { activeSpans, startCallSpan } from "../telemetry/tracing/spans.js";
+import { MAYBE_FULL_PROXY, REFUSED_STREAM } from "./proxy-failure.js";
 import type { RedialingChannel } from "./redialing-channel.js";
 import { withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";
@@ -43,9 +44,6 @@ export class OpenCalls {
     for (const end of [...this.#cancellers]) end();
   }
 }
-
-/** The message of grpc-js for an HTTP/2 stream that the peer reset with REFUSED_STREAM. */
-const REFUSED_STREAM = "Stream refused by server";
 
 /** The arguments that follow the request in a generated grpc-js method. */
 export type SendArguments<Res> = [
@@ -226,7 +224,7 @@ function refusedError(method: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "overloaded",
     applied: "no",
-    message: `${method} failed: the authority or a proxy refused the HTTP/2 stream without processing it`,
+    message: `${method} failed: the authority or a proxy refused the HTTP/2 stream without processing it${MAYBE_FULL_PROXY}`,
     retryable: true,
   });
 }

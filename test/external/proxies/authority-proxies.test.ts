@@ -300,6 +300,47 @@ describe("a proxy that permanent streams have filled (P-128)", () => {
     },
   );
 
+  /** Starts an SDK whose two streams take five of nginx's connections. */
+  async function fillNginx(limit: number) {
+    const metricsListen = { host: HOST, port: 0 };
+    const instance = await deployment.startAuthority({ maxStalenessMs: 3_000, metricsListen });
+    const { token } = await instance.api.create();
+    const address = await startGrpcProxy("nginx", [instance], { limit });
+    const logger = { info: vi.fn(), warn: vi.fn() };
+    const sdk = await deployment.use(new SteppedSdk(address, { logger })).start();
+    await eventually(async () => (await callsOf("StreamSyncs", instance)) > 0);
+    const newSdk = deployment.use(new SteppedSdk(address));
+    return {
+      logger,
+      logIn: () => advanceUntil(sdk.client.create({ subject: "ada" }), sdk.clock),
+      logOutWithNewSdk: () => advanceUntil(newSdk.client.revoke({ token }), newSdk.clock),
+    };
+  }
+
+  it("is named as a possible cause if nginx closes connections before the handshake", async () => {
+    const { logger, logIn, logOutWithNewSdk } = await fillNginx(5);
+
+    for (const call of [logIn, logOutWithNewSdk]) {
+      const result = call();
+      await expect(result).rejects.toThrow(/full proxy is one possible cause.*worker_connections/);
+      await expect(result).rejects.toMatchObject({ reason: "unreachable", applied: "no" });
+    }
+    // A TCP load balancer closes connections in the same way if an instance has stopped.
+    expect(logger.warn).not.toHaveBeenCalled();
+  });
+
+  it("serves the next login if nginx closes connections after the handshake", async () => {
+    const { logger, logIn, logOutWithNewSdk } = await fillNginx(6);
+    // From here on, nginx closes each SDK's new connection to accept that of the other.
+    await expect(logOutWithNewSdk()).rejects.toThrow(/proxy.*worker_connections/);
+
+    // This login reveals the full proxy. It succeeds only if nginx happens to respond with 500.
+    await Promise.allSettled([logIn()]);
+
+    expect(logger.warn).toHaveBeenCalledWith(expect.stringContaining("seems to be full"), {});
+    expect(await logIn()).toMatchObject({ session: { subject: "ada" } });
+  });
+
   it("is named in the error, and serves logouts from an Envoy cluster of their own", async () => {
     const instance = await deployment.startAuthority();
     const { token } = await instance.api.create();

@@ -1,10 +1,17 @@
 import type { SessionAuthorityError } from "#client/base/errors.js";
+import { reportFullProxy } from "#client/transport/proxy-failure.js";
 import { withRetries } from "#client/transport/retry.js";
-import { fromServiceError } from "#client/transport/service-error.js";
+import { fromServiceError, neverConnected } from "#client/transport/service-error.js";
 import { SyncStreams } from "#client/transport/sync-stream.js";
-import type { CallContext } from "#client/transport/unary-call.js";
+import { type CallContext, toCallError } from "#client/transport/unary-call.js";
 import type { RevocationServiceClient } from "@coatcheck/proto";
-import { Metadata, status } from "@grpc/grpc-js";
+import {
+  type InterceptingListener,
+  type InterceptorOptions,
+  Metadata,
+  type NextCall,
+  status,
+} from "@grpc/grpc-js";
 import { describe, expect, it, vi } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
@@ -14,6 +21,7 @@ import { FakeValidationChannel } from "../support/fake-validation-streams.js";
 const ENVOY = "upstream connect error or disconnect/reset before headers. reset reason:";
 const OVERFLOW = `${ENVOY} overflow`;
 const BAD_GATEWAY = "Received HTTP status code 502";
+const REFUSED = "Stream refused by server";
 
 function failure(details: string, code = status.UNAVAILABLE): SessionAuthorityError {
   return fromServiceError(
@@ -35,6 +43,65 @@ describe("a proxy's failure", () => {
 
     expect(error).toMatchObject({ reason: "unreachable", applied: "unknown", retryable: true });
     expect(error.message).toMatch(message);
+  });
+});
+
+describe("a failure that a full proxy and the authority can both cause", () => {
+  const HINT = /a full proxy is one possible cause.*worker_connections/;
+
+  it.each([
+    ["connection-closed", true],
+    ["connection-failed", true],
+    ["connection-refused", false],
+  ] as const)("names the proxy as a possible cause: %s, %s", (cause, isNamed) => {
+    expect(HINT.test(neverConnected("M", cause).message)).toBe(isNamed);
+  });
+
+  it("names the proxy as a possible cause of a refused stream", () => {
+    const refusal = { code: status.UNAVAILABLE, details: REFUSED, metadata: new Metadata() };
+    const started = {} as Parameters<typeof toCallError>[2];
+
+    const error = toCallError("M", Object.assign(new Error(), refusal), started);
+
+    expect(error).toMatchObject({ reason: "overloaded", applied: "no", retryable: true });
+    expect(error.message).toMatch(HINT);
+  });
+});
+
+describe("refused streams (P-128)", () => {
+  /** Makes each group of concurrent calls end with these details. Returns the number of reports. */
+  function reportsAfter(...groups: readonly (readonly string[])[]): number {
+    const onFull = vi.fn();
+    const intercept = reportFullProxy(new Set([onFull]));
+    for (const group of groups) {
+      const listeners: InterceptingListener[] = [];
+      const call = { start: (_: Metadata, each: InterceptingListener) => listeners.push(each) };
+      const nextCall = (() => call) as unknown as NextCall;
+      while (listeners.length < group.length) {
+        intercept({} as InterceptorOptions, nextCall).start(new Metadata());
+      }
+      for (const [at, details] of group.entries()) {
+        listeners[at]?.onReceiveStatus({
+          code: status.UNAVAILABLE,
+          details,
+          metadata: new Metadata(),
+        });
+      }
+    }
+    return onFull.mock.calls.length;
+  }
+
+  it("mean a full proxy from the third in a row on an idle channel", () => {
+    expect(reportsAfter([REFUSED], [REFUSED])).toBe(0);
+    expect(reportsAfter([REFUSED], [REFUSED], [REFUSED])).toBe(1);
+  });
+
+  it("count once if a stopping or overloaded instance refuses concurrent calls", () => {
+    expect(reportsAfter([REFUSED, REFUSED, REFUSED, REFUSED])).toBe(0);
+  });
+
+  it("do not add up over several restarts", () => {
+    expect(reportsAfter([REFUSED], ["OK"], [REFUSED], ["OK"], [REFUSED])).toBe(0);
   });
 });
 
