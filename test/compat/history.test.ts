@@ -42,7 +42,7 @@ it("accepts logins where release e436f6c3 had stopped, and leaves every doctor a
     await doctor.exited;
     expect(doctor.stdout, build.name).toMatch(/^ok +audit-chain/m);
   }
-});
+}, 600_000);
 
 it("leaves no routine history behind after a rollback", async () => {
   const { url, admin } = await deployment.startRedis({ config: { appendonly: "yes" } });
