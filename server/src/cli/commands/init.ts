@@ -5,13 +5,14 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
 import { printable } from "../../base/sanitize.js";
+import { VOTER_COUNT } from "../../base/voters.js";
 import { readLaunchVariables } from "../../configuration/environment/read-environment.js";
 import { parseWholeNumber, tenantArgument } from "../common/arguments.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import type { Printer } from "../common/print.js";
 import { busyPortWarnings } from "../init/busy-ports.js";
 import { edgeCommand, loadTestCommand, nextCommands } from "../init/next-commands.js";
-import { planSetup, type SetupOptions, VOTER_COUNT } from "../init/plan-setup.js";
+import { planSetup, type SetupOptions } from "../init/plan-setup.js";
 import { SetupError, writeSetup } from "../init/write-setup.js";
 
 interface InitFlags {

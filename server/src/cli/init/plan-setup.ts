@@ -3,6 +3,7 @@ import { join } from "node:path";
 
 import { systemClock } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
+import { VOTER_COUNT } from "../../base/voters.js";
 import type { Identity } from "./certificates.js";
 import { redisAcl, redisConfiguration } from "./redis-files.js";
 import type { Entry } from "./write-setup.js";
@@ -53,8 +54,6 @@ const LOAD_TEST_CALLER: Caller = {
   purpose: "Runs coatcheck load-test. Remove it afterwards: it can log in as anyone in any tenant",
   hasAllTenants: true,
 };
-
-export const VOTER_COUNT = 3;
 
 const EDGE_SAMPLE = new URL("../../../edge/edge.yaml", import.meta.url);
 

@@ -1,7 +1,7 @@
 import { parseDuration } from "../../base/duration.js";
+import { VOTER_COUNT } from "../../base/voters.js";
 
 const REPLICAS_MAX = 100;
-const VOTER_COUNT = 3;
 const MAX_LAG_MS = { min: 1_000, max: 60_000 };
 const NEED_REPLICAS = [
   "COATCHECK_REDIS_MIN_REPLICAS",

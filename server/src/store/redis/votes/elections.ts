@@ -1,3 +1,4 @@
+import { VOTER_COUNT } from "../../../base/voters.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
 import type { KeySpace } from "../scripts/keys.js";
@@ -6,7 +7,7 @@ import { loadScript, type ScriptClient } from "../scripts/script-loader.js";
 /* Reads and overrides the votes that `vote_primary.lua` stores. */
 
 /** The names of the voters. */
-export const VOTERS: readonly number[] = [0, 1, 2];
+export const VOTERS: readonly number[] = Array.from({ length: VOTER_COUNT }, (_, name) => name);
 
 /** Whether a voter has a recent vote in every partition, an older one, or none at all. */
 type VoterState = "voting" | "missing" | "unknown";
