@@ -217,6 +217,50 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
   });
 });
 
+describe("without CONFIG GET", () => {
+  it("the doctor advises a grant if the ACL denies it, and the grant helps", async () => {
+    const server = await deployment.startRedis({ config: SAFE });
+    const url = await withLeastPrivilege(server.url);
+
+    const before = await diagnose(url);
+    await server.admin.call("ACL", "SETUSER", "coatcheck", "+config|get");
+    const after = await diagnose(url);
+
+    for (const check of ["persistence", "listpack", "debug-command"]) {
+      expect(before[check]).toContain("Grant the Redis user +config|get");
+      expect(after[check]).not.toContain("is unknown");
+    }
+  });
+
+  it("neither the doctor nor the log advises a grant if the server blocks it", async () => {
+    const { url } = await deployment.startRedis({
+      config: { ...SAFE, ...withoutCommands("CONFIG") },
+    });
+
+    const findings = await diagnose(url);
+    const { logged } = await startAuthority(url);
+
+    for (const check of ["persistence", "listpack", "debug-command"]) {
+      expect(findings[check]).toMatch(/^warn: .* No ACL grant can help, so check/);
+    }
+    expect(logged()).toContain("No ACL grant can help, so check");
+    expect(JSON.stringify(findings) + logged()).not.toContain("+config|get");
+  });
+
+  it("the doctor warns that min-replicas-to-write defeats the vote", async () => {
+    const server = await deployment.startRedis();
+    await deployment.startRedis({ replicaOf: server });
+    const url = await withLeastPrivilege(server.url);
+
+    const without = await diagnose(url, { needsVotes: true });
+    await server.admin.config("SET", "min-replicas-to-write", "1");
+    const withSetting = await diagnose(url, { needsVotes: true });
+
+    expect(without["replicas"]).toMatch(/^ok: .* no Redis replica is required/);
+    expect(withSetting["replicas"]).toMatch(/^warn: .* min-replicas-to-write only turns the loss/);
+  });
+});
+
 describe("the doctor reports as unknown", () => {
   it.each(["denied", "removed", "empty"])("the settings if CONFIG is %s", async (kind) => {
     const server = await deployment.startRedis({

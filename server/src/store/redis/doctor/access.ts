@@ -37,10 +37,10 @@ function checkFeatures(features: Denials["features"]): Finding {
 }
 
 /** Warns if the DEBUG command is enabled, because it can block or crash Redis. */
-export function checkDebugCommand({ config }: NodeState): Finding {
+export function checkDebugCommand({ config, isConfigDenied }: NodeState): Finding {
   const setting = config.get("enable-debug-command");
   if (setting === undefined) {
-    return warn("debug-command", unreadable("enable-debug-command"));
+    return warn("debug-command", unreadable("enable-debug-command", isConfigDenied));
   }
   return setting === "no"
     ? ok("debug-command", "enable-debug-command is no")

@@ -44,12 +44,15 @@ export const CONFIG_UNREADABLE = "(CONFIG GET is denied or incomplete)";
 /** Marks a failure that the operator has accepted. The preflight check searches for it. */
 export const OVERRIDDEN = "(overridden by COATCHECK_REDIS_SKIP_CHECKS)";
 
+/** The advice if the ACL denies CONFIG GET. The preflight check searches for it. */
+export const GRANT_CONFIG = "Grant the Redis user +config|get, or check with your provider";
+
 /** Explains that a setting cannot be read, and what to do about it. */
-export function unreadable(setting: string): string {
-  return (
-    `${setting} is unknown ${CONFIG_UNREADABLE}. Grant the Redis user +config|get, or check ` +
-    "with your provider"
-  );
+export function unreadable(setting: string, isConfigDenied: boolean): string {
+  const advice = isConfigDenied
+    ? GRANT_CONFIG
+    : "The server withholds it. No ACL grant can help, so check with your provider";
+  return `${setting} is unknown ${CONFIG_UNREADABLE}. ${advice}`;
 }
 
 /** Explains that a value is missing from the reply to INFO. */

@@ -64,10 +64,10 @@ export function checkMemory({ info }: NodeState): Finding {
 }
 
 /** Warns if session records may be too large for Redis's compact listpack encoding. */
-export function checkListpack({ config }: NodeState): Finding {
+export function checkListpack({ config, isConfigDenied }: NodeState): Finding {
   const text = config.get("hash-max-listpack-value");
   if (text === undefined) {
-    return warn("listpack", unreadable("hash-max-listpack-value"));
+    return warn("listpack", unreadable("hash-max-listpack-value", isConfigDenied));
   }
   return Number(text) >= LISTPACK_VALUE_MIN
     ? ok("listpack", `hash-max-listpack-value is ${text}`)

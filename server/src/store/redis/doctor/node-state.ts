@@ -12,6 +12,8 @@ export interface NodeState {
   readonly info: Settings;
   /** The settings that CONFIG GET returns. A missing one is unknown, and may have any value. */
   readonly config: Settings;
+  /** True if the user's ACL denies CONFIG GET, and false if the server itself lacks or blocks it. */
+  readonly isConfigDenied: boolean;
   /** The number of connected Redis replicas. */
   readonly replicas: number;
   /** For each of those that has finished synchronizing, how long it has been silent, in ms. */
@@ -28,11 +30,12 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
   const sentAtMs = clock.wallMs();
   const [seconds, micros] = await node.time();
   const midpointMs = (sentAtMs + clock.wallMs()) / 2;
-  const config = parseConfig(await node.config("GET", "*").catch(ifRefused));
+  const config = await node.config("GET", "*").catch(refusalCode);
   const user = await node.acl("WHOAMI").then(String, ifRefused);
   return {
     info: parseInfo(info),
-    config,
+    config: parseConfig(config),
+    isConfigDenied: config === "NOPERM",
     replicas: countReplicas(info),
     lagsMs: parseLags(info),
     user,
@@ -40,9 +43,15 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
   };
 }
 
-/** Returns undefined if Redis refused a command, and rethrows a timeout or disconnect. */
+/** Returns the code with which Redis refused a command, and rethrows a timeout or disconnect. */
+function refusalCode(error: unknown): string {
+  const code = replyCode(error);
+  if (code === undefined) throw error;
+  return code;
+}
+
 function ifRefused(error: unknown): undefined {
-  if (replyCode(error) === undefined) throw error;
+  refusalCode(error);
 }
 
 function parseInfo(text: string): Settings {

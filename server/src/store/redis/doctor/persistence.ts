@@ -23,12 +23,15 @@ function checkDisk({ info }: NodeState): readonly Finding[] {
   ];
 }
 
-function checkFiles({ info, config }: NodeState): Finding {
+function checkFiles({ info, config, isConfigDenied }: NodeState): Finding {
   if (!info.has("aof_enabled")) return warn("persistence", unreported("appendonly"));
   if (info.get("aof_enabled") === "1") {
     const fsync = config.get("appendfsync");
     if (fsync === undefined) {
-      return warn("persistence", `appendonly is yes, but ${unreadable("appendfsync")}`);
+      return warn(
+        "persistence",
+        `appendonly is yes, but ${unreadable("appendfsync", isConfigDenied)}`,
+      );
     }
     if (fsync === "no") {
       return warn(
@@ -46,7 +49,7 @@ function checkFiles({ info, config }: NodeState): Finding {
     return warn(
       "persistence",
       "appendonly is no, so a crash loses the revocations since the last snapshot, if " +
-        `there is one. ${fix}. ${unreadable("The snapshot setting save")}`,
+        `there is one. ${fix}. ${unreadable("The snapshot setting save", isConfigDenied)}`,
     );
   }
   return save === ""

@@ -1,7 +1,13 @@
 import type { Log } from "../../../base/log.js";
 import { StateReporter } from "../../../base/state-reporter.js";
 import { explainReason, failureReason } from "../connection/failure-reason.js";
-import { CONFIG_UNREADABLE, type Finding, OVERRIDDEN, unreadable } from "./finding.js";
+import {
+  CONFIG_UNREADABLE,
+  type Finding,
+  GRANT_CONFIG,
+  OVERRIDDEN,
+  unreadable,
+} from "./finding.js";
 import { type InspectedNodes, inspectNodes } from "./inspect-nodes.js";
 
 /*
@@ -158,7 +164,8 @@ function describe(findings: readonly Finding[], failures: readonly Finding[]): s
   );
   const sentences = [...failures, ...risks].map(({ check, detail }) => `${check}: ${detail}`);
   if (findings.some(({ detail }) => detail.includes(CONFIG_UNREADABLE))) {
-    sentences.push(unreadable("part of its configuration"));
+    const isDenied = findings.some(({ detail }) => detail.includes(GRANT_CONFIG));
+    sentences.push(unreadable("part of its configuration", isDenied));
   }
   if (sentences.length === 0) {
     return undefined;

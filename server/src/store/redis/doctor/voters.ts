@@ -1,4 +1,3 @@
-import { readRequirement } from "../connection/replica-proofs.js";
 import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
 import type { KeySpace } from "../scripts/keys.js";
 import type { ScriptClient } from "../scripts/script-loader.js";
@@ -39,10 +38,7 @@ export async function inspectVoters(
 }
 
 /** Returns the `replicas` finding of a primary whose instances rely on votes. */
-export function checkReplicasWithVotes(
-  { config, replicas }: NodeState,
-  declared?: number,
-): Finding {
+export function checkReplicasWithVotes({ info, replicas }: NodeState, declared?: number): Finding {
   if (declared === 0 && replicas > 0) {
     return warn(
       "replicas",
@@ -50,7 +46,8 @@ export function checkReplicasWithVotes(
         "revocation could wrongly count as safe from a failover. Unset the variable",
     );
   }
-  return readRequirement(config) === undefined
+  // INFO has this field only while min-replicas-to-write is in force, and needs no CONFIG.
+  return !info.has("min_slaves_good_slaves")
     ? ok(
         "replicas",
         `the voters stop a replaced primary within ${VOTE_WINDOW_MS} ms, so no Redis replica is ` +
