@@ -1,0 +1,69 @@
+// Three voting processes that find their primary through Redis Sentinel.
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { expect, it } from "vitest";
+
+import { validationOutcome } from "../../../kit/clients/sdk.js";
+import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
+import { print } from "../../../kit/process/print.js";
+import { withLeastPrivilege } from "../../../kit/redis/acl.js";
+import { withLogin } from "../../../kit/redis/start-redis.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import {
+  BOUND_MS,
+  connectToAll,
+  ONLY_SUCCESSES,
+  startInstance,
+  startTraffic,
+  statedBoundMs,
+  voting,
+  WINDOW_MS,
+} from "./voter-processes.js";
+
+it("serves again after a failover that leaves no replica, and keeps earlier revocations", async () => {
+  // Only the first Sentinel starts a failover, so their election cannot split.
+  const downAfterMs = [3_000, 60_000, 60_000];
+  const redis = await deployment.startRedis({ topology: "sentinel", replicas: 1, downAfterMs });
+  await Promise.all(redis.servers.map(({ url }) => withLeastPrivilege(url)));
+  const url = withLogin(redis.url, "coatcheck:password");
+  const voters = await Promise.all([0, 1, 2].map((name) => startInstance(url, voting(name))));
+  const sessions = await connectToAll(voters);
+  const old = await redis.primary();
+  const live = await sessions.create({ subject: "ada" });
+  const replicated = await sessions.create({ subject: "bob" });
+  const lost = await sessions.create({ subject: "eve" });
+  await sessions.revoke({ sessionId: replicated.session.sessionId });
+  await old.admin.set("marker", "replicated");
+  expect(await old.admin.wait(1, 0)).toBe(1);
+
+  const resumeReplica = await redis.isolate(old);
+  await old.admin.set("marker", "lost");
+  await sessions.revoke({ sessionId: lost.session.sessionId });
+  await old.kill();
+  resumeReplica();
+  await eventually(async () => (await redis.primary()) !== old);
+  const switchedAtMs = performance.now();
+  await Promise.all(voters.map((voter) => voter.untilServing()));
+  const serviceAfterMs = Math.round(performance.now() - switchedAtMs);
+  const promoted = await redis.primary();
+
+  expect(await promoted.admin.get("marker")).toBe("replicated");
+  expect(await promoted.admin.info("replication")).toContain("connected_slaves:0");
+  expect(serviceAfterMs).toBeLessThan(5_000);
+  // The service must outlast any proof from before the failover.
+  const traffic = await startTraffic({ sessions });
+  await sleep(WINDOW_MS + 1_000);
+  const counts = await traffic.stop();
+  print(JSON.stringify({ counts, serviceAfterMs }));
+  expect(Object.keys(counts).sort()).toEqual(ONLY_SUCCESSES);
+  for (const voter of voters) {
+    // A new client has no cache, so the instance itself decides.
+    const client = deployment.sdk(voter);
+    const outcomes = await Promise.all(
+      [live, replicated, lost].map(({ token }) => validationOutcome(client, token.reveal())),
+    );
+    expect(outcomes).toEqual(["valid", "revoked", "revoked"]);
+    expect(await statedBoundMs(client)).toBe(BOUND_MS);
+  }
+});
