@@ -84,7 +84,7 @@ export class EndpointWatch {
     if (moving.length > 0) {
       log.info({}, "The Redis endpoint leads to another primary, so this instance reconnects");
       for (const client of [...moving, ...otherClients()]) client?.disconnect(true);
-    } else if (nodes.some(({ elected }) => elected > endpoint.elected)) {
+    } else if (nodes.some(({ id, elected }) => id !== endpoint.id && elected > endpoint.elected)) {
       this.#warn();
     }
   }
