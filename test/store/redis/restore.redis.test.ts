@@ -16,7 +16,7 @@ import { PARTITION_COUNT } from "#server/session/partition.js";
 import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
 import { Journal } from "#server/store/redis/journal/journal.js";
 import { SEGMENT_BYTES } from "#server/store/redis/journal/segment.js";
-import { applyJournals } from "#server/store/redis/restore.js";
+import { applyJournals, revokeEverything } from "#server/store/redis/restore.js";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
@@ -47,7 +47,7 @@ async function run(clock = new ManualClock()) {
   await harness.store.close();
   const { namespace } = harness;
   const options = { url, namespace, maxStalenessMs: 3_000, logRetention: 10_000 };
-  return { ...harness, apply: (path = folder) => applyJournals(options, [path]) };
+  return { ...harness, options, apply: (path = folder) => applyJournals(options, [path]) };
 }
 
 describe("applying journals", () => {
@@ -63,8 +63,8 @@ describe("applying journals", () => {
     expect(await dumpKeys(redis, namespace)).toEqual(before);
   });
 
-  it("opens no generation without voters, which would give every watcher a gap", async () => {
-    const { apply, redis, namespace } = await run();
+  it("opens a generation only for voters, because it gives every watcher a gap", async () => {
+    const { apply, options, redis, namespace } = await run();
     const heads = await redis.keys(`${namespace}*}:head`);
     async function generations() {
       return await Promise.all(heads.map((head) => redis.hget(head, "gen")));
@@ -77,6 +77,12 @@ describe("applying journals", () => {
 
     expect(before.filter((generation) => generation !== null)).toHaveLength(PARTITION_COUNT);
     expect(await generations()).toEqual(before);
+
+    const election = JSON.stringify({ generation: "1", rid: "0f" });
+    for (const head of heads) await redis.hset(head, "witnessed", 1_000, "elected", election);
+    await revokeEverything(options);
+
+    expect((await generations()).filter((generation) => before.includes(generation))).toEqual([]);
   });
 
   it("applies only the lost event to a backup whose log has aged out", async () => {
