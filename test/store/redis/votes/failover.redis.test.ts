@@ -126,8 +126,10 @@ describe("instances that rely on votes", () => {
 
     for (const { endpoint } of voters) endpoint.targetPort = copy.port;
     other.endpoint.redirect(copy.port);
-    await sleep(3_000);
-    for (const voter of voters) expect(await voter.outcome(after.token)).toBe("VALID");
+    for (const voter of voters) {
+      await voter.untilLogged("Correct the endpoint");
+      expect(await voter.outcome(after.token)).toBe("VALID");
+    }
     // An instance that cannot serve moves to an equal election.
     expect(await other.outcome(after.token)).toBe("UNAVAILABLE");
     other.endpoint.targetPort = old.port;

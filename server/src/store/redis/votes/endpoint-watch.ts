@@ -43,6 +43,7 @@ export class EndpointWatch {
   #timer: Timer | undefined;
   #hasStopped = false;
   #wasOpen = true;
+  #mismatches = 0;
   #warnedAtMs = -Infinity;
 
   constructor(options: EndpointWatchOptions) {
@@ -84,8 +85,10 @@ export class EndpointWatch {
     if (moving.length > 0) {
       log.info({}, "The Redis endpoint leads to another primary, so this instance reconnects");
       for (const client of [...moving, ...otherClients()]) client?.disconnect(true);
-    } else if (nodes.some(({ id, elected }) => id !== endpoint.id && elected > endpoint.elected)) {
-      this.#warn();
+    } else if (nodes.some(({ id }) => id !== endpoint.id)) {
+      // A primary's id changes when its first replica attaches, which can fall between the reads.
+      this.#mismatches += 1;
+      if (this.#mismatches > 1) this.#warn();
     }
   }
 
