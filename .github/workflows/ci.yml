@@ -14,6 +14,9 @@ concurrency:
 
 jobs:
   ci:
+    strategy:
+      fail-fast: false
+      matrix: { part: [gate, integration] }
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # .ci/run installs Debian packages as root. The tests kill processes, which an init must reap.
@@ -25,4 +28,4 @@ jobs:
         # The compatibility tests run earlier commits.
         with: { persist-credentials: false, fetch-depth: 0 }
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
