@@ -68,6 +68,8 @@ export interface AuthorityOptions {
   };
   /** Limits by their camelCase names. They override the limits in the configuration file. */
   readonly limits?: LimitOverrides;
+  /** @internal Tests set it, so that the same keys share a rate limit in every run. */
+  readonly slotSecret?: string;
   /** Overrides the maximum age of a connection, for tests that cannot wait for the default. */
   readonly connections?: ConnectionLimits;
   /**

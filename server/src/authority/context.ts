@@ -92,6 +92,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     clock = systemClock,
     log = silentLog,
     maxStalenessMs = MAX_STALENESS_MS.default,
+    slotSecret,
   } = options;
   const latencyMetrics = new RecordedMetrics();
   const reauthorizer = new StreamReauthorizer();
@@ -117,7 +118,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     clock,
     meter: latencyMetrics.recordStoreCommand,
   });
-  const overloadControl = new OverloadControl(limits, clock, () =>
+  const overloadControl = new OverloadControl({ ...limits, slotSecret }, clock, () =>
     readOrFallback(() => store.takeMinLatencyMs(), 0),
   );
   const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;

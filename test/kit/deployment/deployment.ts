@@ -16,6 +16,7 @@ import { type ApiOptions, SessionApi } from "../clients/session-api.js";
 import { startTcpProxy, type TcpProxy, type TcpProxyOptions } from "../network/tcp-proxy.js";
 import { type Child, type ChildOptions, ROOT, startChild } from "../process/child.js";
 import { freePort } from "../process/free-port.js";
+import { SEED } from "../random/seed.js";
 import {
   type RedisOptions,
   type StartedRedis,
@@ -109,6 +110,7 @@ export class Deployment implements AsyncDisposable {
           : createRedisStore({ ...defaults, ...store }),
       configurationPath: file?.path,
       limits: { eventLoopDelayMaxMs: 0, storeWaitMaxMs: 10_000, ...limits },
+      slotSecret: String(SEED),
       ...this.#timing.authority,
       ...rest,
     });

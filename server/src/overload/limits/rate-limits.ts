@@ -53,6 +53,8 @@ export interface RateLimitSettings {
   readonly missesPerSessionMax: number;
   readonly emptyRevocationsPerCallerMax: number;
   readonly rateWindowMs: number;
+  /** Determines which keys share a slot. @default random */
+  readonly slotSecret?: string | undefined;
 }
 
 /** A creation or a login about to happen. */
@@ -83,7 +85,7 @@ interface Miss {
 // authority instance can process, so a flood with many subjects hits the per-caller limit first.
 const SLOT_MASK = (1 << 14) - 1;
 
-type RateName = Exclude<keyof RateLimitSettings, "rateWindowMs">;
+type RateName = Exclude<keyof RateLimitSettings, "rateWindowMs" | "slotSecret">;
 
 /** The names of the limits in the configuration and in the errors. */
 const FILE_KEYS: Readonly<Record<RateName, string>> = {
@@ -113,10 +115,11 @@ const NOUNS: Readonly<Record<RateName, string>> = {
 export class RateLimits {
   /** The number of rejections per limit, keyed by the limit's name in the configuration file. */
   readonly refusals = new Map(Object.values(FILE_KEYS).map((name) => [name, 0]));
-  readonly #secret = randomBytes(16).toString("base64url");
+  readonly #secret: string;
   readonly #limiters: Readonly<Record<RateName, RateLimiterMemory | undefined>>;
 
   constructor(settings: RateLimitSettings) {
+    this.#secret = settings.slotSecret ?? randomBytes(16).toString("base64url");
     this.#limiters = {
       createsPerCallerMax: limiter(settings, "createsPerCallerMax"),
       createsPerTenantMax: limiter(settings, "createsPerTenantMax"),

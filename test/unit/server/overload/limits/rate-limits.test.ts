@@ -1,5 +1,3 @@
-import { randomUUID } from "node:crypto";
-
 import { type Caller, LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import { LIMITS } from "#server/configuration/limits.js";
 import { callerKey, streamKey } from "#server/overload/limits/caller-key.js";
@@ -9,6 +7,7 @@ import { RpcError } from "#server/rpc/wire/status.js";
 import { describe, expect, it } from "vitest";
 
 import { heapBytes } from "../../../../kit/process/heap-bytes.js";
+import { SEED } from "../../../../kit/random/seed.js";
 
 // The window is long enough that it never ends during a test.
 const WINDOW_MS = 3_600_000;
@@ -24,6 +23,7 @@ function createRateLimits(limits: Partial<RateLimitSettings> = {}): RateLimits {
     missesPerSessionMax: 0,
     emptyRevocationsPerCallerMax: 0,
     rateWindowMs: WINDOW_MS,
+    slotSecret: String(SEED),
     ...limits,
   });
 }
@@ -104,8 +104,10 @@ describe("session creations", () => {
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(2);
 
+    let subjects = 0;
     function admitOther(tenantId: string): Promise<void> {
-      return rates.admitCreate({ ...attempt, tenantId, subject: randomUUID() });
+      subjects += 1;
+      return rates.admitCreate({ ...attempt, tenantId, subject: `user-${subjects}` });
     }
     expect(await countAdmitted(5, () => admitOther("acme"))).toBe(2);
     expect(await countAdmitted(5, () => admitOther("b"))).toBe(1);
@@ -117,6 +119,22 @@ describe("session creations", () => {
     const anonymous = { ...attempt, subject: "" };
 
     expect(await countAdmitted(5, () => rates.admitCreate(anonymous))).toBe(4);
+  });
+
+  it("share a limit between tenants that differ by instance, unless the secret is set", async () => {
+    async function refusedTenants(slotSecret: string | undefined): Promise<number[]> {
+      const rates = createRateLimits({ createsPerTenantMax: 1, slotSecret });
+      const refused = [];
+      // About 30 of these fall into a slot that is already in use.
+      for (let tenant = 0; tenant < 1000; tenant += 1) {
+        const error = await refusal(rates.admitCreate({ ...attempt, tenantId: `t${tenant}` }));
+        if (error !== undefined) refused.push(tenant);
+      }
+      return refused;
+    }
+
+    expect(await refusedTenants("fixed")).toEqual(await refusedTenants("fixed"));
+    expect(await refusedTenants(undefined)).not.toEqual(await refusedTenants(undefined));
   });
 
   it("are unlimited if the limits are 0", async () => {
