@@ -68,8 +68,6 @@ export interface AuthorityOptions {
   };
   /** Limits by their camelCase names. They override the limits in the configuration file. */
   readonly limits?: LimitOverrides;
-  /** @internal Tests set it, so that the same keys share a rate limit in every run. */
-  readonly slotSecret?: string;
   /** Overrides the maximum age of a connection, for tests that cannot wait for the default. */
   readonly connections?: ConnectionLimits;
   /**
@@ -78,6 +76,12 @@ export interface AuthorityOptions {
    * @default 5000
    */
   readonly drainReconnectMs?: number;
+}
+
+/** The options with those that are not part of the public API. */
+export interface InternalOptions extends AuthorityOptions {
+  /** Tests set it, so that the same keys share a rate limit in every run. */
+  readonly slotSecret?: string;
 }
 
 /** A running authority instance. */

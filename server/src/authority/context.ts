@@ -38,7 +38,7 @@ import { CallStatistics } from "../telemetry/call-statistics.js";
 import { Counters } from "../telemetry/counters.js";
 import { Durations } from "../telemetry/durations.js";
 import { CertificateFiles } from "../transport/certificate-files.js";
-import type { AuthorityOptions } from "./authority.js";
+import type { AuthorityOptions, InternalOptions } from "./authority.js";
 import {
   POLL_MAX_MS,
   POLL_MIN_MS,
@@ -87,7 +87,7 @@ export interface AuthorityContext {
 }
 
 /** Throws if the configuration or the certificates are invalid. */
-export function createAuthorityContext(options: AuthorityOptions): AuthorityContext {
+export function createAuthorityContext(options: InternalOptions): AuthorityContext {
   const {
     clock = systemClock,
     log = silentLog,

@@ -9,7 +9,7 @@ import { bind, serverCredentials } from "../transport/bind.js";
 import { refuseExposure } from "../transport/exposure.js";
 import { startHealthListener } from "../transport/health-listener.js";
 import type { Listener } from "../transport/http-listener.js";
-import type { Authority, AuthorityOptions } from "./authority.js";
+import type { Authority, AuthorityOptions, InternalOptions } from "./authority.js";
 import { type AuthorityContext, createAuthorityContext } from "./context.js";
 import {
   AUDIT_GRACE_MS,
@@ -57,7 +57,7 @@ export class RunningAuthority implements Authority {
   #drained: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
 
-  constructor(options: AuthorityOptions) {
+  constructor(options: InternalOptions) {
     this.#options = options;
     this.#context = createAuthorityContext(options);
     this.#server = createGrpcServer(this.#context, options);

@@ -121,7 +121,7 @@ describe("session creations", () => {
     expect(await countAdmitted(5, () => rates.admitCreate(anonymous))).toBe(4);
   });
 
-  it("share a limit between tenants that differ by instance, unless the secret is set", async () => {
+  it("put other tenants into a shared slot on each instance, unless the secret is set", async () => {
     async function refusedTenants(slotSecret: string | undefined): Promise<number[]> {
       const rates = createRateLimits({ createsPerTenantMax: 1, slotSecret });
       const refused = [];
