@@ -43,7 +43,7 @@ export class EndpointWatch {
   #timer: Timer | undefined;
   #hasStopped = false;
   #wasOpen = true;
-  #mismatches = 0;
+  #mismatchAtMs = -Infinity;
   #warnedAtMs = -Infinity;
 
   constructor(options: EndpointWatchOptions) {
@@ -86,9 +86,7 @@ export class EndpointWatch {
       log.info({}, "The Redis endpoint leads to another primary, so this instance reconnects");
       for (const client of [...moving, ...otherClients()]) client?.disconnect(true);
     } else if (nodes.some(({ id }) => id !== endpoint.id)) {
-      // A primary's id changes when its first replica attaches, which can fall between the reads.
-      this.#mismatches += 1;
-      if (this.#mismatches > 1) this.#warn();
+      this.#warnIfRepeated();
     }
   }
 
@@ -110,9 +108,12 @@ export class EndpointWatch {
     };
   };
 
-  #warn(): void {
+  #warnIfRepeated(): void {
     const nowMs = systemClock.monotonicMs();
-    if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
+    // A primary's id changes when its first replica attaches, which can fall between the reads.
+    const isRepeated = nowMs - this.#mismatchAtMs < WARNING_INTERVAL_MS;
+    this.#mismatchAtMs = nowMs;
+    if (!isRepeated || nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return;
     this.#warnedAtMs = nowMs;
     this.#options.log.warn(
       {},
