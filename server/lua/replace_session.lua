@@ -1,5 +1,5 @@
 #!lua flags=allow-oom
--- replace_session: ends a live session because another took over from it, once.
+-- replace_session: ends a live or expired session because another took over from it, once.
 --
 -- KEYS[1]  head
 -- KEYS[2]  session
@@ -39,7 +39,7 @@ if e and e.revision and e.successor == command.successor then
   confirm(e.revision)
   return { 'REPLACED', e.revision }
 end
-if e then
+if e and e.revision then
   return { 'REFUSED', e.outcome, pack_end(e) }
 end
 if kind == 'retired' then

@@ -131,8 +131,8 @@ export interface SessionStore {
   /** Replaces a session's token, or returns the result of the rotation that already replaced it. */
   rotate(command: RotateCommand): Promise<RotateResult>;
   /**
-   * Ends a live session because the session `successorId` replaces it. A session can be replaced
-   * only once.
+   * Ends a live or expired session because the session `successorId` replaces it. A session can be
+   * replaced only once.
    */
   replace(command: ReplaceCommand): Promise<ReplaceResult>;
   revoke(command: RevokeCommand): Promise<RevokeResult>;

@@ -5,7 +5,6 @@ import { type RotateSessionResponse, Session } from "@coatcheck/proto";
 import { randomBase62 } from "../../base/random.js";
 import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
 import { privateAttributesOf, sessionOf } from "../../session/codec/session-codec.js";
-import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
 import type { AuditOrigin, IdempotentRequest } from "../../store/commands/common.js";
@@ -53,8 +52,8 @@ import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session
  * A retry finds the record from step 1, derives the same token, and runs step 2 if it is missing.
  * It does not need the anonymous session to be active. Between the steps both sessions are active,
  * which is harmless because the new token has not been returned yet. If step 2 fails because the
- * anonymous session was revoked or another login won, the new session is revoked again. If the
- * anonymous session merely expired, the login succeeds.
+ * anonymous session was revoked or another login won, the new session is revoked again. Step 2
+ * also revokes an expired session, because a cache still accepts it if Redis's clock jumped forward.
  *
  * Step 1 may evict other sessions, which cannot be undone. So if several calls log the same
  * anonymous session in as the same subject, only the first creates a session. It claims the
@@ -202,9 +201,7 @@ async function logIn(context: SessionContext, login: Login): Promise<RotateSessi
     context.counters.countEnded("replaced", 1);
     return toResponse(context, login, { created, replaced });
   }
-  return isExpiry(replaced.outcome)
-    ? toResponse(context, login, { created, replaced: undefined })
-    : await afterFirstWrite(undo(context, login, { created, refusal: replaced }));
+  return await afterFirstWrite(undo(context, login, { created, refusal: replaced }));
 }
 
 async function replace(
@@ -255,7 +252,7 @@ function toResponse(
   login: Login,
   outcome: {
     readonly created: Created;
-    readonly replaced: Extract<ReplaceResult, { kind: "replaced" }> | undefined;
+    readonly replaced: Extract<ReplaceResult, { kind: "replaced" }>;
   },
 ): RotateSessionResponse {
   const { created, replaced } = outcome;
@@ -269,7 +266,7 @@ function toResponse(
     recoveryToken: allowsRecovery(context, session.policy) ? successor.recoveryToken : "",
     previousValidFor: millisToDuration(0),
     revision: toWireRevision(created.revision),
-    replacedRevision: replaced === undefined ? undefined : toWireRevision(replaced.revision),
+    replacedRevision: toWireRevision(replaced.revision),
     ended: undefined,
     privateApplied: login.rotation.request.privateAttributes.size > 0,
     loginMarkerChecked: login.rotation.request.loginMarker !== "",
@@ -325,8 +322,4 @@ function successorOf(context: SessionContext, login: Login): NewSession {
 
 function partitionOfLogin({ rotation, anonymous }: Login): number {
   return subjectPartition(anonymous.tenantId, rotation.request.bindSubject);
-}
-
-function isExpiry(outcome: ValidationOutcome): boolean {
-  return outcome === "expired-idle" || outcome === "expired-absolute";
 }

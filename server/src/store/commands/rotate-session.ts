@@ -67,7 +67,7 @@ export type RotateResult =
 /** A command to end an anonymous session because a new session replaces it. */
 export interface ReplaceCommand extends Audited {
   readonly sessionId: string;
-  /** The digest of the presented token, which must be valid for the live session. */
+  /** The digest of the presented token, which must not be retired. */
   readonly presentedDigest: string;
   readonly successorId: string;
   readonly eventId: string;

@@ -153,9 +153,9 @@ function refuse(outcome: ValidationOutcome): Extract<RotateResult, { kind: "refu
 }
 
 /**
- * Ends a live session because a successor replaces it. A retry with the same successor succeeds. A
- * different successor is refused, so that an anonymous session can become only one logged-in
- * session.
+ * Ends a live or expired session because a successor replaces it. A retry with the same successor
+ * succeeds. A different successor is refused, so that an anonymous session can become only one
+ * logged-in session.
  */
 export function replaceSession(partition: MemoryPartition, command: ReplaceCommand): ReplaceResult {
   const nowMs = partition.now();
@@ -165,9 +165,8 @@ export function replaceSession(partition: MemoryPartition, command: ReplaceComma
     return refuseReplacement("not-found");
   }
   const verdict = partition.statusOf(record, nowMs);
-  if (verdict.kind === "dead") {
-    const isRetry = verdict.successorId === command.successorId;
-    return isRetry && verdict.revision !== undefined
+  if (verdict.kind === "dead" && verdict.revision !== undefined) {
+    return verdict.successorId === command.successorId
       ? { kind: "replaced", revision: verdict.revision }
       : { ...refuseReplacement(verdict.outcome), end: verdict.end };
   }

@@ -84,7 +84,7 @@ function toRefused(sessionId: string, reply: ReplyList): RotateResult {
   };
 }
 
-/** Ends a live session because another session replaces it. */
+/** Ends a live or expired session because another session replaces it. */
 export async function replaceSession(
   runner: ScriptRunner,
   command: ReplaceCommand,

@@ -166,7 +166,7 @@ class Run {
           successorId: "successor",
           eventId: `replace-${credential.sessionId}`,
         });
-        session.revoked ||= wasLive;
+        session.revoked = true;
         return;
       case "revoke-others":
         await this.#world.revokeSubject({ exceptSessionId: credential.sessionId });

@@ -5,6 +5,7 @@ import {
   type ContractCase,
   freshDigest,
   mustBe,
+  PARTITION,
   type SessionCredential,
   START_MS,
   type World,
@@ -95,18 +96,31 @@ export function describeReplace(test: ContractCase): void {
       expect(await replace(world, second, "successor")).toMatchObject({ kind: "replaced" });
     });
 
-    test("replacing a revoked, expired or unknown session is rejected with the matching outcome", async (world) => {
-      const revoked = await world.create({ subject: "" });
-      const idle = await world.create({ subject: "", policy: { idleTimeoutMs: 1_000 } });
-      await world.revoke(revoked);
+    test("replacing an expired session logs an event, because a cache may still hold it", async (world) => {
+      const options = { subject: "", policy: { idleTimeoutMs: 1_000 } };
+      const [reaped, unreaped] = [await world.create(options), await world.create(options)];
       await world.setTime(1_000);
+
+      const first = mustBe(await replace(world, unreaped, "successor"), "replaced");
+      await world.store.sessions.reap(PARTITION, 100);
+      const second = mustBe(await replace(world, reaped, "another"), "replaced");
+
+      expect(await world.events()).toMatchObject([
+        { revision: first.revision, kind: "revoked", target: { sessionId: unreaped.sessionId } },
+        { revision: second.revision, kind: "revoked", target: { sessionId: reaped.sessionId } },
+      ]);
+      expect(await world.outcome(reaped)).toBe("rotated");
+    });
+
+    test("replacing a revoked or unknown session is rejected with the matching outcome", async (world) => {
+      const revoked = await world.create({ subject: "" });
+      await world.revoke(revoked);
 
       expect(await replace(world, revoked, "successor")).toMatchObject({
         kind: "refused",
         outcome: "revoked",
         end: { reason: "admin" },
       });
-      expect(await replace(world, idle, "successor")).toMatchObject({ outcome: "expired-idle" });
       expect(await replace(world, world.createCommand(), "successor")).toMatchObject({
         outcome: "not-found",
       });
