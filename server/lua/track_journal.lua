@@ -4,8 +4,9 @@
 -- KEYS[1]  head
 -- ARGV[1]  JSON: generation (the one in which the replay began); generations (a list); segment
 --          (optional: the name of a journal file); lines (optional: the number of that file's
---          lines that have now been applied); pass (optional: the name of a pass for
---          reassert_imports.lua, whose progress expires together with that script's records)
+--          lines that have now been applied) with lifetime (the longest session lifetime that the
+--          journal knows); pass (optional: the name of a pass for reassert_imports.lua, whose
+--          progress expires together with that script's records)
 --
 -- Returns {the number of lines of `segment` that have been applied, then for each of
 -- `generations` the last sequence number that the log contains, or -1}
@@ -20,6 +21,7 @@
 
 local command = cjson.decode(ARGV[1])
 
+-- @include lib/log.lua
 -- @include lib/kept.lua
 -- @include lib/lost_imports.lua
 
@@ -40,7 +42,7 @@ if command.pass then
 end
 local key = command.segment and prefix .. 'j:' .. command.segment
 if command.lines then
-  local lifetime = tonumber(redis.call('HGET', head_key, 'amax') or 0)
+  local lifetime = math.max(command.lifetime, tonumber(redis.call('HGET', head_key, 'amax') or 0))
   redis.call('SET', key, text(command.lines), 'PX', text(lifetime + MARGIN_MS))
 end
 local reply = { key and redis.call('GET', key) or '0' }

@@ -248,6 +248,25 @@ it("revokes a session that was imported again before the journal was applied", a
   expect(await unaware.tenant("acme").get(sessionId)).toMatchObject({ state: "revoked" });
 });
 
+it("replays a journal into an emptied Redis that has opened a second generation", async () => {
+  const first = await start("journal");
+  const revokeAll = await moveAll(first);
+  await revokeAll(first);
+  await first.stop();
+  await server.admin.flushall();
+  await (await start()).stop();
+  const restart = await backUp(server);
+  await restart();
+
+  const second = await start("journal");
+
+  // The progress must outlast the journal's files, although this Redis has seen no session yet.
+  const progress = await scanKeys(server.admin, "t:*}:j:*");
+  expect(progress.length).toBeGreaterThan(0);
+  for (const key of progress) expect(await server.admin.pttl(key)).toBeGreaterThan(DAY_MS);
+  await expectOnlyRevokedEnded(second);
+});
+
 it("does not journal a repeated import", async () => {
   const sessions = (await start("journal")).tenant("acme");
   await sessions.importSession(OLD_ID, ADA);

@@ -159,7 +159,11 @@ async function applyPass(
     }
     const lost = events.filter(({ revision }) => isLost(revision));
     await pass.replay(target, lost);
-    await trackJournal(target, { ...progress, lines: segment.lines });
+    await trackJournal(target, {
+      ...progress,
+      lines: segment.lines,
+      lifetime: scan.state.lifetimeMs,
+    });
   }
   return failures;
 }

@@ -12,7 +12,13 @@ export interface ReplayTarget {
 /** Calls `track_journal.lua`, whose header describes the command and the reply. */
 export async function trackJournal(
   { runner, partition, generation }: ReplayTarget,
-  command: { generations?: readonly number[]; segment?: string; lines?: number; pass?: string },
+  command: {
+    generations?: readonly number[];
+    segment?: string;
+    lines?: number;
+    lifetime?: number;
+    pass?: string;
+  },
 ): Promise<ReplyList> {
   return new ReplyList(
     await runner.send("track_journal", {
