@@ -21,6 +21,7 @@ export type {
   ExchangeOptions,
   GetOptions,
   GuardedLogin,
+  Predecessor,
   ImportOptions,
   LifetimeOptions,
   ListOptions,

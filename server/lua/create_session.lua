@@ -14,6 +14,7 @@
 --          share (most sessions of the tenant in this partition, absent: any number);
 --          label (a digest, optional); claim (optional); recovers (absent: none): session, version,
 --          precondition; checked (optional: a revision, see lib/login_marker.lua);
+--          succeeds (optional: sessionId and version of the replaced session that was copied);
 --          imported (absent: no): ticket, keep, unused (ms);
 --          progress (of the step before, absent in the first)
 --
@@ -36,6 +37,7 @@
 --                 reuse of a spent recovery token: then the revision of the end of its heir
 --   "OUTDATED"    the log may refuse the login, or the session to recover is at another version;
 --                 nothing written
+--   "CONFLICT"    the replaced session is at another version; nothing written
 --   "TAKEN"       the id is taken; nothing written (S-02)
 --
 -- A repeat is answered before anything is evicted: a client that lost the reply
@@ -181,7 +183,7 @@ local is_taken = redis.call('EXISTS', key) == 1
 command.auth = command.auth and math.max(0, now - command.auth)
 
 -- Most creations are new requests that find nothing to clear away, and evict one session at most.
-local is_plain = not (known or claimed or imported or is_taken or command.recovers or command.progress)
+local is_plain = not (known or claimed or imported or is_taken or command.recovers or command.succeeds or command.progress)
   and not (command.share and live_count(command.tenant) >= command.share)
 local screened = is_plain and prescreen(command, budget)
 if screened then
@@ -229,6 +231,11 @@ if imported_as then
 end
 if is_taken then
   return { 'TAKEN' }
+end
+
+local replaced = command.succeeds and load_sessions({ command.succeeds.sessionId })[1]
+if replaced and replaced.version ~= command.succeeds.version then
+  return { 'CONFLICT' }
 end
 
 -- Only idleness alone may have ended the session that this one recovers. Its end is written in the
@@ -387,6 +394,9 @@ end
 -- The new id before the dead ones leave: an index that is never empty keeps its cutoff.
 local s = write_session(created, absolute, issued)
 clear_away()
+if replaced then
+  unindex(replaced.id, replaced.subject)
+end
 if recovered then
   s = load_sessions({ s.id })[1]
   hand_over(recovered, s)

@@ -105,6 +105,10 @@ local function revoke_session(item, key)
   end
   local cause = { reason = command.reason, entity = command.entity, user = command.user }
   local revision = revoke(heir, cause, command.event).revision
+  -- A change of all the subject's sessions must find this one until its successor exists.
+  if cause.reason == 'replaced' and cause.entity == 'user' and heir.subject ~= '' then
+    redis.call('ZADD', index_key(heir.subject), text(RECOVERED_FROM + heir.created), heir.id)
+  end
   remember('revoke', { revision, heir_id })
   return { 'REVOKED', revision, head.lmax, heir_id }
 end

@@ -8,8 +8,8 @@
 -- ARGV[3…]  as lib/batch.lua says. A command has partition, request, arguments, event; precondition
 --          (absent: none), version (expected), invalidate, history (the earlier versions to keep), idle
 --          (the new idle timeout in ms; absent to leave it), presented (a token digest, optional),
---          recoverable (true to change a recoverable session too, as updateSubject does), costly (true if
---          recent updates hold so much memory that they must give way to logins), and
+--          recoverable (true to change a recoverable or replaced session too, as updateSubject does),
+--          costly (true if recent updates hold so much memory that they must give way to logins), and
 --          these binary values: facts (absent if unchanged); private (empty to delete the private
 --          attributes, absent to leave them); held (the facts on which the change is based, if the
 --          instance did not read them for this call), with held_in (the generation in which it did)
@@ -98,7 +98,7 @@ local function update_session(item, key)
   if known then
     return { 'UPDATED', known[1], pack_record(s, e) }
   end
-  if e and not (command.recoverable and select(2, retained_until(s, e))) then
+  if e and not (command.recoverable and (select(2, retained_until(s, e)) or (e.reason == 'replaced' and e.entity == 'user'))) then
     return { 'NOT_LIVE', pack_record(s, e) }
   end
   -- A failover can reuse a version, and a re-encryption keeps it.

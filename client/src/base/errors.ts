@@ -40,7 +40,7 @@ export function retryAfterMsOf(error: SessionAuthorityError): number {
  * - `session-not-found`: no such session exists for this tenant and subject.
  * - `session-not-live`: the session has ended, or a login marker has refused the login. In that case,
  *   the error's `metadata` has `login_marker`.
- * - `version-conflict`: the session is not at `expectedVersion`, or every attempt conflicted with a
+ * - `version-conflict`: `expectedVersion` or `baseVersion` is outdated, or every attempt conflicted with a
  *   concurrent update.
  * - `session-limit-reached`: the subject or device is at its session limit, and the policy denies
  *   new sessions.

@@ -45,6 +45,15 @@ export function limitsOf(
   };
 }
 
+/** True if a login keeps the policy that the same user's previous login chose. */
+export function inheritsPolicy(
+  details: LoginDetails,
+  previous: Session,
+  options: SessionOptions,
+): boolean {
+  return details.policy === undefined && limitsOf(previous, options).hasOwnPolicy;
+}
+
 /** Completes the details of a login with each limit of the same user's previous session. */
 export function inherit(
   details: LoginDetails,
@@ -52,7 +61,7 @@ export function inherit(
   options: SessionOptions,
 ): LoginDetails {
   const limits = limitsOf(previous, options);
-  const keepsPolicy = limits.hasOwnPolicy && details.policy === undefined;
+  const keepsPolicy = inheritsPolicy(details, previous, options);
   const notAfterMs = keepsPolicy ? deadlineOf(previous, limits) : limits.notAfterMs;
   const { provider } = previous;
   const maxIdleTimeoutMs = maxIdleMsOf(previous);
@@ -62,7 +71,8 @@ export function inherit(
   );
   return {
     ...(provider && { provider }),
-    ...(keepsPolicy && policyOf(previous)),
+    // The policy may require the previous AAL.
+    ...(keepsPolicy && { policy: previous.policy, aal: previous.aal, amr: previous.amr }),
     ...(notAfterMs !== undefined && !hasDeadline && { notAfterMs }),
     ...(details.idleTimeoutMs === undefined && { maxIdleTimeoutMs }),
     ...Object.fromEntries(definedEntries),
@@ -78,12 +88,6 @@ export function deadlineOf(
   { notAfterMs = Infinity }: LoginLimits,
 ): number {
   return notAfterMs <= absoluteExpiresAtMs + DEADLINE_MARGIN_MS ? notAfterMs : absoluteExpiresAtMs;
-}
-
-/** Returns a session's policy, with the authentication that satisfied it. */
-export function policyOf(session: Session): LoginDetails {
-  const { policy, aal, amr, authenticatedAtMs = session.createdAtMs } = session;
-  return { policy, aal, amr, authenticatedAtMs };
 }
 
 export function idleMsOf({ idleExpiresAtMs = Infinity, lastSeenAtMs }: Session): number {

@@ -29,12 +29,14 @@ interface Settings {
   readonly hasOwnPolicy?: boolean | undefined;
   /** The deadline that the login set. */
   readonly notAfterMs?: number | undefined;
+  /** Whether `login` reported the time or AAL of the authentication. Unset without that option. */
+  readonly isReported?: boolean | undefined;
   /** The id of the first session in the series that this login has replaced. */
   readonly lineage?: string | undefined;
 }
 
 /** The option that names a session's user. */
-interface SubjectOption {
+export interface SubjectOption {
   readonly subject?: (values: SessionValues) => unknown;
 }
 
@@ -149,7 +151,7 @@ export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settin
 
 function parseSettings(text: string): Settings | undefined {
   const stored = Object(decode(text)) as SessionValues;
-  const { maxAge, idleMs, oldId, hasOwnPolicy, lineage } = stored;
+  const { maxAge, idleMs, oldId, hasOwnPolicy, isReported, lineage } = stored;
   if (typeof idleMs !== "number") return undefined;
   function numberAt(key: string): number | undefined {
     return typeof stored[key] === "number" ? stored[key] : undefined;
@@ -162,15 +164,33 @@ function parseSettings(text: string): Settings | undefined {
     maxIdleMs: numberAt("maxIdleMs"),
     hasOwnPolicy: typeof hasOwnPolicy === "boolean" ? hasOwnPolicy : undefined,
     notAfterMs: numberAt("notAfterMs"),
+    isReported: typeof isReported === "boolean" ? isReported : undefined,
     lineage: typeof lineage === "string" ? lineage : undefined,
   };
+}
+
+/** The attributes that an update writes and removes. */
+export interface Changes {
+  readonly set: Map<string, string>;
+  readonly remove: string[];
+}
+
+/** Returns the attributes after an update. */
+export function withChanges(
+  before: ReadonlyMap<string, string>,
+  { set, remove }: Changes,
+): Map<string, string> {
+  const after = new Map(before);
+  for (const [key, text] of set) if (!isReserved(key)) after.set(key, text);
+  for (const key of remove) after.delete(key);
+  return after;
 }
 
 /** Returns the update that turns one set of attributes into another. */
 export function difference(
   before: ReadonlyMap<string, string>,
   after: ReadonlyMap<string, string>,
-): { readonly set: Map<string, string>; readonly remove: string[] } {
+): Changes {
   const set = new Map<string, string>();
   for (const [key, text] of after) if (before.get(key) !== text) set.set(key, text);
   return { set, remove: [...before.keys()].filter((key) => !after.has(key)) };

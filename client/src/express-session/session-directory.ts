@@ -5,17 +5,21 @@ import type { Session } from "../base/session.js";
 import { isSessionId } from "../base/token.js";
 import type { TenantSessions } from "../session-client.js";
 import { Reporter } from "../web/reporter.js";
+import { Baseline } from "./baseline.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
 import type { SessionOptions, SessionStoreOptions } from "./options.js";
 import {
+  type Changes,
   decodeSettings,
   difference,
   encodeValues,
   type SessionValues,
   subjectIfKnown,
+  textsOf,
   valuesOf,
 } from "./session-data.js";
+import { SessionObject } from "./session-object.js";
 import { SubjectCheck } from "./subject-check.js";
 
 const RECENT_MAX = 10_000;
@@ -48,6 +52,8 @@ export class SessionDirectory {
   reporter = new Reporter(undefined);
   /** What `get` returned, so that `set` writes only the keys that changed since. */
   readonly #returnedValues = new WeakMap<object, ReadonlyMap<string, string>>();
+  /** The origin of what `get` returned, by its `cookie`, which a shallow copy shares. */
+  readonly #baselines = new WeakMap<object, Baseline>();
 
   constructor(storeOptions: SessionStoreOptions) {
     this.storeOptions = storeOptions;
@@ -73,6 +79,7 @@ export class SessionDirectory {
     const cookie = new CookieLifetime(this.#clock, { path: "/", httpOnly: true }, maxAge).toJSON();
     const result = { ...values, cookie };
     this.#returnedValues.set(result, encodeValues(values));
+    this.#baselines.set(cookie, new Baseline(session, textsOf(session, this.options ?? {})));
     return result;
   }
 
@@ -98,8 +105,8 @@ export class SessionDirectory {
       await this.destroy(sessions, id);
       return;
     }
-    const changes = { ...difference(before, after), invalidateCaches: true };
-    for (const { sessionId } of live) await sessions.update(sessionId, changes);
+    for (const each of live)
+      await this.#update(sessions, each, { values, changes: difference(before, after) });
     if (record === undefined) return;
     // Instances that still run express-session must see the removal of a credential too.
     if (oldStore?.set === undefined) throw new StoreError("Cannot set: oldStore has no set method");
@@ -127,6 +134,23 @@ export class SessionDirectory {
       return;
     }
     throw new StoreError(`Cannot be sure of the logout: ${LOOKUP_FAILED}`);
+  }
+
+  async #update(
+    sessions: TenantSessions,
+    session: Session,
+    { values, changes }: { readonly values: SessionValues; readonly changes: Changes },
+  ): Promise<void> {
+    const options = this.options ?? {};
+    const known =
+      SessionObject.baselineOf(values) ?? this.#baselines.get(Object(values["cookie"]) as object);
+    const baseline =
+      known?.sessionId === session.sessionId
+        ? known
+        : new Baseline(session, textsOf(session, options));
+    await baseline.update(changes, { sessions, options }, (allowed) =>
+      sessions.update(session.sessionId, { ...allowed, invalidateCaches: true }),
+    );
   }
 
   /** With `also`, expired sessions count as live, because a policy may allow their recovery. */

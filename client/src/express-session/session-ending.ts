@@ -15,6 +15,8 @@ type Loss = "replaced" | "revoked" | "other";
 export class SessionEnding {
   /** The user's session that this request has tried to end. */
   previous: Session | undefined;
+  /** The token of `previous`, if this request has replaced that session and not logged out since. */
+  replacedToken: string | undefined;
   /** The latest state of the session that this request has replaced. */
   latest: Session | undefined;
   /** Set if `previous` had already ended. Its data must then not log anybody in. */
@@ -54,6 +56,7 @@ export class SessionEnding {
     const wasHidden = isLogout && (await this.endHidden());
     if (session !== undefined) await this.#endLoaded(session, reason);
     else if (hadLogin) this.loss ??= "other";
+    if (isLogout) this.replacedToken = undefined;
     const successor = isLogout ? await this.findSuccessor(this.previous?.subject) : undefined;
     if (successor !== undefined) await orUnavailable(sessions.revoke(successor, cause));
     if (token !== undefined || wasHidden || successor !== undefined) state.forget();
@@ -93,6 +96,7 @@ export class SessionEnding {
     const loss = await this.#revoke(session, token, reason);
     if (session.subject !== "") {
       this.previous = session;
+      this.replacedToken = loss === undefined ? token : undefined;
       this.loss ??= loss;
     } else if (reason === "replaced") this.anonymousLoss ??= loss;
     // If a concurrent request has replaced the session, the browser may have its cookie already.

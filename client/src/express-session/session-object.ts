@@ -1,6 +1,7 @@
 import { inspect } from "node:util";
 
 import { systemClock } from "../base/clock.js";
+import type { Baseline } from "./baseline.js";
 import { CookieLifetime } from "./cookie-lifetime.js";
 import { RequestValues, SharedValues } from "./request-values.js";
 import { type Draft, encodeValues, toDraft } from "./session-data.js";
@@ -30,6 +31,7 @@ export function callBack<Values extends unknown[]>(
 
 /** The operations behind a session's methods. */
 export interface Operations {
+  readonly baseline?: Baseline | undefined;
   save(session: SessionObject, done?: Done): void;
   reload(done?: Done): void;
   regenerate(done?: Done): void;
@@ -65,6 +67,11 @@ export class SessionObject {
     // An application may have wrapped the session in a proxy, which has no private fields.
     const values = #values in session ? session.#values.encode() : encodeValues(session);
     return toDraft(session, session.id, values);
+  }
+
+  /** Returns the origin of a request's data, if `values` is its `req.session`. */
+  static baselineOf(values: object): Baseline | undefined {
+    return #operations in values ? values.#operations.baseline : undefined;
   }
 
   /** Makes `console.log` show values instead of getters. */

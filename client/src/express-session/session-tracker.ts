@@ -8,6 +8,7 @@ import { reachBySite } from "../web/cookie-reach.js";
 import { SessionRefusal } from "../web/refusal.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
+import type { Baseline } from "./baseline.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
@@ -66,6 +67,10 @@ export class SessionTracker implements Operations {
     }
     const created = this.#generate();
     if (!this.#savesUninitialized()) this.#uninitialized = SessionObject.draftOf(created);
+  }
+
+  get baseline(): Baseline | undefined {
+    return this.#stored.baseline;
   }
 
   save(session: SessionObject, done?: Done): void {
@@ -251,7 +256,7 @@ export class SessionTracker implements Operations {
     const id = attributes.get("id") ?? this.#oldSessions.idOf(session) ?? sessionId;
     const values = this.#valuesOf(session);
     const loaded = this.#install(id, this.#loadedMaxAge, values);
-    this.#stored.markSaved(toDraft(loaded, id, values.texts), session.subject);
+    this.#stored.markSaved(toDraft(loaded, id, values.texts), session);
     if (this.#recent.get(id) !== sessionId) this.#recent.set(id, sessionId);
   }
 

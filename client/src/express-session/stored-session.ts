@@ -1,22 +1,27 @@
 import type { Request } from "express";
 
 import type { Session } from "../base/session.js";
+import type { Predecessor, UpdateOptions } from "../mutations/mutation-options.js";
+import type { UpdatedSession } from "../mutations/mutation-results.js";
 import { SessionRefusal } from "../web/refusal.js";
-import type { SessionActions } from "../web/session-actions.js";
+import type { Authentication, SessionActions } from "../web/session-actions.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
+import { authenticationOf, reportsAuthentication, wasReported } from "./authentication.js";
+import { Baseline } from "./baseline.js";
 import {
   deadlineOf,
   idleMsOf,
   inherit,
+  inheritsPolicy,
   limitsIn,
   limitsOf,
   type LoginLimits,
   maxIdleMsOf,
-  policyOf,
 } from "./login-limits.js";
 import type { OldSessions } from "./old-store.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
 import {
+  type Changes,
   decodeSettings,
   decodeValues,
   difference,
@@ -29,6 +34,7 @@ import {
   subjectOf,
   textsOf,
   toAttributes,
+  withChanges,
 } from "./session-data.js";
 import { type EndReason, SessionEnding } from "./session-ending.js";
 import type { LoadedRequest } from "./session-loader.js";
@@ -38,6 +44,9 @@ import { lineageOf } from "./successor.js";
 interface LoginTerms {
   readonly details: LoginDetails;
   readonly limits?: LoginLimits;
+  /** Set if the login is no new authentication. */
+  readonly authentication?: Authentication | undefined;
+  readonly isReported?: boolean;
 }
 
 /**
@@ -47,6 +56,8 @@ interface LoginTerms {
 export class StoredSession {
   /** True once this request has written to the session. */
   hasChanged = false;
+  /** The origin of the data in `req.session`, if that is a user's. */
+  baseline: Baseline | undefined;
   readonly #state: VisitState<Request>;
   readonly #actions: SessionActions<Request>;
   readonly #options: SessionOptions;
@@ -76,9 +87,11 @@ export class StoredSession {
   }
 
   /** Records what was read from the authority, so that only changes are written. */
-  markSaved(draft: Draft, subject: string): void {
+  markSaved(draft: Draft, session: Session): void {
     this.#saved = draft;
-    if (subject !== "") this.#loaded = { subject, values: draft.values };
+    if (session.subject === "") return;
+    this.#loaded = { subject: session.subject, values: draft.values };
+    this.baseline = new Baseline(session, draft.values);
   }
 
   /** True if the authority already has this draft. */
@@ -148,14 +161,14 @@ export class StoredSession {
     if (this.#saved === undefined) changes.set.set("id", draft.id);
     const settings = decodeSettings(session?.attributes);
     if (session === undefined || settings === undefined || draft.maxAge === saved.maxAge) {
-      await this.#actions.update(changes);
+      await this.#write(changes);
       return;
     }
     const maxIdleMs = maxIdleMsOf(session);
     const idleTimeoutMs = Math.min(idleTimeoutOf(draft.maxAge), maxIdleMs);
     changes.set.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge, maxIdleMs }));
     try {
-      const updated = await this.#actions.updateWithResult({ ...changes, idleTimeoutMs });
+      const updated = await this.#write(changes, { idleTimeoutMs });
       // An older SDK gives a session its first timeout as the ceiling, and records no login limits.
       const isFixed =
         updated.idleTimeoutMs === undefined ||
@@ -171,6 +184,21 @@ export class StoredSession {
         (await this.#ending.lossOf(this.#state.token)) === "replaced";
       if (!this.#isRedundant) throw error;
     }
+  }
+
+  #write(changes: Changes, more?: Pick<UpdateOptions, "idleTimeoutMs">): Promise<UpdatedSession> {
+    const { session, sessions } = this.#state;
+    const write = (allowed: Changes): Promise<UpdatedSession> =>
+      this.#actions.updateWithResult({ ...allowed, ...more });
+    if (session === undefined || session.subject === "") return write(changes);
+    return this.#baselineOf(session).update(changes, { sessions, options: this.#options }, write);
+  }
+
+  /** A handler may have started the session itself, through `req.coatcheck`. */
+  #baselineOf(session: Session): Baseline {
+    if (this.baseline?.sessionId !== session.sessionId)
+      this.baseline = new Baseline(session, textsOf(session, this.#options));
+    return this.baseline;
   }
 
   /**
@@ -192,12 +220,17 @@ export class StoredSession {
     const limits = limitsOf(session, this.#options);
     const details = {
       ...this.#login,
-      ...policyOf(session),
+      policy: session.policy,
       ...lifetimeOf(draft, maxIdleMsOf(session)),
       ...(provider && { provider }),
       notAfterMs: deadlineOf(session, limits),
     };
-    await this.#create({ ...draft, values }, subject, { details, limits });
+    await this.#create({ ...draft, values }, subject, {
+      details,
+      limits,
+      authentication: authenticationOf(session),
+      isReported: wasReported(session, this.#options),
+    });
   }
 
   /** Starts a session for a new visitor, a new `req.sessionID` or another user. */
@@ -205,17 +238,24 @@ export class StoredSession {
     const { session } = this.#state;
     const saved = this.#saved?.id === input.id ? this.#saved : undefined;
     // A login replaces an anonymous session atomically.
-    const isBinding = subject !== "" && session?.subject === "" && saved !== undefined;
+    const isBinding =
+      subject !== "" &&
+      session?.subject === "" &&
+      saved !== undefined &&
+      !this.#predecessorOf(subject);
     const draft = saved === undefined || isBinding ? input : await this.#merge(input, saved);
     if (subject === "") {
       if (session !== undefined) await this.end("replaced");
       await this.#create(draft, subject, { details: {} });
     } else {
+      // A login that must fail for lack of a marker should not end another user's session.
+      if (subject !== session?.subject && session !== undefined)
+        await this.#actions.marker(subject);
       await this.#ending.endHidden();
       if (!isBinding) await this.end("replaced");
-      const details = (this.#login = await this.#detailsOf(draft, subject));
-      const limits = limitsIn(details, this.#options, this.#state.context.clock);
-      await this.#create(draft, subject, { details, limits });
+      const terms = await this.#termsOf(draft, subject);
+      this.#login = terms.details;
+      await this.#create(draft, subject, terms);
     }
     if (isBinding) await this.#oldSessions.destroy(this.#oldSessions.idOf(session));
   }
@@ -225,15 +265,13 @@ export class StoredSession {
     const { session, sessions } = this.#state;
     const latest = session && (await orUnavailable(sessions.get(session.sessionId)));
     if (latest?.state !== "active") return draft;
-    const { set, remove } = difference(saved.values, draft.values);
-    const values = new Map([...textsOf(latest, this.#options), ...set]);
-    for (const key of remove) values.delete(key);
-    return { ...draft, values };
+    const changes = difference(saved.values, draft.values);
+    return { ...draft, values: withChanges(textsOf(latest, this.#options), changes) };
   }
 
   /**
-   * Applies the changes that the replaced session of the same user received during this request, so
-   * that copied data cannot undo `updateSubject`.
+   * With `guardLogin`, applies the changes that the replaced session of the same user received during
+   * this request, whoever made them.
    */
   #withLateChanges(draft: Draft, subject: string): Draft {
     const { latest } = this.#ending;
@@ -246,22 +284,48 @@ export class StoredSession {
     return { ...draft, values };
   }
 
-  async #detailsOf(draft: Draft, subject: string): Promise<LoginDetails> {
+  /** Returns the session of `subject` that this request has replaced, if there is one. */
+  #predecessorOf(
+    subject: string,
+  ): { readonly session: Session; readonly token: string } | undefined {
+    const { previous: session, replacedToken: token } = this.#ending;
+    return session?.subject === subject && token !== undefined ? { session, token } : undefined;
+  }
+
+  async #termsOf(draft: Draft, subject: string): Promise<LoginTerms> {
+    const options = this.#options;
+    const given = await this.#detailsOf(draft);
+    const { previous } = this.#ending;
+    const isSameUser = previous?.subject === subject;
+    // A regenerated session must escape neither its login's limits nor a logout at the provider.
+    const details = isSameUser ? inherit(given, previous, options) : given;
+    const terms = { details, limits: limitsIn(details, options, this.#state.context.clock) };
+    if (!isSameUser || this.#isAuthentication(given, previous))
+      return { ...terms, isReported: reportsAuthentication(given) };
+    const isReported = wasReported(previous, options);
+    return { ...terms, authentication: authenticationOf(previous), isReported };
+  }
+
+  /** True if logging the user of `previous` in again counts as a new authentication. */
+  #isAuthentication(given: LoginDetails, previous: Session): boolean {
+    const isSuccessor = this.#predecessorOf(previous.subject) !== undefined;
+    // Only the marker that a replacement takes by itself is limited to one subject.
+    if (isSuccessor && this.#state.login?.onlyFor !== undefined) return false;
+    if (reportsAuthentication(given)) return true;
+    if (isSuccessor && wasReported(previous, this.#options)) return false;
+    return !inheritsPolicy(given, previous, this.#options);
+  }
+
+  async #detailsOf(draft: Draft): Promise<LoginDetails> {
     const { login } = this.#options;
     const input = await login?.(decodeValues(draft.values), this.#state.request.native);
     const { policy, provider, ...rest } = input ?? {};
     // An explicit `undefined` must not replace the configured value.
-    const details = {
-      ...rest,
-      ...(policy !== undefined && { policy }),
-      ...(provider && { provider }),
-    };
-    const { previous } = this.#ending;
-    // A regenerated session must escape neither its login's limits nor a logout at the provider.
-    return previous?.subject === subject ? inherit(details, previous, this.#options) : details;
+    return { ...rest, ...(policy !== undefined && { policy }), ...(provider && { provider }) };
   }
 
-  async #create(draft: Draft, subject: string, { details, limits }: LoginTerms): Promise<void> {
+  async #create(draft: Draft, subject: string, login: LoginTerms): Promise<void> {
+    const { details, limits, authentication } = login;
     const { policy = POLICY } = this.#options;
     const maxIdleMs = details.maxIdleTimeoutMs ?? details.idleTimeoutMs;
     const terms = { policy, ...lifetimeOf(draft, maxIdleMs), ...details };
@@ -280,13 +344,25 @@ export class StoredSession {
       if (this.#isRedundant) return;
       throw new SessionRefusal("revoked");
     }
-    const lineage = previous && lineageOf(previous);
-    const latest = this.#withLateChanges(draft, subject);
-    const allAttributes = toAttributes(latest, { maxIdleMs, ...limits, lineage });
-    const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), allAttributes);
-    await this.#actions.login(
-      { ...terms, subject, attributes, removeAttributes: remove },
-      allAttributes,
+    const isReported = this.#options.login && login.isReported;
+    const settings = { maxIdleMs, ...limits, isReported, lineage: previous && lineageOf(previous) };
+    const create = async (values: Draft["values"], predecessor?: Predecessor): Promise<Session> => {
+      const all = toAttributes({ ...draft, values }, settings);
+      const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), all);
+      const options = { ...terms, subject, attributes, removeAttributes: remove };
+      const carried = { attributes: all, authentication, predecessor };
+      return (await this.#actions.login(options, carried)).session;
+    };
+    const { values } = this.#withLateChanges(draft, subject);
+    const replaced = this.#predecessorOf(subject);
+    if (replaced === undefined) {
+      const { sessionId } = await create(values);
+      this.baseline = new Baseline({ sessionId, version: 1 }, values);
+      return;
+    }
+    const source = { sessions: this.#state.sessions, options: this.#options };
+    await this.#baselineOf(replaced.session).succeed(values, source, (merged, baseVersion) =>
+      create(merged, { token: replaced.token, baseVersion }),
     );
   }
 }

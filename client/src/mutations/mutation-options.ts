@@ -42,7 +42,7 @@ export interface AuthenticationFacts {
    * When the user authenticated, in milliseconds since the Unix epoch. It must not be in the
    * future.
    */
-  readonly authenticatedAtMs?: number;
+  readonly authenticatedAtMs?: number | undefined;
 }
 
 /**
@@ -82,7 +82,20 @@ export interface GuardedLogin {
  * The options of `create`. Without a `subject` key, the session is anonymous. An explicit
  * `subject: undefined` is an error unless `anonymous` is `true`.
  */
-export interface CreateOptions extends GivenOwner, CreateDetails, GuardedLogin {}
+export interface CreateOptions extends GivenOwner, CreateDetails, GuardedLogin {
+  /**
+   * The same subject's session that was just revoked with the reason `replaced` and the initiating
+   * entity `user`. The new session inherits its private attributes, unless `privateAttributes` are
+   * those of a new login. An older authority ignores this option.
+   */
+  readonly predecessor?: Predecessor | undefined;
+}
+
+/** The session that a new one continues. */
+export interface Predecessor extends Pick<UpdateOptions, "baseVersion"> {
+  /** A token of that session. */
+  readonly token: TokenLike;
+}
 
 /** Keys and values, as a plain object or as a map such as `session.attributes`. */
 export type Attributes = Readonly<Record<string, string>> | ReadonlyMap<string, string>;
@@ -240,6 +253,11 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
    * logs a warning the first time.
    */
   readonly expectedVersion?: number | undefined;
+  /**
+   * The version from which the new attributes were derived. The call fails with `version-conflict` if
+   * `updateSubject` has changed the session since. An older authority ignores this option.
+   */
+  readonly baseVersion?: number | undefined;
   /**
    * Whether every cache must drop the session's old attributes within the staleness bound.
    * Otherwise, other services can keep serving them until they next fetch the session. Defaults to

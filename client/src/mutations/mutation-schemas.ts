@@ -25,13 +25,14 @@ import type {
   AuthenticationFacts,
   BeginLoginOptions,
   CreateDetails,
+  CreateOptions,
   DeviceOptions,
   ExchangeOptions,
   GetOptions,
-  GuardedLogin,
   LifetimeOptions,
   ListOptions,
   LookupOptions,
+  Predecessor,
   RecoverOptions,
   RequestOptions,
   RevocationOptions,
@@ -141,10 +142,13 @@ const loginMarker = notUndefined(bytes(1, 1_024));
 
 export const BEGIN_LOGIN: Schema<BeginLoginOptions> = { deadlineMs: REQUEST.deadlineMs, signal };
 
-export const CREATE: Schema<OwnerCondition & CreateDetails & GuardedLogin> = {
+const version = integer(0, Number.MAX_SAFE_INTEGER);
+
+export const CREATE: Schema<OwnerCondition & Omit<CreateOptions, keyof OwnerCondition>> = {
   ...SESSION_DATA,
   ...IMPORT,
   loginMarker,
+  predecessor: withRequired<Predecessor>(["token"], { token, baseVersion: version }),
 };
 
 /** The validators for the options of `get`, `getPrivate` and `history`. */
@@ -172,7 +176,8 @@ export const UPDATE: Schema<UpdateOptions> = {
   setPrivate: stringMap,
   removePrivate: stringList(0, ATTRIBUTES_MAX),
   idleTimeoutMs: LIFETIME.idleTimeoutMs,
-  expectedVersion: integer(0, Number.MAX_SAFE_INTEGER),
+  expectedVersion: version,
+  baseVersion: version,
   invalidateCaches: flag,
 };
 

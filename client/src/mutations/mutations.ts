@@ -187,6 +187,7 @@ export class Mutations {
         removePrivate,
         idleTimeoutMs: options.idleTimeoutMs,
         expectedVersion: options.expectedVersion,
+        baseVersion: options.baseVersion,
         invalidateCaches: options.invalidateCaches ?? false,
         requestId: this.#calls.requestId(options),
         tokenDigest: carried && toHexDigest(carried.digest),
@@ -344,6 +345,7 @@ export class Mutations {
 
   #buildCreateCall(options: WithMaps<CreateOptions>): CreateCall {
     const { tenantId, clientName, instanceId, randomness } = this.#calls.options;
+    const { predecessor } = options;
     return {
       tenantId,
       subject: ownerToCreate(options),
@@ -358,6 +360,7 @@ export class Mutations {
       actor: options.actor ?? "",
       requestId: this.#calls.requestId(options),
       retrySecret: randomness.secret(),
+      predecessor: predecessor && { ...predecessor, token: readToken(predecessor.token) },
       ...lifetimeOf(options),
     };
   }

@@ -162,7 +162,15 @@ export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
     requestId: call.requestId,
     retrySecret: call.retrySecret,
     lifetime: toLifetime(call),
+    predecessor: call.predecessor && {
+      token: call.predecessor.token,
+      baseVersion: toVersion(call.predecessor.baseVersion),
+    },
   };
+}
+
+function toVersion(version: number | undefined): bigint | undefined {
+  return version === undefined ? undefined : BigInt(version);
 }
 
 export function fromCreateResponse(response: wire.CreateSessionResponse): CreateReply {
@@ -235,7 +243,8 @@ export function toUpdateRequest(
     setPrivate: new Map(call.setPrivate),
     removePrivate: [...(call.removePrivate ?? [])],
     idleTimeout: toTimeout(call.idleTimeoutMs),
-    expectedVersion: call.expectedVersion === undefined ? undefined : BigInt(call.expectedVersion),
+    expectedVersion: toVersion(call.expectedVersion),
+    baseVersion: toVersion(call.baseVersion),
     invalidateCaches: call.invalidateCaches,
     tokenSha256: Buffer.from(call.tokenDigest ?? "", "hex"),
     requestId: call.requestId,

@@ -104,6 +104,8 @@ export interface CreateCall extends LifetimeCall, SessionDataCall {
   readonly actor: string;
   readonly requestId: string;
   readonly retrySecret: Buffer;
+  readonly predecessor?:
+    { readonly token: string; readonly baseVersion?: number | undefined } | undefined;
 }
 
 /** The reply to a creation. */
@@ -171,6 +173,7 @@ export interface UpdateCall extends OwnerCall {
   readonly removePrivate?: readonly string[];
   readonly idleTimeoutMs?: number | undefined;
   readonly expectedVersion: number | undefined;
+  readonly baseVersion?: number | undefined;
   readonly invalidateCaches: boolean;
   readonly requestId: string;
   /** The digest of the session's cached token, in hex. It requests the response's `validation`. */

@@ -28,7 +28,8 @@ type FieldName<Field extends string> = Field extends `${string}${"At" | "Timeout
   ? `${Field}Ms`
   : Field;
 
-type MissingFields = Exclude<FieldName<keyof wire.Session>, keyof Session>;
+/** Only the authority compares a `baseVersion` with `subjectUpdateVersion`. */
+type MissingFields = Exclude<FieldName<keyof wire.Session>, keyof Session | "subjectUpdateVersion">;
 
 /**
  * Equals `Session` if that has every protobuf field. Otherwise it causes a compile error that names

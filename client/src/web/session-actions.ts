@@ -43,6 +43,17 @@ const LOGIN: Schema<LoginOptions> = {
   removeAttributes: ROTATE.removeAttributes,
 };
 
+/** A session's authentication, whose time may be unknown. */
+export type Authentication = Pick<Session, "authenticatedAtMs" | "aal" | "amr">;
+
+/** What an adapter passes on from the request's previous session to that of a login. */
+interface CarriedOver extends Pick<CreateOptions, "predecessor"> {
+  /** Further attributes, for the case that no anonymous session passes them on. */
+  readonly attributes: ReadonlyMap<string, string>;
+  /** Set if the login is no new authentication. */
+  readonly authentication?: Authentication | undefined;
+}
+
 /**
  * The `RequestSession` implementation of all adapters. Its state is private, so logging a request
  * shows no token.
@@ -124,8 +135,8 @@ export class SessionActions<Native> implements RequestSession {
     this.#state.login = { marker: Promise.resolve(readArgument(loginMarker, "loginMarker", name)) };
   }
 
-  /** `unchanged` has further attributes, for the case that no anonymous session passes them on. */
-  async login(options: LoginOptions, unchanged?: ReadonlyMap<string, string>): Promise<Issued> {
+  async login(options: LoginOptions, carried?: CarriedOver): Promise<Issued> {
+    const { attributes: unchanged, authentication, predecessor } = carried ?? {};
     // Validate the options first, so that an invalid login never revokes the current session.
     const { subject, removeAttributes = [], ...input } = readOptions(options, LOGIN);
     readArgument(subject, "subject", name);
@@ -134,13 +145,15 @@ export class SessionActions<Native> implements RequestSession {
       const details = {
         authenticatedAtMs: context.clock.wallMs(),
         ...this.#label(),
-        ...(await this.#marker(subject)),
+        ...(await this.marker(subject)),
         ...input,
+        ...authentication,
         device: this.#deviceOf(input),
       };
       const createOptions = {
         ...details,
         ...(unchanged && { attributes: new Map([...unchanged, ...entriesOf(input.attributes)]) }),
+        ...(predecessor && { predecessor }),
         subject,
       };
       if (session === undefined) return await this.#create(createOptions);
@@ -309,7 +322,7 @@ export class SessionActions<Native> implements RequestSession {
    * Throws if the login should have a marker and has none. Otherwise an attacker could avoid the
    * marker with a spelling of the path that the router accepts and `guardLogin` does not.
    */
-  async #marker(subject: string): Promise<GuardedLogin> {
+  async marker(subject: string): Promise<GuardedLogin> {
     const { login, context } = this.#state;
     if (login !== undefined && (login.onlyFor ?? subject) === subject)
       return { loginMarker: await login.marker };

@@ -296,6 +296,8 @@ export interface Session {
    * an idle timeout in `lifetime`, or by an older authority. Only the policy limits it then.
    */
   maxIdleTimeout?: Duration | undefined;
+  /** The version that the session's last UpdateSubjectSessions gave it, if there was one. */
+  subjectUpdateVersion?: bigint | undefined;
 }
 export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
 
@@ -557,12 +559,33 @@ export interface CreateSessionRequest extends Added<{
    * An older authority ignores this field, and returns a session without `provider`.
    */
   provider?: ProviderLogin | undefined;
+  /** The session that this one continues. An older authority ignores this field. */
+  predecessor?: Predecessor | undefined;
 }
 export const CreateSessionRequest = coatcheck_v1_session_service.CreateSessionRequest as MessageFns<CreateSessionRequest>;
 
 export { CreateSessionRequest_AttributesEntry } from "./coatcheck/v1/session_service.js";
 
 export { CreateSessionRequest_PrivateAttributesEntry } from "./coatcheck/v1/session_service.js";
+
+/**
+ * A session of the same tenant and subject that was just revoked with the reason REPLACED and the
+ * initiating entity USER. Any other session is ignored, and so is one whose record is deleted.
+ *
+ * The new session has its id as `replaces_session_id`, and inherits its private attributes. An entry
+ * of `private_attributes` is skipped if it is the first value that an update has overwritten or
+ * removed under that key. If none is skipped and some are new, they replace the inherited ones.
+ */
+export interface Predecessor {
+  /** Required. A token of that session. */
+  token: string;
+  /**
+   * The version from which `attributes` were copied, as in UpdateSessionRequest.
+   * UpdateSubjectSessions changes such a session until its successor exists.
+   */
+  baseVersion?: bigint | undefined;
+}
+export const Predecessor = coatcheck_v1_session_service.Predecessor as MessageFns<Predecessor>;
 
 /**
  * Shortens the policy's timeouts for one session. It cannot extend them, and the returned session
@@ -1260,6 +1283,12 @@ export interface UpdateSessionRequest extends Added<{
    * neither the absolute deadline nor the version. Shortening the timeout always notifies caches.
    */
   idleTimeout?: Duration | undefined;
+  /**
+   * The version from which the new values were derived. If UpdateSubjectSessions has changed the
+   * session since, the call fails with ABORTED, and with `base_version` in the error metadata. Other
+   * changes do not conflict. An older authority ignores this field.
+   */
+  baseVersion?: bigint | undefined;
 }
 export const UpdateSessionRequest = coatcheck_v1_session_service.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 

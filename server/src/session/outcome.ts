@@ -50,3 +50,8 @@ export interface SessionEnd {
   readonly initiatingEntity: InitiatingEntity;
   readonly reasonUser: string;
 }
+
+/** True if a session's user has replaced it, so that a creation can name it as its predecessor. */
+export function awaitsSuccessor(end: SessionEnd | undefined): boolean {
+  return end?.reason === "replaced" && end.initiatingEntity === "user";
+}

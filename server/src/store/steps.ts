@@ -1,5 +1,7 @@
 import { bindTraces } from "../telemetry/tracing/active-traces.js";
 import type { CreateResult, CreateStep } from "./commands/create-session.js";
+import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
+import type { SessionStore } from "./session-store.js";
 import {
   StoreBehindError,
   StoreFullError,
@@ -90,4 +92,19 @@ export async function inSteps<Item, Result>(
     results.push(...(await step(items.slice(first, first + SESSIONS_PER_STEP))));
   }
   return results;
+}
+
+/** Validates a token without touching its session or checking anything else. */
+export function peekToken(
+  store: Pick<SessionStore, "validate">,
+  token: Pick<ValidateCommand, "sessionId" | "tenantId" | "tokenDigest">,
+): Promise<ValidateReply> {
+  return store.validate({
+    ...token,
+    touch: false,
+    audienceClientIds: [],
+    binding: undefined,
+    requirements: undefined,
+    minRevision: undefined,
+  });
 }

@@ -17,7 +17,11 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
   const clock = new ShiftedClock();
   const authority = await deployment.startAuthority({
     clock,
-    policies: { bound: { binding: { deviceId: "enforce" } }, strong: { minAal: 2 } },
+    policies: {
+      bound: { binding: { deviceId: "enforce" } },
+      strong: { minAal: 2 },
+      secrets: { maxPrivateAttributeBytes: 1_024, idleTimeoutMs: 7_200_000 },
+    },
   });
   /** Starts a further instance, such as one of a later deployment. */
   async function start(overrides: SessionOptions = {}, client = connect(authority.address, clock)) {

@@ -1,4 +1,5 @@
 import type { Server } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { sessionIdOf } from "@coatcheck/client";
 import { session } from "@coatcheck/client/express-session";
@@ -12,6 +13,7 @@ import { createClient } from "redis";
 import { expect, inject, it, onTestFinished } from "vitest";
 
 import { type Routes, startApplication } from "../../adapters/express-session/application.js";
+import { renew } from "../../adapters/express-session/shop.js";
 import { Visitor } from "../../adapters/express-session/visitor.js";
 import { Browser, listen, OIDC_CLIENT, startProvider } from "../../adapters/oidc/provider.js";
 import { connect } from "../../adapters/web/site.js";
@@ -23,6 +25,7 @@ import { eventually } from "../../kit/time/eventually.js";
 const PARALLEL = 20;
 const REDIRECTS = repetitions(10_000);
 const RACES = repetitions(2_000);
+const DEMOTIONS = repetitions(1_000);
 
 /** Starts two authority instances on one Redis, and returns a client of each. */
 async function connectTwice() {
@@ -193,5 +196,44 @@ it(
     expect(live).toBe(0);
     // A write that loses the race is refused.
     expect([...statuses].filter((status) => status !== "401")).toEqual(["302"]);
+  },
+);
+
+it(
+  `brings no role back in ${DEMOTIONS} races of a demotion against writes into the same object`,
+  { timeout: 600_000 },
+  async () => {
+    const { instances, sessions } = await startTwice((app) => {
+      app.get("/visit", async (request, response) => {
+        await sleep(Number(request.query["before"]));
+        if ("renew" in request.query) await renew(request);
+        await sleep(Number(request.query["after"]));
+        (request.session.cart as { visits: number }).visits += 1;
+        response.end();
+      });
+    });
+    const statuses = new Set<string>();
+    function as(role: string) {
+      return { set: { cart: JSON.stringify({ role, visits: 0 }) } };
+    }
+
+    const returned = await countOf(DEMOTIONS, () => async (id) => {
+      const visitor = new Visitor(instances);
+      await visitor.read(`/login?username=${id}&password=right`);
+      await sessions.updateSubject(id, { ...as("admin"), propagation: "everywhere" });
+      const path = `/visit?before=${(id % 5) * 20}&after=${(id % 7) * 20}`;
+      const requests = (id % 3 === 0 ? [`${path}&renew`] : [path, path]).map((each) =>
+        visitor.read(each),
+      );
+      await sleep((id % 11) * 10);
+      await sessions.updateSubject(id, as("guest"));
+      for (const result of await Promise.all(requests)) statuses.add(result);
+      const [only, ...others] = (await sessions.list(id)).sessions;
+      expect([only?.state, others]).toEqual(["active", []]);
+      return only?.attributes.get("cart")?.includes("guest") !== true;
+    });
+
+    expect(returned).toBe(0);
+    expect([...statuses]).toEqual(["200 "]);
   },
 );

@@ -30,6 +30,7 @@ describeApiTests(
   "rpc/session-terms",
   "rpc/private-attributes",
   "rpc/update-subject",
+  "rpc/base-version",
   "rpc/login-marker",
 );
 

@@ -1,5 +1,6 @@
 import { type DeniedNames, findDeniedName } from "../../session/denied-names.js";
 import { ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, DEFAULT_POLICY } from "../../session/policy.js";
+import { afterLogin, afterUpdate, withoutDigests } from "../../session/replaced-values.js";
 import { invalidField, utf8Bytes } from "../validation/field-rules.js";
 import { policyNameOf, type SessionContext } from "./session-context.js";
 
@@ -11,6 +12,8 @@ import { policyNameOf, type SessionContext } from "./session-context.js";
  */
 
 type Attributes = ReadonlyMap<string, string>;
+
+const NONE: Attributes = new Map();
 
 /** A requested change to the attributes, or to the private attributes, of one session. */
 interface Change {
@@ -49,11 +52,23 @@ export function changeAttributes(
   return after;
 }
 
-/** Returns the private attributes after the change, or throws if they break a rule. */
+/** Returns the private attributes that a new session stores, or throws if they break a rule. */
 export function changePrivateAttributes(
-  { policies }: SessionContext,
+  context: SessionContext,
   change: Change,
 ): Map<string, string> {
+  return afterLogin(change.before ?? NONE, applyPrivate(context, change), change.set);
+}
+
+/** Returns the private attributes that an update stores, or throws if they break a rule. */
+export function updatePrivateAttributes(
+  context: SessionContext,
+  change: Change,
+): Map<string, string> {
+  return afterUpdate(change.before ?? NONE, applyPrivate(context, change));
+}
+
+function applyPrivate({ policies }: SessionContext, change: Change): Map<string, string> {
   const policy = policies.get(policyNameOf(change.policy)) ?? DEFAULT_POLICY;
   const bytesKey = "max_private_attribute_bytes";
   if (policy.maxPrivateAttributeBytes === 0 && change.set.size > 0) {
@@ -64,15 +79,12 @@ export function changePrivateAttributes(
         " in the authority's configuration, for example to 8192",
     );
   }
-  return apply(change, {
-    count: policy.maxAttributes,
-    bytes: policy.maxPrivateAttributeBytes,
-    bytesKey,
-  });
+  const limits = { count: policy.maxAttributes, bytes: policy.maxPrivateAttributeBytes, bytesKey };
+  return apply({ ...change, before: withoutDigests(change.before ?? NONE) }, limits);
 }
 
 function apply(change: Change, limits: Limits): Map<string, string> {
-  const { before = new Map<string, string>(), set, remove = [] } = change;
+  const { before = NONE, set, remove = [] } = change;
   const after = new Map(before);
   for (const key of remove) after.delete(key);
   for (const [key, value] of set) after.set(key, value);

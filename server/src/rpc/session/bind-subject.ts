@@ -10,8 +10,7 @@ import { mintSessionId, tokenDigest } from "../../session/token.js";
 import type { AuditOrigin, IdempotentRequest } from "../../store/commands/common.js";
 import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
 import type { ReplaceResult } from "../../store/commands/rotate-session.js";
-import type { ValidateReply } from "../../store/commands/validate-session.js";
-import { afterFirstWrite } from "../../store/steps.js";
+import { afterFirstWrite, peekToken } from "../../store/steps.js";
 import { preconditionOf } from "../auth/authorization.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { RpcError } from "../wire/status.js";
@@ -102,7 +101,11 @@ export async function bindSubject(
     privateAttributes: privateAttributesOf(record),
     isAwaited: () => call.isAwaited(),
   };
-  const presented = await peekToken(context, login);
+  const presented = await peekToken(context.store, {
+    sessionId: record.sessionId,
+    tenantId: anonymous.tenantId,
+    tokenDigest: rotation.presentedDigest,
+  });
   if (presented.outcome === "not-found") {
     return refuse("not-found", undefined);
   }
@@ -155,23 +158,6 @@ function refuseNewSessionFields({ rotation, anonymous: bound }: Login): void {
       { metadata },
     );
   }
-}
-
-/** Validates the presented token without touching the session. */
-async function peekToken(
-  context: SessionContext,
-  { rotation, anonymous }: Login,
-): Promise<ValidateReply> {
-  return await context.store.validate({
-    sessionId: rotation.presented.sessionId,
-    tokenDigest: rotation.presentedDigest,
-    tenantId: anonymous.tenantId,
-    touch: false,
-    audienceClientIds: [],
-    binding: undefined,
-    requirements: undefined,
-    minRevision: undefined,
-  });
 }
 
 /** True if the store has an idempotency record of this login. */

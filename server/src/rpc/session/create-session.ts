@@ -27,6 +27,7 @@ import {
   refuseUnlessCreated,
   storeNewSession,
 } from "./new-session.js";
+import { inheritance } from "./predecessor.js";
 import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.js";
 
 /*
@@ -62,11 +63,13 @@ export async function createSession(
   const sessionId = mintSessionId(partitionFor(withPolicy));
   const nonce = randomBytes(32);
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
+  const inherited = request.predecessor && (await inheritance(context, withPolicy));
   const session: NewSession = {
-    data: sessionDataOf(sessionId, withPolicy),
+    data: sessionDataOf(sessionId, withPolicy, inherited?.succeeds?.sessionId),
     label: request.label,
     loginMarker: request.loginMarker,
-    privateAttributes: request.privateAttributes,
+    privateAttributes: inherited?.privateAttributes ?? request.privateAttributes,
+    succeeds: inherited?.succeeds,
     policy,
     nonce,
     tokenDigest: tokenDigest(tokens.token),
@@ -143,6 +146,8 @@ function argumentsOf(request: CreateSessionRequest): Buffer {
     privateAttributes: sortedAttributes(request.privateAttributes),
     requestId: "",
     retrySecret: Buffer.alloc(0),
+    // An older instance must compute the same digest.
+    predecessor: undefined,
   };
   return Buffer.from(CreateSessionRequest.encode(comparedFields).finish());
 }

@@ -8,6 +8,7 @@ import {
 import type { Caller } from "../../configuration/callers/caller.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
 import { privateAttributesOf, sessionOf, usageOf } from "../../session/codec/session-codec.js";
+import { withoutDigests } from "../../session/replaced-values.js";
 import { preconditionOf } from "../auth/authorization.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { GET_RULES } from "../validation/session-rules.js";
@@ -48,7 +49,7 @@ export async function getSession(
     history: entries && { entries },
     usage: usageOf(record),
     privateAttributes: includePrivate
-      ? { entries: selectAttributes(privateAttributesOf(record), request) }
+      ? { entries: selectAttributes(withoutDigests(privateAttributesOf(record)), request) }
       : undefined,
   };
 }

@@ -24,13 +24,14 @@ import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
+import { subjectUpdateConflict } from "./base-version.js";
 import type { EffectivePolicy } from "./effective-policy.js";
 import type { SessionContext } from "./session-context.js";
 
 /** The parts of a new session that differ between creation, login, recovery and import. */
 export interface NewSession extends Pick<
   CreateCommand,
-  "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
+  "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "succeeds" | "imported"
 > {
   readonly policy: EffectivePolicy;
   readonly data: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout">;
@@ -72,6 +73,8 @@ export async function storeNewSession(
     data: encodeSessionData(
       Object.assign({}, data, {
         bindingPolicy: toWireBindingPolicy(policy.binding),
+        // The versions of a recovered session start again.
+        subjectUpdateVersion: undefined,
         // This copy is only for display, because an older instance drops it when it changes the data.
         maxIdleTimeout:
           maxIdleTimeoutMs === undefined ? undefined : millisToDuration(maxIdleTimeoutMs),
@@ -85,6 +88,7 @@ export async function storeNewSession(
     request: session.request,
     claim: session.claim,
     recovers: session.recovers,
+    succeeds: session.succeeds,
     imported: session.imported,
     tenantSessionsMax: tenantSessionsMax(context, data),
     eventId: randomBase62(22),
@@ -163,6 +167,8 @@ export function refuseUnlessCreated(outcome: CreateResult): Created {
         "The tenant has reached its max_live_sessions, or 90 % of it for an anonymous session; " +
           "retry after some sessions end, or raise the limit",
       );
+    case "version-conflict":
+      throw subjectUpdateConflict();
     // Only a recovery gets this result, because `LoginMarkers` handles it for a login.
     case "outdated":
       throw new RpcError("BEHIND", "The session was changed while it was being recovered; retry");
@@ -191,7 +197,13 @@ export function partitionFor(request: CreateSessionRequest): number {
 
 /** The request fields that control the creation but are not stored as session data. */
 type ControlField =
-  "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label" | "loginMarker";
+  | "requestId"
+  | "retrySecret"
+  | "lifetime"
+  | "privateAttributes"
+  | "label"
+  | "loginMarker"
+  | "predecessor";
 
 type UnmappedField = Exclude<keyof CreateSessionRequest, keyof SessionData | ControlField>;
 
@@ -200,7 +212,11 @@ type DataOfRequest = [UnmappedField] extends [never]
   ? NewSession["data"]
   : { readonly "unmapped field": UnmappedField };
 
-export function sessionDataOf(sessionId: string, request: CreateSessionRequest): DataOfRequest {
+export function sessionDataOf(
+  sessionId: string,
+  request: CreateSessionRequest,
+  replacesSessionId = "",
+): DataOfRequest {
   return {
     sessionId,
     tenantId: request.tenantId,
@@ -215,6 +231,6 @@ export function sessionDataOf(sessionId: string, request: CreateSessionRequest):
     actor: request.actor,
     attributes: request.attributes,
     provider: request.provider,
-    replacesSessionId: "",
+    replacesSessionId,
   };
 }

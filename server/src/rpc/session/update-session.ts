@@ -19,18 +19,16 @@ import { enforceRules } from "../validation/field-rules.js";
 import { UPDATE_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import { validationAfterUpdate } from "../wire/validate-reply.js";
-import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
+import { changeAttributes, updatePrivateAttributes } from "./attribute-changes.js";
+import { missesSubjectUpdate, NO_VERSION, subjectUpdateConflict } from "./base-version.js";
 import { sessionNotFound } from "./get-session.js";
 import { CONFLICT_ATTEMPTS_MAX, policyNameOf, type SessionContext } from "./session-context.js";
-
-/** A version that never matches. It forces a conflict unless the call is an idempotent retry. */
-const NO_VERSION = 0;
 
 /** The longest idle timeout that a policy may have. It limits a policy that has none. */
 const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
 
 /**
- * A subject-wide change also applies to a recoverable session. It deletes the earlier versions,
+ * A subject-wide change also applies to a recoverable or replaced session. It deletes the earlier versions,
  * whose attributes a recovery could restore, and therefore writes even unchanged data.
  */
 type ChangeRequest = UpdateSessionRequest & { readonly isSubjectWide?: boolean };
@@ -125,6 +123,7 @@ async function change(
     if (result.kind !== "version-conflict") {
       return respond(context, request, { result, before: record });
     }
+    if (missesSubjectUpdate(request, Session.decode(record.data))) throw subjectUpdateConflict();
     if (request.expectedVersion !== undefined || attempt === CONFLICT_ATTEMPTS_MAX) {
       throw versionConflict(result.version);
     }
@@ -163,8 +162,10 @@ function changeOfHeld(context: SessionContext, request: ChangeRequest): Change |
 function changeOf(context: SessionContext, request: ChangeRequest, record: BaseRecord): Change {
   const session = Session.decode(record.data);
   const policy = context.policies.get(policyNameOf(session.policy));
+  const isAllowed = isExpected(request, record) && !missesSubjectUpdate(request, session);
+  if (request.isSubjectWide === true) session.subjectUpdateVersion = BigInt(record.version + 1);
   return {
-    expectedVersion: isExpected(request, record) ? record.version : NO_VERSION,
+    expectedVersion: isAllowed ? record.version : NO_VERSION,
     historyVersions: request.isSubjectWide === true ? 0 : policy?.historyVersions,
     ...changedData(context, request, { record, session }),
     ...("basis" in record
@@ -196,7 +197,7 @@ function changedData(
     remove: request.remove,
   });
   const before = "basis" in record ? new Map<string, string>() : privateAttributesOf(record);
-  const after = changePrivateAttributes(context, {
+  const after = updatePrivateAttributes(context, {
     policy,
     field: "set_private",
     before,
@@ -205,7 +206,8 @@ function changedData(
   });
   // Write even an equal private value. Otherwise the version would confirm a guess to a caller that
   // may not read the value.
-  const writesPrivate = request.setPrivate.size > 0 || after.size < before.size;
+  const writesPrivate =
+    request.setPrivate.size > 0 || request.removePrivate.some((key) => before.has(key));
   const mustWrite = writesPrivate || request.isSubjectWide === true;
   if (!mustWrite && areEqual(attributes, session.attributes)) return { data: undefined };
   return {

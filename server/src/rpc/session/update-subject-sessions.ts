@@ -1,4 +1,5 @@
 import {
+  SessionState,
   UpdateSessionRequest,
   type UpdateSubjectSessionsRequest,
   type UpdateSubjectSessionsResponse,
@@ -6,6 +7,7 @@ import {
 
 import { randomBase62 } from "../../base/random.js";
 import { fromWireRevision, toWireRevision } from "../../session/codec/convert.js";
+import { awaitsSuccessor } from "../../session/outcome.js";
 import { laterRevision, type Revision } from "../../session/revision.js";
 import type { AuditOrigin } from "../../store/commands/common.js";
 import type { ListCursor } from "../../store/commands/read-sessions.js";
@@ -105,7 +107,8 @@ async function updateNewlyFound(context: SessionContext, update: SubjectUpdate):
     const page = await context.store.list(query);
     const ids = page.records
       .filter(
-        ({ state, createdAtMs }) => state !== "revoked" && createdAtMs <= update.announcedAtMs,
+        ({ state, end, createdAtMs }) =>
+          (state !== "revoked" || awaitsSuccessor(end)) && createdAtMs <= update.announcedAtMs,
       )
       .map(({ sessionId }) => sessionId)
       .filter((sessionId) => !foundIds.has(sessionId));
@@ -129,12 +132,12 @@ async function updateOne(
   };
   try {
     // The call has already written, so it must not fail as "not started".
-    const { revision } = await changeSession(context, request, {
+    const { revision, session } = await changeSession(context, request, {
       caller,
       origin,
       check: () => undefined,
     });
-    update.updatedCount += 1;
+    if (session?.state !== SessionState.REVOKED) update.updatedCount += 1;
     if (revision) update.revision = laterRevision(update.revision, fromWireRevision(revision));
   } catch (error) {
     const { reason } = toRpcError(error);

@@ -52,6 +52,7 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
     ({ session }) => (session?.label ?? "") === "",
   ),
   mustBe("session.login_marker", "empty", ({ session }) => (session?.loginMarker ?? "") === ""),
+  mustBe("session.predecessor", "unset", ({ session }) => session?.predecessor === undefined),
   instant("session.lifetime.not_after", (m) => m.session?.lifetime?.notAfter),
   instant("idle_expires_at", (m) => m.idleExpiresAt),
   mustBe(

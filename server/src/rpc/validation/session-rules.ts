@@ -18,6 +18,7 @@ import {
 } from "@coatcheck/proto";
 
 import { ATTRIBUTES_MAX } from "../../session/policy.js";
+import { parseToken } from "../../session/token.js";
 import {
   amr,
   duration,
@@ -127,6 +128,15 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
       provider: providerLogin<CreateSessionRequest>("provider", (req) => req.provider),
       label: [freeText("label", (req) => req.label, LABEL_BOUNDS)],
       loginMarker: [LOGIN_MARKER_RULE],
+      predecessor: {
+        token: [
+          mustBe("predecessor.token", "a session token", ({ predecessor }) => {
+            return predecessor === undefined || parseToken(predecessor.token) !== undefined;
+          }),
+        ],
+        // Any version is valid.
+        baseVersion: [],
+      },
     }),
     rotate: rulesOf<RotateSessionRequest>(
       {
@@ -328,6 +338,8 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
       (req) => req.expectedVersion === undefined || req.expectedVersion < 2n ** 53n,
     ),
   ],
+  // Any version is valid.
+  baseVersion: [],
   // Both true and false are valid.
   invalidateCaches: [],
   requestId: [requestId((req) => req.requestId)],

@@ -3,6 +3,7 @@ import { Session } from "@coatcheck/proto";
 import type { RotateCommand } from "../../store/commands/rotate-session.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
+import { peekToken } from "../../store/steps.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import { bindTraces } from "../../telemetry/tracing/active-traces.js";
 import type { Keyring } from "../cipher.js";
@@ -117,15 +118,7 @@ async function refuseUnreadable(
 ): Promise<void> {
   const record = await inner.read(sessionId, precondition);
   if (record === undefined || decryptSessionData(keyring, record) !== undefined) return;
-  const { outcome } = await inner.validate({
-    sessionId,
-    tokenDigest: presentedDigest,
-    tenantId: Session.decode(record.data).tenantId,
-    touch: false,
-    audienceClientIds: [],
-    binding: undefined,
-    requirements: undefined,
-    minRevision: undefined,
-  });
+  const { tenantId } = Session.decode(record.data);
+  const { outcome } = await peekToken(inner, { sessionId, tenantId, tokenDigest: presentedDigest });
   if (outcome === "valid") throw keyUnavailable(record);
 }

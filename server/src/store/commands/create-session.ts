@@ -66,6 +66,11 @@ export interface CreateCommand extends Audited {
     | { readonly sessionId: string; readonly recoveryDigest: string; readonly version?: number }
     | undefined;
   /**
+   * The replaced session from which this one was copied. The result is `version-conflict` if it is at
+   * another version. Otherwise it leaves its subject's index.
+   */
+  readonly succeeds?: { readonly sessionId: string; readonly version: number } | undefined;
+  /**
    * The revision up to which the log is known not to refuse this login. The result is `outdated`
    * unless the log has all later events, at most `UNCHECKED_EVENTS_MAX` in the same generation, and
    * each is about a single session or another subject.
@@ -132,6 +137,8 @@ export type CreateResult =
   | { readonly kind: "tenant-full" }
   /** The caller must check the log or read the session to recover again. Nothing was written. */
   | { readonly kind: "outdated" }
+  /** The session in `succeeds` has changed. Nothing was written. */
+  | { readonly kind: "version-conflict" }
   /**
    * The request was already applied, but its session has since ended or its token is no longer
    * valid.

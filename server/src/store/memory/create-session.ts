@@ -92,6 +92,10 @@ export function createSession(
       "no",
     );
   }
+  const replaced = replacedBy(partition, command);
+  if (replaced !== undefined && replaced.version !== command.succeeds?.version) {
+    return { kind: "version-conflict" };
+  }
   const recovered = findRecoverable(partition, command, nowMs);
   if (recovered !== undefined && "kind" in recovered) {
     return recovered;
@@ -103,6 +107,13 @@ export function createSession(
     ...{ partition, command, progress: { ...progress, all } },
     ...{ subjectKey, recovered, nowMs },
   });
+}
+
+function replacedBy(
+  { records }: MemoryPartition,
+  { succeeds }: CreateCommand,
+): MemoryRecord | undefined {
+  return succeeds && records.get(succeeds.sessionId);
 }
 
 function isLogHarmless(
@@ -183,6 +194,8 @@ function enforceLimit(creation: Creation): Step {
   evict(creation, decision.evict);
   const record = add(creation);
   removeDead(partition, scan);
+  const replaced = replacedBy(partition, command);
+  if (replaced !== undefined) partition.unindex(replaced);
   if (creation.recovered !== undefined) {
     transfer(partition, creation.recovered, record);
   }

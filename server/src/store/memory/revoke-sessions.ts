@@ -1,4 +1,5 @@
 import type { EventTarget } from "../../session/event.js";
+import { awaitsSuccessor } from "../../session/outcome.js";
 import { keyDigest } from "../../session/partition.js";
 import { compareRevisions, type Revision } from "../../session/revision.js";
 import { findToken } from "../../session/rules/token-slots.js";
@@ -19,6 +20,7 @@ import { CLIENT_CUTOFFS_MAX, type CutoffScope } from "./partition/cutoff-table.j
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.js";
 import { findLatestRecovered, isRevoked, latestRecoveredIdOf } from "./partition/recovery.js";
+import { RECOVERED_FROM } from "./partition/session-index.js";
 
 /** The maximum number of the subject's sessions that one batch checks for the device. */
 const DEVICE_SCAN_MAX = 100;
@@ -149,12 +151,14 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
     return { kind: "already-revoked", revision: verdict.revision, leaseMaxMs, recoveredAs };
   }
   const { reason, initiatingEntity, reasonUser } = command.cause;
+  const end = { reason, atMs: nowMs, initiatingEntity, reasonUser };
   const revision = partition.revoke(latest, {
-    end: { reason, atMs: nowMs, initiatingEntity, reasonUser },
+    end,
     eventId: command.eventId,
     audit: command.audit,
     reasonAdmin: command.cause.reasonAdmin,
   });
+  if (awaitsSuccessor(end)) partition.reindex(latest, RECOVERED_FROM);
   const result = { revision, recoveredAs };
   partition.requests.save(command.request, { kind: "revoke", ...result }, nowMs);
   return { kind: "revoked", ...result, leaseMaxMs };

@@ -1,3 +1,4 @@
+import { awaitsSuccessor } from "../../session/outcome.js";
 import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
 import { findToken } from "../../session/rules/token-slots.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
@@ -32,7 +33,10 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   const verdict = partition.statusOf(record, nowMs);
   if (
     verdict.kind === "dead" &&
-    !(command.includesRecoverable === true && isRecoverable(record, verdict, nowMs))
+    !(
+      command.includesRecoverable === true &&
+      (isRecoverable(record, verdict, nowMs) || awaitsSuccessor(verdict.end))
+    )
   ) {
     return { kind: "not-live", record: partition.snapshot(record, nowMs) };
   }

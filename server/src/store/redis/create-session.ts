@@ -54,6 +54,8 @@ function decodeStep(reply: ReplyList, { sessionId }: CreateCommand): CreateStep<
       return { kind: "tenant-full" };
     case "OUTDATED":
       return { kind: "outdated" };
+    case "CONFLICT":
+      return { kind: "version-conflict" };
     case "SUPERSEDED":
       return { kind: "superseded", sessionId: reply.text(1) };
     case "CLAIMED":
@@ -140,6 +142,7 @@ function encodeOptionalValues(command: StepCommand, auditRetentionMs: number): o
     progress: command.progress,
     label: command.labelDigest,
     claim: command.claim,
+    succeeds: command.succeeds,
     checked: command.checkedThrough && encodeRevision(command.checkedThrough),
     imported: imported && {
       ticket: imported.mappingKey,

@@ -311,7 +311,11 @@ export interface Session {
    * The longest idle timeout that UpdateSession can set. Unset if the session was created without
    * an idle timeout in `lifetime`, or by an older authority. Only the policy limits it then.
    */
-  maxIdleTimeout?: Duration | undefined;
+  maxIdleTimeout?:
+    | Duration
+    | undefined;
+  /** The version that the session's last UpdateSubjectSessions gave it, if there was one. */
+  subjectUpdateVersion?: bigint | undefined;
 }
 
 export interface Session_AttributesEntry {
@@ -435,6 +439,7 @@ function createBaseSession(): Session {
     ended: undefined,
     provider: undefined,
     maxIdleTimeout: undefined,
+    subjectUpdateVersion: undefined,
   };
 }
 
@@ -516,6 +521,12 @@ export const Session: MessageFns<Session> = {
     }
     if (message.maxIdleTimeout !== undefined) {
       Duration.encode(message.maxIdleTimeout, writer.uint32(194).fork()).join();
+    }
+    if (message.subjectUpdateVersion !== undefined) {
+      if (BigInt.asUintN(64, message.subjectUpdateVersion) !== message.subjectUpdateVersion) {
+        throw new globalThis.Error("value provided for field message.subjectUpdateVersion of type uint64 too large");
+      }
+      writer.uint32(200).uint64(message.subjectUpdateVersion);
     }
     return writer;
   },
@@ -731,6 +742,14 @@ export const Session: MessageFns<Session> = {
             message.maxIdleTimeout = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 25: {
+            if (tag !== 200) {
+              break;
+            }
+
+            message.subjectUpdateVersion = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -801,6 +820,9 @@ export const Session: MessageFns<Session> = {
       : undefined;
     message.maxIdleTimeout = (object.maxIdleTimeout !== undefined && object.maxIdleTimeout !== null)
       ? Duration.fromPartial(object.maxIdleTimeout)
+      : undefined;
+    message.subjectUpdateVersion = (object.subjectUpdateVersion !== undefined && object.subjectUpdateVersion !== null)
+      ? BigInt(object.subjectUpdateVersion)
       : undefined;
     return message;
   },

@@ -231,7 +231,11 @@ export interface CreateSessionRequest {
    * tenant or all sessions. It fails with BEHIND if the log cannot show that, as after a failover.
    * In the error metadata, `login_marker` is "expired", "revoked", "changed" or "unchecked".
    */
-  loginMarker?: string | undefined;
+  loginMarker?:
+    | string
+    | undefined;
+  /** The session that this one continues. An older authority ignores this field. */
+  predecessor?: Predecessor | undefined;
 }
 
 export interface CreateSessionRequest_AttributesEntry {
@@ -242,6 +246,26 @@ export interface CreateSessionRequest_AttributesEntry {
 export interface CreateSessionRequest_PrivateAttributesEntry {
   key: string;
   value: string;
+}
+
+/**
+ * A session of the same tenant and subject that was just revoked with the reason REPLACED and the
+ * initiating entity USER. Any other session is ignored, and so is one whose record is deleted.
+ *
+ * The new session has its id as `replaces_session_id`, and inherits its private attributes. An entry
+ * of `private_attributes` is skipped if it is the first value that an update has overwritten or
+ * removed under that key. If none is skipped and some are new, they replace the inherited ones.
+ */
+export interface Predecessor {
+  /** Required. A token of that session. */
+  token?:
+    | string
+    | undefined;
+  /**
+   * The version from which `attributes` were copied, as in UpdateSessionRequest.
+   * UpdateSubjectSessions changes such a session until its successor exists.
+   */
+  baseVersion?: bigint | undefined;
 }
 
 /**
@@ -1117,7 +1141,15 @@ export interface UpdateSessionRequest {
    * The 32-byte SHA-256 digest of a token that the client has cached for this session, or empty. It
    * only requests `validation` in the response, and never affects the update.
    */
-  tokenSha256?: Buffer | undefined;
+  tokenSha256?:
+    | Buffer
+    | undefined;
+  /**
+   * The version from which the new values were derived. If UpdateSubjectSessions has changed the
+   * session since, the call fails with ABORTED, and with `base_version` in the error metadata. Other
+   * changes do not conflict. An older authority ignores this field.
+   */
+  baseVersion?: bigint | undefined;
 }
 
 export interface UpdateSessionRequest_SetEntry {
@@ -1950,6 +1982,7 @@ function createBaseCreateSessionRequest(): CreateSessionRequest {
     provider: undefined,
     label: "",
     loginMarker: "",
+    predecessor: undefined,
   };
 }
 
@@ -2010,6 +2043,9 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     }
     if (message.loginMarker !== undefined && message.loginMarker !== "") {
       writer.uint32(146).string(message.loginMarker);
+    }
+    if (message.predecessor !== undefined) {
+      Predecessor.encode(message.predecessor, writer.uint32(154).fork()).join();
     }
     return writer;
   },
@@ -2180,6 +2216,14 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
             message.loginMarker = reader.string();
             continue;
           }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.predecessor = Predecessor.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2239,6 +2283,9 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
       : undefined;
     message.label = object.label ?? "";
     message.loginMarker = object.loginMarker ?? "";
+    message.predecessor = (object.predecessor !== undefined && object.predecessor !== null)
+      ? Predecessor.fromPartial(object.predecessor)
+      : undefined;
     return message;
   },
 };
@@ -2378,6 +2425,78 @@ export const CreateSessionRequest_PrivateAttributesEntry: MessageFns<CreateSessi
     const message = createBaseCreateSessionRequest_PrivateAttributesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBasePredecessor(): Predecessor {
+  return { token: "", baseVersion: undefined };
+}
+
+export const Predecessor: MessageFns<Predecessor> = {
+  encode(message: Predecessor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.token !== undefined && message.token !== "") {
+      writer.uint32(10).string(message.token);
+    }
+    if (message.baseVersion !== undefined) {
+      if (BigInt.asUintN(64, message.baseVersion) !== message.baseVersion) {
+        throw new globalThis.Error("value provided for field message.baseVersion of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.baseVersion);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Predecessor {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePredecessor();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.token = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.baseVersion = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Predecessor>): Predecessor {
+    return Predecessor.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Predecessor>): Predecessor {
+    const message = createBasePredecessor();
+    message.token = object.token ?? "";
+    message.baseVersion = (object.baseVersion !== undefined && object.baseVersion !== null)
+      ? BigInt(object.baseVersion)
+      : undefined;
     return message;
   },
 };
@@ -6533,6 +6652,7 @@ function createBaseUpdateSessionRequest(): UpdateSessionRequest {
     removePrivate: [],
     idleTimeout: undefined,
     tokenSha256: Buffer.alloc(0),
+    baseVersion: undefined,
   };
 }
 
@@ -6583,6 +6703,12 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     }
     if (message.tokenSha256 !== undefined && message.tokenSha256.length !== 0) {
       writer.uint32(106).bytes(message.tokenSha256);
+    }
+    if (message.baseVersion !== undefined) {
+      if (BigInt.asUintN(64, message.baseVersion) !== message.baseVersion) {
+        throw new globalThis.Error("value provided for field message.baseVersion of type uint64 too large");
+      }
+      writer.uint32(112).uint64(message.baseVersion);
     }
     return writer;
   },
@@ -6716,6 +6842,14 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
             message.tokenSha256 = Buffer.from(reader.bytes());
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.baseVersion = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6766,6 +6900,9 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
       ? Duration.fromPartial(object.idleTimeout)
       : undefined;
     message.tokenSha256 = object.tokenSha256 ?? Buffer.alloc(0);
+    message.baseVersion = (object.baseVersion !== undefined && object.baseVersion !== null)
+      ? BigInt(object.baseVersion)
+      : undefined;
     return message;
   },
 };

@@ -222,11 +222,7 @@ export class MemoryPartition {
     this.labels.add(record);
     this.counts.add(record.tenantKey);
     this.statistics.countCreation(record, this.now());
-    if (record.subjectKey !== undefined) {
-      const index = this.#indexes.get(record.subjectKey) ?? new SubjectIndex();
-      index.add(record);
-      this.#indexes.set(record.subjectKey, index);
-    }
+    this.reindex(record, record.indexedFrom);
     this.lifetimeMaxMs = Math.max(
       this.lifetimeMaxMs,
       record.policy.absoluteTimeoutMs + record.policy.recoveryWindowMs,
@@ -306,10 +302,12 @@ export class MemoryPartition {
 
   /** Moves a session to a later position in its subject's index, or adds it back to the index. */
   reindex(record: MemoryRecord, indexedFrom: number): void {
-    const index = this.indexOf(record.subjectKey);
-    index?.remove(record);
+    if (record.subjectKey === undefined) return;
+    const index = this.#indexes.get(record.subjectKey) ?? new SubjectIndex();
+    index.remove(record);
     record.indexedFrom = indexedFrom;
-    index?.add(record);
+    index.add(record);
+    this.#indexes.set(record.subjectKey, index);
   }
 
   /** Returns the index of a subject's sessions, or undefined if the subject has none. */

@@ -35,8 +35,8 @@ export class LabelIndex {
 export const WAITING_FROM = 1e15;
 
 /**
- * The offset for sessions that were already recovered. They sort last, and stay in the index so
- * that a scan of all the subject's sessions finds them.
+ * The offset for sessions that were already recovered, or that await a successor. They sort last, and
+ * stay in the index so that a scan of all the subject's sessions finds them.
  */
 export const RECOVERED_FROM = 2e15;
 

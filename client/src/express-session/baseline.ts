@@ -1,0 +1,94 @@
+import { SessionAuthorityError } from "../base/errors.js";
+import type { Session } from "../base/session.js";
+import type { TenantSessions } from "../session-client.js";
+import { SessionRefusal } from "../web/refusal.js";
+import { orUnavailable } from "../web/visit-state.js";
+import {
+  type Changes,
+  difference,
+  type SubjectOption,
+  textsOf,
+  withChanges,
+} from "./session-data.js";
+
+/** The most attempts of one write. Each conflict takes a further `updateSubject`. */
+const ATTEMPTS_MAX = 8;
+
+type Values = ReadonlyMap<string, string>;
+
+/** What is needed to read the session again. */
+interface Source {
+  readonly sessions: TenantSessions;
+  readonly options: SubjectOption;
+}
+
+/**
+ * The version of a session from which the application's data came. If `updateSubject` has changed the
+ * session since, each key that has changed keeps its stored value in all writes of that data.
+ */
+export class Baseline {
+  sessionId: string;
+  #version: number;
+  /** The stored data at that version, with the changes that were written since. */
+  #values: Values;
+  /** The keys that must not be written. */
+  #kept: ReadonlySet<string> | undefined;
+
+  constructor({ sessionId, version }: Pick<Session, "sessionId" | "version">, values: Values) {
+    this.sessionId = sessionId;
+    this.#version = version;
+    this.#values = values;
+  }
+
+  /** Writes the changes that are allowed. `write` must pass `baseVersion` on to the authority. */
+  async update<Result>(
+    { set, remove }: Changes,
+    source: Source,
+    write: (changes: Changes & { readonly baseVersion: number }) => Promise<Result>,
+  ): Promise<Result> {
+    return await this.#retry(source, async (kept) => {
+      const allowed = {
+        set: new Map([...set].filter(([key]) => !kept.has(key))),
+        remove: remove.filter((key) => !kept.has(key)),
+      };
+      const result = await write({ ...allowed, baseVersion: this.#version });
+      this.#values = withChanges(this.#values, allowed);
+      return result;
+    });
+  }
+
+  /** Creates the session's successor from the application's data, and continues with that session. */
+  async succeed(
+    values: Values,
+    source: Source,
+    create: (values: Values, baseVersion: number) => Promise<Session>,
+  ): Promise<void> {
+    await this.#retry(source, async (kept) => {
+      const merged = new Map([...values].filter(([key]) => !kept.has(key)));
+      for (const [key, text] of this.#values) if (kept.has(key)) merged.set(key, text);
+      this.sessionId = (await create(merged, this.#version)).sessionId;
+      // The response to a retry can show a later version.
+      [this.#version, this.#values] = [1, merged];
+    });
+  }
+
+  async #retry<Result>(
+    source: Source,
+    write: (kept: ReadonlySet<string>) => Promise<Result>,
+  ): Promise<Result> {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await write(this.#kept ?? new Set());
+      } catch (cause) {
+        if (!(cause instanceof SessionAuthorityError && cause.metadata.has("base_version")))
+          throw cause;
+        if (attempt === ATTEMPTS_MAX) throw new SessionRefusal("unavailable", { cause });
+      }
+      const latest = await orUnavailable(source.sessions.get(this.sessionId));
+      const values = textsOf(latest, source.options);
+      const { set, remove } = difference(this.#values, values);
+      this.#kept = new Set([...(this.#kept ?? []), ...set.keys(), ...remove]);
+      [this.#version, this.#values] = [latest.version, values];
+    }
+  }
+}

@@ -1,0 +1,48 @@
+import { type CreateSessionRequest, Session } from "@coatcheck/proto";
+
+import { privateAttributesOf } from "../../session/codec/session-codec.js";
+import { awaitsSuccessor } from "../../session/outcome.js";
+import { wasReplaced } from "../../session/replaced-values.js";
+import { parseToken, tokenDigest } from "../../session/token.js";
+import { peekToken } from "../../store/steps.js";
+import { changePrivateAttributes } from "./attribute-changes.js";
+import { missesSubjectUpdate, NO_VERSION } from "./base-version.js";
+import type { NewSession } from "./new-session.js";
+import type { SessionContext } from "./session-context.js";
+
+/*
+ * What a new session inherits from the one that its user has just replaced.
+ *
+ * That session is revoked first, and the application may take any time until it creates the successor.
+ * It therefore stays in its subject's index, where UpdateSubjectSessions finds and changes it. The
+ * store creates the successor only if the version is still the one that was read here.
+ */
+
+/** Returns what the request's predecessor passes on, or undefined if it names no such session. */
+export async function inheritance(
+  context: SessionContext,
+  request: CreateSessionRequest,
+): Promise<Pick<NewSession, "privateAttributes" | "succeeds"> | undefined> {
+  const { predecessor = { token: "" }, tenantId, subject, policy } = request;
+  const sessionId = parseToken(predecessor.token)?.sessionId;
+  if (sessionId === undefined || subject === "") return undefined;
+  const [record, presented] = await Promise.all([
+    context.store.read(sessionId, { tenantIds: [tenantId], subject }, { privateData: true }),
+    peekToken(context.store, { sessionId, tenantId, tokenDigest: tokenDigest(predecessor.token) }),
+  ]);
+  if (record === undefined || !awaitsSuccessor(record.end) || presented.outcome === "not-found")
+    return undefined;
+  const before = privateAttributesOf(record);
+  const given = [...request.privateAttributes];
+  const current = given.filter(([key, value]) => !wasReplaced(before, key, value));
+  const set = new Map(current.filter(([key, value]) => before.get(key) !== value));
+  // The tokens of a new login must not be mixed with those of the previous one.
+  const isNewLogin = set.size > 0 && current.length === given.length;
+  const isOutdated = missesSubjectUpdate(predecessor, Session.decode(record.data));
+  return {
+    privateAttributes: isNewLogin
+      ? request.privateAttributes
+      : changePrivateAttributes(context, { policy, field: "private_attributes", before, set }),
+    succeeds: { sessionId, version: isOutdated ? NO_VERSION : record.version },
+  };
+}

@@ -1,0 +1,200 @@
+// store/redis/express-session.redis.test.ts races these requests on two instances.
+
+import type { SessionOptions, SessionStore } from "@coatcheck/client/express-session";
+import type { Request } from "express";
+import { describe, expect, it, vi } from "vitest";
+
+import { connect } from "../web/site.js";
+import { call, changing, openShop, renew } from "./shop.js";
+
+interface Data {
+  user: { role: string; visits: number };
+  cart?: string;
+  admin?: string;
+}
+
+const ADMIN = { role: "admin", visits: 0 };
+const GUEST = { role: "guest", visits: 0 };
+
+function dataOf(request: Request): Data {
+  return request.session as unknown as Data;
+}
+
+function visit(request: Request) {
+  dataOf(request).user.visits += 1;
+  dataOf(request).cart = "full";
+}
+
+type Handler = (request: Request, demote: () => Promise<unknown>) => Promise<unknown>;
+
+/** Runs a handler for an admin, and returns the stored data afterwards. */
+async function run(handler: Handler, options: SessionOptions = {}) {
+  const shop = await openShop(options, (app) => {
+    app.get(
+      "/promote",
+      changing((request) => Object.assign(request.session, { user: ADMIN, admin: "yes" })),
+    );
+    app.get(
+      "/run",
+      changing((request) => handler(request, demote)),
+    );
+  });
+  function demote() {
+    return shop.sessions.updateSubject(7, {
+      set: { user: JSON.stringify(GUEST) },
+      remove: ["admin"],
+    });
+  }
+  await shop.visitor.logIn(7);
+  await shop.visitor.open("/promote");
+  expect((await shop.visitor.open("/run")).user).toEqual({ id: 7 });
+  const { attributes } = await shop.stored();
+  const [user = "null", admin, cart] = ["user", "admin", "cart"].map((key) => attributes.get(key));
+  return { user: JSON.parse(user) as unknown, admin, cart };
+}
+
+const HANDLERS: Record<string, Handler> = {
+  "writes into the object": async (request, demote) => {
+    await demote();
+    visit(request);
+  },
+  "writes a removed key": async (request, demote) => {
+    await demote();
+    Object.assign(request.session, { admin: "still", cart: "full" });
+  },
+  "changes the lifetime too": async (request, demote) => {
+    await demote();
+    request.session.cookie.maxAge = 60_000;
+    visit(request);
+  },
+  "saves another key first": async (request, demote) => {
+    await demote();
+    dataOf(request).cart = "half";
+    await call(request, "save");
+    visit(request);
+  },
+  "has saved the object before": async (request, demote) => {
+    visit(request);
+    await call(request, "save");
+    await demote();
+    visit(request);
+  },
+  "regenerates with a copy": async (request, demote) => {
+    await demote();
+    await renew(request);
+    visit(request);
+  },
+  "has regenerated, and not saved yet": async (request, demote) => {
+    await renew(request);
+    expect(await demote()).toMatchObject({ updatedCount: 0 });
+    visit(request);
+  },
+  "has regenerated and saved": async (request, demote) => {
+    await renew(request);
+    await call(request, "save");
+    await demote();
+    visit(request);
+  },
+  "saves its successor twice": async (request, demote) => {
+    await demote();
+    await renew(request);
+    await call(request, "save");
+    visit(request);
+  },
+  "regenerates twice": async (request, demote) => {
+    await demote();
+    await renew(request);
+    await call(request, "save");
+    await renew(request);
+    visit(request);
+  },
+  "saves an anonymous session before it restores its copy": async (request, demote) => {
+    const copy = Object.fromEntries(Object.entries(request.session));
+    await call(request, "regenerate");
+    await call(request, "save");
+    await demote();
+    Object.assign(request.session, copy);
+    visit(request);
+  },
+  "logs in again with keepSessionInfo": async (request, demote) => {
+    await demote();
+    visit(request);
+    await new Promise((done) => {
+      request.login({ id: 7 }, { session: true, keepSessionInfo: true }, done);
+    });
+  },
+  "passes req.session to the store": async (request, demote) => {
+    await demote();
+    visit(request);
+    await (request.sessionStore as unknown as SessionStore).set(request.sessionID, request.session);
+  },
+  "writes back a copy of what the store returned": async (request, demote) => {
+    const store = request.sessionStore as unknown as SessionStore;
+    const values = await store.get(request.sessionID);
+    await demote();
+    await store.set(request.sessionID, { ...values, user: { ...ADMIN, visits: 1 }, cart: "full" });
+  },
+};
+
+describe("updateSubject during a request", () => {
+  it.each(Object.entries(HANDLERS))("holds if the handler %s", async (_, handler) => {
+    expect(await run(handler)).toEqual({ user: GUEST, admin: undefined, cart: "full" });
+  });
+
+  it("holds with guardLogin if the handler changes its copy", async () => {
+    const handler = HANDLERS["regenerates with a copy"] ?? expect.fail("no handler");
+
+    const stored = await run(handler, { guardLogin: ({ path }) => path === "/login" });
+
+    expect(stored).toEqual({ user: GUEST, admin: undefined, cart: "full" });
+  });
+
+  it("allows a write after reload", async () => {
+    const stored = await run(async (request, demote) => {
+      await demote();
+      visit(request);
+      await call(request, "save");
+      await call(request, "reload");
+      visit(request);
+    });
+
+    expect(stored.user).toEqual({ role: "guest", visits: 1 });
+  });
+
+  it("passes nothing on to another user", async () => {
+    const stored = await run(async (request, demote) => {
+      await demote();
+      visit(request);
+      await call(request, "save");
+      for (const id of [8, 7]) {
+        await new Promise((done) => {
+          request.login({ id }, done);
+        });
+      }
+    });
+
+    expect(stored).toEqual({ user: null, admin: undefined, cart: undefined });
+  });
+});
+
+it("lets the last write win if another caller has updated only that session", async () => {
+  const stored = await run(async (request) => {
+    await request.coatcheck.update({ set: { user: JSON.stringify(GUEST) } });
+    visit(request);
+  });
+
+  expect(stored.user).toEqual({ role: "admin", visits: 1 });
+});
+
+it("saves with one call after an updateSubject that the request has seen", async () => {
+  const shop = await openShop();
+  await shop.visitor.logIn(7);
+  await shop.sessions.updateSubject(7, { set: { theme: "light" } });
+  const client = connect(shop.authority.address, shop.clock);
+  const [update, get] = [vi.spyOn(client, "update"), vi.spyOn(client, "get")];
+  shop.visitor.instances = [await shop.start({}, client)];
+
+  expect((await shop.visitor.open("/set?theme=dark")).theme).toBe("dark");
+
+  expect([update.mock.calls.length, get.mock.calls.length]).toEqual([1, 0]);
+});

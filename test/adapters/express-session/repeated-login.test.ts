@@ -1,0 +1,213 @@
+import { promisify } from "node:util";
+
+import type { LoginDetails, SessionOptions } from "@coatcheck/client/express-session";
+import type { Request } from "express";
+import { describe, expect, it } from "vitest";
+
+import type { Routes } from "./application.js";
+import { changing, openMigration, openShop, renew } from "./shop.js";
+
+const HOUR_MS = 3_600_000;
+const GUARDED = { guardLogin: ({ path }: Request) => path === "/login" };
+
+function logIn(request: Request): Promise<void> {
+  return promisify((done: (error?: Error) => void) => {
+    request.login({ id: 7 }, done);
+  })();
+}
+
+const ROUTES: Routes = (app) => {
+  app.get("/profile", changing(logIn));
+  app.get("/renew", changing(renew));
+  app.get(
+    "/step-up",
+    changing(async (request) => {
+      await request.coatcheck.beginLogin();
+      await logIn(request);
+    }),
+  );
+  app.get(
+    "/out-and-in",
+    changing(async (request) => {
+      await promisify(request.logout.bind(request) as (done: () => void) => void)();
+      await logIn(request);
+    }),
+  );
+  app.get(
+    "/sensitive",
+    changing((request) => request.coatcheck.require({ maxAuthAgeMs: 300_000 })),
+  );
+};
+
+/** Logs a user in with `first` as the result of `login`, an hour before the test continues. */
+async function start(first: LoginDetails | undefined, options: SessionOptions = {}) {
+  let details = first;
+  const shop = await openShop({ login: () => details, ...options }, ROUTES);
+  await shop.visitor.logIn(7);
+  const before = await shop.stored();
+  shop.clock.shiftMs += HOUR_MS;
+  /** Opens a page at which `login` returns `next`, and returns the new session. */
+  async function again(path: string, next?: LoginDetails) {
+    details = next;
+    const { token } = shop.visitor;
+    expect((await shop.visitor.open(path)).user).toEqual({ id: 7 });
+    expect(shop.visitor.token).not.toBe(token);
+    return await shop.stored();
+  }
+  async function sensitive() {
+    return (await shop.visitor.send("/sensitive")).status;
+  }
+  return { ...shop, before, again, sensitive };
+}
+
+const LOGIN = "/login?username=7&password=right";
+
+describe("the authentication of a user who is logged in again", () => {
+  const REPORTS = [
+    { authenticatedAtMs: Date.now() - HOUR_MS },
+    { authenticatedAtMs: Date.now() - 1_000, amr: ["pwd"] },
+    { aal: 2, amr: ["pwd", "otp"] },
+  ];
+
+  it.each(REPORTS)("stays if login has reported %j, and now reports neither", async (first) => {
+    const { before, again, sensitive } = await start(first);
+    const { authenticatedAtMs, aal, amr } = before;
+
+    for (const path of ["/profile", "/renew", "/profile"]) {
+      expect(await again(path, { amr: ["mfa"] })).toMatchObject({ authenticatedAtMs, aal, amr });
+    }
+    expect(await sensitive()).toBe(403);
+  });
+
+  it.each([undefined, { aal: 2 }])("stays on a route without a marker (%j)", async (details) => {
+    const { before, again, sensitive } = await start(details, GUARDED);
+
+    const { authenticatedAtMs, aal } = await again("/profile", { aal: 3 });
+
+    expect([authenticatedAtMs, aal]).toEqual([before.authenticatedAtMs, before.aal]);
+    expect(await sensitive()).toBe(403);
+  });
+
+  it.each([LOGIN, "/step-up"])("is renewed at %s, which has a marker", async (path) => {
+    const { again, sensitive } = await start(undefined, GUARDED);
+    await again("/profile");
+
+    await again(path);
+
+    expect(await sensitive()).toBe(302);
+  });
+
+  it.each([
+    [undefined, undefined, 0],
+    [{ aal: 1, amr: ["pwd"] }, { aal: 2 }, 2],
+    [{ aal: 2, policy: "strong" }, { aal: 3 }, 3],
+  ])("is renewed after %j by a login that reports %j", async (first, next, aal) => {
+    const { again, sensitive } = await start(first);
+
+    expect((await again(LOGIN, next)).aal).toBe(aal);
+
+    expect(await sensitive()).toBe(302);
+  });
+
+  it("loses its AAL to a login that reports only a time", async () => {
+    const { again, clock } = await start({ aal: 2, amr: ["otp"] });
+
+    const session = await again(LOGIN, { authenticatedAtMs: clock.wallMs() - 1_000 });
+
+    expect(session).toMatchObject({ aal: 0, amr: [] });
+  });
+
+  it("does not survive a logout", async () => {
+    const { again } = await start({ aal: 2 });
+
+    expect((await again("/out-and-in")).aal).toBe(0);
+  });
+
+  it("stays if an older SDK has created the session", async () => {
+    const { sessions, before, again, sensitive } = await start({ aal: 2 });
+    const settings = JSON.parse(before.attributes.get("cookie") ?? "") as object;
+    const cookie = JSON.stringify({ ...settings, isReported: undefined });
+    await sessions.update(before.sessionId, { set: { cookie }, invalidateCaches: true });
+
+    expect((await again("/profile")).aal).toBe(2);
+
+    expect(await sensitive()).toBe(403);
+  });
+
+  it("stays unknown for a moved session on a route without a marker", async () => {
+    const { visitor, at, current, stored } = await openMigration(GUARDED, ROUTES);
+    await visitor.logIn(7);
+
+    await at(current, "/profile");
+
+    expect(await stored()).toMatchObject({ subject: "7", authenticatedAtMs: undefined });
+  });
+});
+
+describe("the private attributes of a user who is logged in again", () => {
+  const FIRST = { refresh_token: "r0", id_token: "i0" };
+  const NEWEST = { refresh_token: "r2", access_token: "a2", id_token: "i0" };
+
+  async function refreshed() {
+    const shop = await start({ aal: 2, privateAttributes: FIRST }, { policy: "secrets" });
+    for (const number of [1, 2]) {
+      const setPrivate = { refresh_token: `r${number}`, access_token: `a${number}` };
+      await shop.sessions.update(shop.before.sessionId, { setPrivate });
+    }
+    async function secretsAfter(path: string, privateAttributes?: Record<string, string>) {
+      const { sessionId } = await shop.again(path, privateAttributes && { privateAttributes });
+      return Object.fromEntries(await shop.sessions.getPrivate(sessionId));
+    }
+    return { ...shop, secretsAfter };
+  }
+
+  it("stay, and so does the AAL", async () => {
+    const { secretsAfter, stored } = await refreshed();
+
+    for (const returned of [undefined, FIRST, undefined, { refresh_token: "r0" }]) {
+      expect(await secretsAfter("/profile", returned)).toEqual(NEWEST);
+    }
+    expect((await stored()).aal).toBe(2);
+  });
+
+  it("get a new value that comes with a spent one", async () => {
+    const { secretsAfter } = await refreshed();
+
+    expect(await secretsAfter("/profile", { ...FIRST, at: "1" })).toEqual({ ...NEWEST, at: "1" });
+  });
+
+  it("are replaced by those of a new login", async () => {
+    const { secretsAfter } = await refreshed();
+
+    expect(await secretsAfter(LOGIN, { refresh_token: "n0" })).toEqual({ refresh_token: "n0" });
+  });
+
+  it("do not survive a logout", async () => {
+    const { secretsAfter } = await refreshed();
+
+    expect(await secretsAfter("/out-and-in")).toEqual({});
+  });
+
+  it("do not reach another user", async () => {
+    const { again, visitor, sessions, stored } = await refreshed();
+    await again("/profile");
+
+    await visitor.logIn(8);
+
+    expect((await sessions.getPrivate((await stored()).sessionId)).size).toBe(0);
+  });
+});
+
+it("keeps the session if a login of another user without regenerate has no marker", async () => {
+  const { visitor } = await openShop(GUARDED, (app) => {
+    app.get(
+      "/impersonate",
+      changing((request) => Object.assign(request.session, { passport: { user: 8 } })),
+    );
+  });
+  await visitor.logIn(7);
+
+  expect(await visitor.read("/impersonate")).toMatch(/^500 .*guardLogin/);
+
+  expect((await visitor.open()).user).toEqual({ id: 7 });
+});

@@ -1,0 +1,148 @@
+import { randomUUID } from "node:crypto";
+
+import { formatToken, randomSecret } from "#server/session/token.js";
+import type { CreateOptions } from "@coatcheck/client";
+import { describe, expect, it } from "vitest";
+
+import { deployment } from "../../kit/deployment/vitest.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
+
+const DEMOTE = { set: { role: "guest" } };
+const REPLACED = { reason: "replaced", initiatingEntity: "user" } as const;
+const CONFLICT = { reason: "version-conflict", applied: "no" };
+
+async function start(options: Partial<CreateOptions> = {}) {
+  const intercept: Intercept = {};
+  const authority = await deployment.startAuthority({
+    drainReconnectMs: 100,
+    createStore: wrappedStore(intercept),
+    policies: { default: { maxPrivateAttributeBytes: 10, recoveryWindowMs: 3_600_000 } },
+  });
+  await eventually(() => authority.isReady);
+  const sessions = deployment.sdk(authority, { tenantId: randomUUID() });
+  const first = { attributes: { role: "admin" }, privateAttributes: { key: "k0" }, ...options };
+  const created = await sessions.create({ ...first, subject: "ada" });
+  async function secretsOf({ session }: typeof created) {
+    return Object.fromEntries(await sessions.getPrivate(session.sessionId));
+  }
+  return { sessions, intercept, created, ...created, id: created.session.sessionId, secretsOf };
+}
+
+describe("an update with a base version (P-142)", () => {
+  it("conflicts only with a later updateSubject", async () => {
+    const { sessions, id } = await start();
+    await sessions.update(id, { set: { cart: "1" } });
+    await sessions.update(id, { set: { cart: "2" }, baseVersion: 1 });
+    await sessions.updateSubject("ada", DEMOTE);
+
+    const stale = sessions.update(id, { set: { role: "admin" }, baseVersion: 3 });
+
+    await expect(stale).rejects.toMatchObject(CONFLICT);
+    const { session } = await sessions.update(id, { set: { cart: "3" }, baseVersion: 4 });
+    expect(Object.fromEntries(session.attributes)).toEqual({ role: "guest", cart: "3" });
+  });
+
+  it("succeeds without effect as an idempotent retry", async () => {
+    const { sessions, id } = await start();
+    const update = { set: { role: "owner" }, baseVersion: 1, requestId: "once" };
+    await sessions.update(id, update);
+    await sessions.updateSubject("ada", DEMOTE);
+
+    expect((await sessions.update(id, update)).session.attributes.get("role")).toBe("guest");
+  });
+
+  it("succeeds in a session that was recovered after an updateSubject", async () => {
+    const { sessions, id, recoveryToken } = await start({ idleTimeoutMs: 1_000 });
+    await sessions.updateSubject("ada", DEMOTE);
+    await eventually(async () => (await sessions.get(id)).state === "expired");
+    const recovery = await sessions.recover(recoveryToken ?? "");
+    const { sessionId } = recovery.kind === "recovered" ? recovery.session : expect.fail();
+
+    const { session } = await sessions.update(sessionId, { set: { cart: "1" }, baseVersion: 1 });
+
+    expect(session.version).toBe(2);
+  });
+});
+
+describe("a creation with a predecessor (P-143)", () => {
+  it("inherits its private attributes, and leaves one session to list", async () => {
+    const { sessions, created, token, id, secretsOf } = await start();
+    await sessions.revoke(created, REPLACED);
+
+    const successor = await sessions.create({ subject: "ada", predecessor: { token } });
+
+    expect(await secretsOf(successor)).toEqual({ key: "k0" });
+    expect(successor.session.replacesSessionId).toBe(id);
+    expect((await sessions.list("ada", { pageSize: 1 })).nextPageToken).toBeUndefined();
+  });
+
+  it.each([
+    ["is live", undefined, "ada"],
+    ["was logged out", { ...REPLACED, reason: "user-logout" }, "ada"],
+    ["was replaced by the system", { ...REPLACED, initiatingEntity: "system" }, "ada"],
+    ["is another subject's", REPLACED, "bob"],
+  ] as const)("inherits nothing if that session %s", async (_, cause, subject) => {
+    const { sessions, created, token, secretsOf } = await start();
+    if (cause !== undefined) await sessions.revoke(created, cause);
+
+    const other = await sessions.create({ subject, predecessor: { token } });
+
+    expect([await secretsOf(other), other.session.replacesSessionId]).toEqual([{}, ""]);
+  });
+
+  it("inherits nothing without that session's secret", async () => {
+    const { sessions, created, id, secretsOf } = await start();
+    await sessions.revoke(created, REPLACED);
+    const token = formatToken(id, randomSecret());
+
+    const other = await sessions.create({ subject: "ada", predecessor: { token } });
+
+    expect(await secretsOf(other)).toEqual({});
+  });
+
+  it("is refused for a malformed token", async () => {
+    const { sessions } = await start();
+
+    const creation = sessions.create({ subject: "ada", predecessor: { token: "x" } });
+
+    await expect(creation).rejects.toMatchObject({ reason: "invalid-field" });
+  });
+
+  it("conflicts with an updateSubject between its read and its write", async () => {
+    const { sessions, intercept, created, token, id } = await start();
+    await sessions.revoke(created, REPLACED);
+    intercept.before = async (method) => {
+      if (method === "create") await sessions.updateSubject("ada", DEMOTE);
+    };
+
+    const creation = sessions.create({ subject: "ada", predecessor: { token, baseVersion: 1 } });
+
+    await expect(creation).rejects.toMatchObject(CONFLICT);
+    expect((await sessions.get(id)).attributes.get("role")).toBe("guest");
+    expect((await sessions.list("ada")).sessions).toEqual([]);
+  });
+
+  it("keeps a spent value out through several logins, at no cost to the size limit", async () => {
+    const { sessions, created, secretsOf } = await start();
+    let current = created;
+    for (const key of ["1234567", "7654321"]) {
+      await sessions.update(current.session.sessionId, { setPrivate: { key } });
+      await sessions.revoke(current, REPLACED);
+      const predecessor = { token: current.token };
+      const privateAttributes = { key: "k0" };
+      current = await sessions.create({ subject: "ada", predecessor, privateAttributes });
+      expect(await secretsOf(current)).toEqual({ key });
+    }
+  });
+
+  it("does not bring back a value that an update has removed", async () => {
+    const { sessions, created, token, id, secretsOf } = await start();
+    await sessions.update(id, { removePrivate: ["key"] });
+    await sessions.revoke(created, REPLACED);
+
+    const login = { subject: "ada", predecessor: { token }, privateAttributes: { key: "k0" } };
+
+    expect(await secretsOf(await sessions.create(login))).toEqual({});
+  });
+});
