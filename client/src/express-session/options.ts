@@ -105,7 +105,11 @@ export interface SessionOptions extends SharedOptions {
    * anonymous session whose data names a user still ends. Defaults to `false`, which revokes both.
    */
   readonly keepStoredSubject?: boolean;
-  /** Returns further details for the session of a user who logs in, such as `provider`. */
+  /**
+   * Returns further details for the session of a user who logs in, such as `provider`. If it has
+   * reported `authenticatedAtMs` or `aal`, and reports neither when the same user is logged in again,
+   * the new session keeps the previous authentication.
+   */
   readonly login?: (
     values: SessionValues,
     request: Request,

@@ -136,7 +136,7 @@ describe("the subject", () => {
 
     await visitor.open("/renew");
 
-    expect(await stored()).toMatchObject({ subject: "7", aal: 0, provider });
+    expect(await stored()).toMatchObject({ subject: "7", aal: 2, provider });
   });
 });
 
