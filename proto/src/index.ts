@@ -20,3 +20,9 @@ export {
 } from "./item-frames.js";
 export { selectAttributes } from "./select-attributes.js";
 export { omitIpServerName } from "./server-name.js";
+export {
+  CLOCK_ENTRIES_MAX,
+  CLOCK_METADATA_KEY,
+  isExpiringWrite,
+  parseClockEntries,
+} from "./write-deadlines.js";

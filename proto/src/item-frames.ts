@@ -16,6 +16,8 @@ export interface RequestFrame {
   bytes: Uint8Array;
   timeoutMs: number;
   traceparent: string;
+  /** The deadline in ms after the stream was opened. Only StreamIssuerWrites has this field. */
+  deadlineMs?: number | undefined;
 }
 
 /** An item of a response message. A response has the same field number as its request. */
@@ -50,6 +52,7 @@ const RETIRING_TAG = 0x18;
 const ID_TAG = 0x08;
 const TIMEOUT_TAG = 0x18;
 const TRACEPARENT_TAG = 0x22;
+const DEADLINE_TAG = 0x40;
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -70,10 +73,11 @@ export function encodeItem<Message>(
 /** Encodes a request message. */
 export function encodeRequestFrames(frames: readonly RequestFrame[]): Buffer {
   const writer = takeWriter();
-  for (const { id, field, bytes, timeoutMs, traceparent } of frames) {
+  for (const { id, field, bytes, timeoutMs, traceparent, deadlineMs } of frames) {
     writer.uint32(ITEMS_TAG).fork().uint32(ID_TAG).uint32(id);
     writer.tag(field, WireType.LengthDelimited).bytes(bytes).uint32(TIMEOUT_TAG).uint32(timeoutMs);
     if (traceparent !== "") writer.uint32(TRACEPARENT_TAG).string(traceparent);
+    if (deadlineMs !== undefined) writer.uint32(DEADLINE_TAG).uint32(deadlineMs);
     writer.join();
   }
   const { buffer, byteOffset, length } = finish(writer);
@@ -120,6 +124,7 @@ function readItem(reader: BinaryReader, fields: { has(field: number): boolean })
     if (tag === ID_TAG) frame.id = reader.uint32();
     else if (tag === TIMEOUT_TAG) frame.timeoutMs = reader.uint32();
     else if (tag === TRACEPARENT_TAG) frame.traceparent = reader.string();
+    else if (tag === DEADLINE_TAG) frame.deadlineMs = reader.uint32();
     else if (wireTypeOf(tag) === WireType.LengthDelimited && fields.has(tag >>> 3)) {
       frame.field = tag >>> 3;
       frame.bytes = reader.bytes();

@@ -1,3 +1,4 @@
+import { isExpiringWrite } from "@coatcheck/proto";
 import { status as Code } from "@grpc/grpc-js";
 import type { Span } from "@opentelemetry/api";
 
@@ -143,6 +144,12 @@ export class ItemQueue {
       this.#context,
       {
         onFailure: (item, error, isChannelReplaced) => {
+          // The caller is still waiting, so the stream's times are wrong on the authority (P-139).
+          if (error.reason === "not-started" && isExpiringWrite(item.outgoing.method.name)) {
+            stream.retire();
+            this.#sendUnary(item);
+            return;
+          }
           // The proxy may give the next stream to a healthy instance.
           if (isStoreFailure(error) && this.#context.retries.ejector.isMixed) stream.retire();
           // A failure on the previous channel must not count against the instance of the new one.

@@ -1,6 +1,7 @@
 import {
   decodeResultFrames,
   encodeRequestFrames,
+  isExpiringWrite,
   ITEM_STATUS_FIELD,
   type RequestFrame,
   type ResultFrame,
@@ -116,6 +117,7 @@ export class ItemStream {
   readonly #outstandingByPartition = new Uint16Array(QUEUE_COUNT);
   readonly #serviceKey: string | undefined;
   readonly #openedAtMs: number;
+  readonly #statesDeadlines: boolean;
   readonly #retiresAtMs: number;
   #state: "open" | "retired" | "ended" = "open";
   #flowCredit: number;
@@ -146,11 +148,14 @@ export class ItemStream {
     this.#serviceKey = context.serviceKey?.();
     this.#openedAtMs = clock.monotonicMs();
     this.#retiresAtMs = this.#openedAtMs + STREAM_LIFETIME_MIN_MS * (1 + randomness.fraction());
+    this.#statesDeadlines = isExpiringWrite(context.method.name);
     this.#call = this.#initialChannelCall.client.makeBidiStreamRequest(
       `/${SERVICE}/${context.method.name}`,
       (message: Buffer) => message,
       (message) => decodeResultFrames(message, RESULT_FIELDS),
+      context.clocks.metadata(this.#statesDeadlines ? this.#openedAtMs : undefined),
     );
+    this.#call.on("metadata", context.clocks.record);
     this.#call.on("data", (response: ResultFrames) => {
       if (this.#state !== "ended") this.#receive(response);
     });
@@ -306,12 +311,15 @@ export class ItemStream {
     this.#adjustOutstandingCount(item, 1);
     this.#adjustAwaited(item, 1);
     outgoing.onSend?.();
+    // The field has 32 bits, and a fake clock can jump by any amount in either direction.
+    const deadlineMs = Math.ceil(item.deadlineAtMs - this.#openedAtMs) >>> 0;
     return {
       id,
       field: outgoing.method.field,
       bytes: outgoing.request,
       timeoutMs: Math.ceil(item.deadlineAtMs - sentAtMs),
       traceparent: span?.traceparent ?? "",
+      deadlineMs: this.#statesDeadlines ? deadlineMs : undefined,
     };
   }
 

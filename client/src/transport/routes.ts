@@ -9,6 +9,7 @@ import type { Tracer } from "@opentelemetry/api";
 
 import type { Randomness } from "../base/random.js";
 import { inBackground } from "../telemetry/tracing/background.js";
+import { AuthorityClocks } from "./authority-clocks.js";
 import {
   directChannel,
   DEDICATED_CHANNEL,
@@ -159,6 +160,7 @@ class RouteFactory {
   readonly dials: DialBudget;
   readonly #options: RouteOptions;
   readonly #security: ChannelSecurity;
+  readonly #clocks: AuthorityClocks;
   readonly #budget = new RetryBudget();
   readonly #openCalls = new OpenCalls();
   readonly #onProxyFull = new Set<() => void>();
@@ -168,6 +170,7 @@ class RouteFactory {
   constructor(options: RouteOptions) {
     this.#options = options;
     this.#security = openSecurity(options);
+    this.#clocks = new AuthorityClocks(options.clock);
     this.dials = new DialBudget(options.clock);
   }
 
@@ -222,7 +225,8 @@ class RouteFactory {
     this.#closables.push(ejector, channel);
     const retries = { clock, randomness, budget: this.#budget, ejector };
     const { serviceKey } = this.#security;
-    return { channel, open: this.#openCalls, retries, serviceKey, onProxyFull: this.#onProxyFull };
+    const shared = { open: this.#openCalls, onProxyFull: this.#onProxyFull, clocks: this.#clocks };
+    return { ...shared, channel, retries, serviceKey };
   }
 
   close(): void {

@@ -134,7 +134,9 @@ class SyncStream {
       RevocationServiceService.streamSyncs.path,
       (message: Buffer) => message,
       (message) => decodeResultFrames(message, RESULT_FIELDS),
+      context.clocks.metadata(),
     );
+    this.#call.on("metadata", context.clocks.record);
     this.#call.on("data", (response: ResultFrames) => {
       if (this.#state !== "closed") this.#receive(response);
     });

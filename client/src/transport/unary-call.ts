@@ -1,5 +1,6 @@
+import { isExpiringWrite } from "@coatcheck/proto";
 import {
-  Metadata,
+  type Metadata,
   status,
   type CallOptions as GrpcCallOptions,
   type Client as GrpcClient,
@@ -11,9 +12,10 @@ import type { Tracer } from "@opentelemetry/api";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
 import { activeSpans, startCallSpan } from "../telemetry/tracing/spans.js";
+import type { AuthorityClocks } from "./authority-clocks.js";
 import { MAYBE_FULL_PROXY, REFUSED_STREAM } from "./proxy-failure.js";
 import type { RedialingChannel } from "./redialing-channel.js";
-import { withRetries, type RetryContext } from "./retry.js";
+import { withAppliedUnknown, withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";
 import type { CallOptions } from "./transport.js";
 
@@ -66,6 +68,7 @@ export interface CallContext<Client extends AnyClient> {
   readonly channel: RedialingChannel<Client>;
   readonly open: OpenCalls;
   readonly retries: RetryContext;
+  readonly clocks: AuthorityClocks;
   /** Only calls to SessionService are traced, so the others have no tracer. */
   readonly tracer?: Tracer | undefined;
   readonly logger?: Logger | undefined;
@@ -89,18 +92,29 @@ export async function callWithRetries<Client extends AnyClient, Res, T>(
 /**
  * Makes one attempt at a call. grpc-js measures deadlines on the wall clock, which can jump, so the
  * SDK also runs its own timer.
+ *
+ * A write states its deadline on the authority's clock (P-139). If the authority refuses it while
+ * the caller is still waiting, that translation was wrong, so the write is sent again without it.
  */
 export async function callOnce<Client extends AnyClient, Res, T>(
   context: CallContext<Client>,
   options: CallOptions,
   unary: UnaryMethod<Client, Res, T>,
 ): Promise<T> {
-  if (context.open.isClosed) throw closedError(unary.method, "no");
-  if (options.signal?.aborted === true) throw cancelledError(unary.method, "no");
+  const { clock } = context.retries;
+  const startByMs = isExpiringWrite(unary.method)
+    ? clock.monotonicMs() + options.deadlineMs
+    : undefined;
   try {
-    return await send(context, options, unary);
+    return await send(context, options, { unary, startByMs });
   } catch (thrown) {
-    throw toSessionAuthorityError(thrown);
+    const error = toSessionAuthorityError(thrown);
+    if (startByMs === undefined || error.reason !== "not-started") throw error;
+    const deadlineMs = startByMs - clock.monotonicMs();
+    if (deadlineMs <= 0) throw timeoutError(unary.method, "unknown", options.deadlineMs);
+    return await send(context, { ...options, deadlineMs }, { unary }).catch((again: unknown) => {
+      throw withAppliedUnknown(toSessionAuthorityError(again), error.applied === "unknown");
+    });
   }
 }
 
@@ -132,12 +146,20 @@ function wasSent({ client, call }: StartedCall): boolean {
   return call.getPeer() !== client.getChannel().getTarget();
 }
 
+interface Attempt<Client, Res, T> {
+  readonly unary: UnaryMethod<Client, Res, T>;
+  /** The deadline to state to the authority, on the monotonic clock. */
+  readonly startByMs?: number | undefined;
+}
+
 async function send<Client extends AnyClient, Res, T>(
-  { channel, open, retries: { clock }, tracer }: CallContext<Client>,
+  { channel, open, retries: { clock }, clocks, tracer }: CallContext<Client>,
   options: CallOptions,
-  unary: UnaryMethod<Client, Res, T>,
+  { unary, startByMs }: Attempt<Client, Res, T>,
 ): Promise<T> {
   const { signal, deadlineMs } = options;
+  if (open.isClosed) throw closedError(unary.method, "no");
+  if (signal?.aborted === true) throw cancelledError(unary.method, "no");
   return await new Promise<T>((resolve, reject) => {
     const deadline = Math.ceil(clock.wallMs() + deadlineMs);
     const channelCall = channel.call();
@@ -146,14 +168,9 @@ async function send<Client extends AnyClient, Res, T>(
     let makeLocalError: MakeError | undefined;
     const makeTimeoutError: MakeError = (method, applied) =>
       timeoutError(method, applied, deadlineMs);
-    const metadata = new Metadata();
-    const span =
-      tracer &&
-      startCallSpan(
-        tracer,
-        `coatcheck.v1.SessionService/${unary.method}`,
-        options.parents ?? activeSpans(),
-      );
+    const metadata = clocks.callMetadata(unary.method, startByMs);
+    const name = `coatcheck.v1.SessionService/${unary.method}`;
+    const span = tracer && startCallSpan(tracer, name, options.parents ?? activeSpans());
     if (span !== undefined) metadata.set("traceparent", span.traceparent);
     const call = unary.send(client, metadata, { deadline }, (error, response) => {
       const hasTimedOut = makeLocalError === makeTimeoutError;
@@ -174,6 +191,7 @@ async function send<Client extends AnyClient, Res, T>(
         reject(toSessionAuthorityError(thrown));
       }
     });
+    call.on("metadata", clocks.record);
     const timer = clock.setTimer(
       deadlineMs,
       () => {

@@ -121,6 +121,15 @@ describe("the SDK's writes (P-111)", () => {
     expect(await writeAll()).toEqual([...AS_ISSUER, ...AS_REVOKER]);
   });
 
+  it.each([true, false])("are each sent once (P-139, batching: %s)", async (batching) => {
+    const { writeAll, proxy } = await start({ batching });
+    await writeAll();
+    await writeAll();
+    const unary = proxy.methods.filter((method) => !method.startsWith("Stream"));
+    const once = batching ? [] : [...AS_ISSUER, ...AS_REVOKER];
+    expect(unary).toEqual([...once, ...once]);
+  });
+
   it("are unary calls if they are large, and then fail alone", async () => {
     const { sdk, proxy } = await start();
     const attributes = Object.fromEntries([1, 2, 3, 4, 5].map((key) => [key, "x".repeat(60_000)]));

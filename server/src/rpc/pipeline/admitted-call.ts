@@ -23,7 +23,8 @@ export interface AdmittedCall {
   leave(): void;
   /**
    * Throws `NotStartedError` if the call was cancelled or its deadline has passed. Use it only
-   * before the first write, because that error tells the client that nothing was applied.
+   * before the first write, because that error tells the client that nothing was applied. Only this
+   * method heeds a stated deadline (P-139), which can be early: the client repairs only a refusal.
    */
   check(): void;
 }
@@ -32,6 +33,8 @@ export interface AdmittedCall {
 export class AdmittedUnaryCall<Request, Response> implements AdmittedCall {
   readonly caller: Caller;
   readonly callerKey: string;
+  /** The deadline that a write states on this instance's clock (P-139). */
+  startByMs = Infinity;
   readonly #call: ServerUnaryCall<Request, Response>;
   readonly #clock: Clock;
   #slot: { readonly admission: AdmissionControl; readonly weight: number } | undefined;
@@ -67,6 +70,7 @@ export class AdmittedUnaryCall<Request, Response> implements AdmittedCall {
   }
 
   check(): void {
+    if (this.#clock.monotonicMs() >= this.startByMs) throw new NotStartedError(false);
     if (!this.isAwaited()) {
       throw new NotStartedError(!this.#isPastDeadline());
     }

@@ -45,6 +45,8 @@ export interface ItemSource {
   readonly pipeline: PipelineContext;
   readonly stream: ItemStream;
   readonly arrivedAtMs: number;
+  /** When the client opened the stream, or Infinity if its items may start late (P-139). */
+  readonly openedAtMs: number;
   unfinishedItems: number;
   /** Stops counting the message as held bytes. */
   readonly release: (() => void) | undefined;
@@ -102,6 +104,10 @@ export class AdmittedItem implements ItemCall {
   }
 
   check(): void {
+    const { openedAtMs, pipeline } = this.#source;
+    const startByMs = openedAtMs + (this.#frame.deadlineMs ?? Infinity);
+    if (startByMs < Infinity && pipeline.clock.monotonicMs() >= startByMs)
+      throw new NotStartedError(false);
     if (!this.isAwaited()) throw new NotStartedError(this.leftMs() > 0);
   }
 

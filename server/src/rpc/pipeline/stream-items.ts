@@ -1,4 +1,4 @@
-import { decodeRequestFrames, type RequestFrame } from "@coatcheck/proto";
+import { decodeRequestFrames, isExpiringWrite, type RequestFrame } from "@coatcheck/proto";
 import type { handleBidiStreamingCall, MethodDefinition } from "@grpc/grpc-js";
 
 import type { Caller } from "../../configuration/callers/caller.js";
@@ -15,6 +15,7 @@ import {
   type ItemSource,
 } from "./admitted-item.js";
 import { measureCall } from "./call-meter.js";
+import { sendClockReading, statedTimeMs } from "./instance-clock.js";
 import type { ItemStreamRegistry } from "./item-stream-registry.js";
 import {
   endCall,
@@ -66,6 +67,7 @@ export function streamItems(
     try {
       const identity = identityOf(call, pipeline.admission.authorizeCall(call, undefined));
       const stream = streams.open(call, { callerKey: identity.callerKey, creditOf });
+      sendClockReading(call, pipeline.clock);
       new StreamItemReader(context, { call, stream, method }, identity).start();
       recordCallMetrics();
     } catch (error) {
@@ -107,6 +109,9 @@ class StreamItemReader {
   readonly #queueCost: StreamMethod["queueCost"];
   readonly #methods: ReturnType<StreamMethod["methods"]>;
   readonly #methodsByField: ReadonlyMap<number, ItemMethod>;
+  readonly #openedAtMs: number = Infinity;
+  /** True if only a cancellation can reveal that the stream's writes are late. */
+  readonly #awaitsCancellation: boolean = false;
   #identity: CallerIdentity;
   #lastItemId = 0;
 
@@ -123,6 +128,11 @@ class StreamItemReader {
     this.#methods = openStream.method.methods();
     this.#methodsByField = new Map(this.#methods.map((method) => [method.field, method]));
     this.#identity = identity;
+    if (isExpiringWrite(this.#stream.path)) {
+      const statedMs = statedTimeMs(this.#call);
+      this.#openedAtMs = Math.min(statedMs, this.#pipeline.clock.monotonicMs());
+      this.#awaitsCancellation = statedMs === Infinity;
+    }
   }
 
   start(): void {
@@ -165,6 +175,7 @@ class StreamItemReader {
       pipeline: this.#pipeline,
       stream: this.#stream,
       arrivedAtMs: this.#pipeline.clock.monotonicMs(),
+      openedAtMs: this.#openedAtMs,
       unfinishedItems: frames.length,
       release: this.#stream.retainMessage(message.length),
     };
@@ -184,7 +195,9 @@ class StreamItemReader {
     const cost =
       queueCost * Math.max(frames.length, Math.ceil(message.length / REQUEST_BYTES_PER_ITEM));
     if (backpressure.queue.tryStart(cost)) {
-      serveItems();
+      // After a stall, the cancellation may be right behind this message, and still unread.
+      if (this.#awaitsCancellation) setImmediate(serveItems);
+      else serveItems();
       return;
     }
     function shedItems(): void {

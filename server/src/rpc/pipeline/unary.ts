@@ -1,3 +1,4 @@
+import { isExpiringWrite } from "@coatcheck/proto";
 import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
 
 import { transferOf } from "../../overload/limits/transfers.js";
@@ -5,6 +6,7 @@ import { http2StreamOf } from "../../transport/internals/grpc-call.js";
 import { toLoggedRpcError, toServiceError } from "../wire/status.js";
 import { type AdmittedCall, AdmittedUnaryCall } from "./admitted-call.js";
 import { measureCall } from "./call-meter.js";
+import { sendClockReading, statedTimeMs } from "./instance-clock.js";
 import type { PipelineContext } from "./pipeline-context.js";
 
 /*
@@ -35,6 +37,7 @@ export function unary<Request, Response>(
       (response) => {
         recordCallMetrics();
         context.tracer?.end(call);
+        sendClockReading(call, context.clock);
         callback(null, response);
       },
       (error: unknown) => {
@@ -61,6 +64,11 @@ async function admitAndRun<Request, Response>(
   const heldBytesTracker = transferOf(http2StreamOf(call));
   heldBytesTracker?.retainRequest();
   try {
+    if (isExpiringWrite(call.getPath())) {
+      admittedCall.startByMs = statedTimeMs(call);
+      // After a stall, the call's cancellation may be right behind it, and still unread.
+      await new Promise((resolve) => setImmediate(resolve));
+    }
     admittedCall.check();
     if (span !== undefined) return await span.run(() => handler(call.request, admittedCall));
     return await handler(call.request, admittedCall);

@@ -1,6 +1,7 @@
 import { EventEmitter } from "node:events";
 
 import type { Clock } from "#client/base/clock.js";
+import { AuthorityClocks } from "#client/transport/authority-clocks.js";
 import { RetryBudget } from "#client/transport/retry.js";
 import { type CallContext, OpenCalls } from "#client/transport/unary-call.js";
 import {
@@ -86,7 +87,8 @@ export class FakeValidationChannel {
       budget: new RetryBudget(),
       ejector: { hasJustMoved: false, isMixed: false, suspect: () => undefined },
     };
-    const context = { channel: this, open: new OpenCalls(), retries };
+    const clocks = new AuthorityClocks(clock);
+    const context = { channel: this, open: new OpenCalls(), retries, clocks };
     return context as unknown as CallContext<SessionServiceClient>;
   }
 
