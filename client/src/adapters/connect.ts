@@ -55,7 +55,8 @@ export function coatcheckOf(
   if (call === undefined)
     throw argumentError(
       "context",
-      "This Connect call has no Coatcheck session. Add coatcheck() to the server's interceptors",
+      "This Connect call has no Coatcheck session. Add coatcheck() to the server's interceptors, " +
+        "and to those of each service or method that has its own",
     );
   if (context.responseHeader !== undefined) call.header = context.responseHeader;
   return call.visit.coatcheck;
@@ -65,6 +66,9 @@ export function coatcheckOf(
  * Creates the Connect server interceptor. It converts a `SessionRefusal` to a `ConnectError`, and
  * ends a streaming call when its session ends. Throws an `InvalidArgumentError` for an unknown or
  * invalid option.
+ *
+ * The `interceptors` of `router.service` or `router.rpc` replace the server's. Add this interceptor
+ * to each such list, or those methods respond without a token.
  */
 export function coatcheck(
   sessions: SessionClient,

@@ -6,17 +6,19 @@ import { coatcheck, coatcheckOf, type ConnectOptions } from "@coatcheck/client/c
 import {
   Code,
   ConnectError,
+  type ConnectRouter,
   createClient,
   createContextValues,
   createRouterTransport,
   type HandlerContext,
+  type Interceptor,
   type ServiceImpl,
 } from "@connectrpc/connect";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { eventually } from "../../kit/time/eventually.js";
 import { Account } from "../web/frameworks/connect-service.js";
-import { startApplication } from "./application.js";
+import { runRecipe, startApplication } from "./application.js";
 import { PROTOCOLS, serveConnect } from "./frameworks/connect.js";
 
 function failureOf(call: Promise<unknown>): Promise<ConnectError> {
@@ -35,6 +37,39 @@ async function valuesOf(messages: AsyncIterable<{ value: string }>): Promise<str
 function me(_request: unknown, context: HandlerContext): { value: string } {
   return { value: coatcheckOf(context).session?.subject ?? "nobody" };
 }
+
+it("checks a service with its own interceptors only if they include Coatcheck's", async () => {
+  const { application, bearer: headers } = await startApplication();
+  const auth = coatcheck(application.sessions);
+  let logged = 0;
+  function logging(next: Parameters<Interceptor>[0]): ReturnType<Interceptor> {
+    return (request) => {
+      logged += 1;
+      return next(request);
+    };
+  }
+  const orders = { me: () => ({ value: "orders" }) };
+  function clientOf(routes: (router: ConnectRouter) => void) {
+    return createClient(
+      Account,
+      createRouterTransport(routes, { router: { interceptors: [auth] } }),
+    );
+  }
+  const { routes } = await runRecipe<{ routes: (router: ConnectRouter) => void }>("routes.ts", {
+    ...{ auth, logging, orders },
+    Orders: Account,
+  });
+
+  expect((await failureOf(clientOf(routes).me({}))).code).toBe(Code.Unauthenticated);
+  expect([(await clientOf(routes).me({}, { headers })).value, logged]).toEqual(["orders", 1]);
+
+  const options = { interceptors: [logging] };
+  for (const unchecked of [
+    clientOf((router) => router.service(Account, orders, options)),
+    clientOf((router) => router.rpc(Account.method.me, orders.me, options)),
+  ])
+    expect((await unchecked.me({})).value).toBe("orders");
+});
 
 describe.for(Object.keys(PROTOCOLS) as (keyof typeof PROTOCOLS)[])("with %s", (protocol) => {
   it("sends the refusal's code and the reason for the user", async () => {

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
+import { createRequire } from "node:module";
 import type { Socket } from "node:net";
 
 import { coatcheckOf } from "@coatcheck/client/grpc";
@@ -8,7 +9,7 @@ import { Metadata } from "nice-grpc";
 import { describe, expect, it } from "vitest";
 
 import { eventually } from "../../kit/time/eventually.js";
-import { startApplication } from "./application.js";
+import { eventsOf, runRecipe, type SentHeaders, startApplication } from "./application.js";
 import { serveNiceGrpc } from "./frameworks/nice-grpc.js";
 import { type Router, serveTrpc } from "./frameworks/trpc.js";
 import { serveYoga, socketClient } from "./frameworks/yoga.js";
@@ -66,6 +67,122 @@ it("logs in through tRPC's batch link, but not through its streaming link", asyn
 
   await expect(streaming.me.mutate()).rejects.toThrow("already sent");
   expect(await batching.me.mutate()).toBe("bob");
+});
+
+describe("tRPC's onError", () => {
+  it("sees the code of a refusal from the context, the middleware and any procedure", async () => {
+    const { application, bearer, cookie, outage } = await startApplication();
+    const { url, reported } = await serveTrpc(application);
+    async function call(name: "me" | "open", headers: SentHeaders): Promise<string[]> {
+      const client = createTRPCClient<Router>({ links: [httpBatchLink({ url, headers })] });
+      await expect(client[name].mutate()).rejects.toThrow();
+      return reported.splice(0);
+    }
+
+    expect(await call("me", {})).toEqual(["UNAUTHORIZED"]);
+    expect(await call("open", {})).toEqual(["UNAUTHORIZED"]);
+    expect(await call("me", { ...cookie, origin: "https://evil.example" })).toEqual(["FORBIDDEN"]);
+    application.during = (coatcheck) => coatcheck.require({ minAal: 3 });
+    expect(await call("me", bearer)).toEqual(["FORBIDDEN"]);
+    application.during = () => Promise.reject(new Error("The handler is broken on purpose"));
+    expect(await call("me", bearer)).toEqual(["INTERNAL_SERVER_ERROR"]);
+    await outage();
+    expect(await call("me", bearer)).toEqual(["SERVICE_UNAVAILABLE"]);
+  });
+
+  it("sees a revocation during a subscription, and no error if the client leaves", async () => {
+    const { application, bearer: headers, revoke, followers } = await startApplication();
+    const { url, reported } = await serveTrpc(application);
+    const left = new AbortController();
+    await fetch(`${url}/feed`, { headers, signal: left.signal });
+    await eventually(() => application.subscribers === 1);
+    left.abort();
+    await eventually(() => followers() === 0);
+    const response = await fetch(`${url}/feed`, { headers });
+
+    await revoke();
+
+    const events = [];
+    for await (const { data } of eventsOf(response)) events.push(data);
+    expect(events.join()).toContain("UNAUTHORIZED");
+    expect(reported).toEqual(["UNAUTHORIZED"]);
+  });
+
+  it("sees a revocation during a streaming query, which ends", async () => {
+    const { application, bearer: headers, revoke, followers } = await startApplication();
+    const { url, reported } = await serveTrpc(application);
+    const client = createTRPCClient<Router>({ links: [httpBatchStreamLink({ url, headers })] });
+    const pages = (await client.pages.query())[Symbol.asyncIterator]();
+    expect(followers()).toBe(1);
+
+    await revoke();
+
+    await expect(pages.next()).rejects.toMatchObject({ data: { code: "UNAUTHORIZED" } });
+    expect(reported).toEqual(["UNAUTHORIZED"]);
+  });
+});
+
+describe("Yoga with the response cache", () => {
+  const { useResponseCache } = createRequire(import.meta.url)(
+    "@graphql-yoga/plugin-response-cache",
+  ) as { useResponseCache: (options: object) => unknown };
+
+  async function manualsCache(): Promise<unknown[]> {
+    return (await runRecipe<{ plugins: unknown[] }>("cache.ts", {})).plugins;
+  }
+
+  it.for([
+    ["the manual's key", manualsCache],
+    ["one key for all users", () => [useResponseCache({ session: () => null })]],
+  ] as const)("serves nothing to a revoked or missing token, with %s", async ([, plugins]) => {
+    const { application, bearer } = await startApplication();
+    const query = `${(await serveYoga(application, await plugins())).url}?query={me}`;
+    let executions = 0;
+    application.during = () => (executions += 1);
+    const etag = (await fetch(query, { headers: bearer })).headers.get("etag") ?? "";
+    expect(await (await fetch(query, { headers: bearer })).json()).toEqual({ data: { me: "ada" } });
+    expect([executions, etag]).toEqual([1, expect.stringMatching(/./)]);
+
+    await application.sessions.revokeSubject("ada");
+
+    const statuses = [];
+    for (const headers of [bearer, {}, { ...bearer, "if-none-match": etag }])
+      statuses.push((await fetch(query, { headers })).status);
+    expect(statuses).toEqual([401, 401, 401]);
+  });
+
+  it("keeps users apart, and serves the WebSocket", async () => {
+    const { application, admin, bearer } = await startApplication();
+    const { url } = await serveYoga(application, await manualsCache());
+    const { token } = await admin.create({ subject: "bob" });
+
+    for (const [me, headers] of Object.entries({
+      ada: bearer,
+      bob: { authorization: `Bearer ${token.reveal()}` },
+    })) {
+      const overSocket = await socketClient(url, headers).iterate({ query: "{ me }" }).next();
+      const overHttp = await fetch(`${url}?query={me}`, { headers });
+      expect([overSocket.value, await overHttp.json()]).toEqual([
+        { data: { me } },
+        { data: { me } },
+      ]);
+    }
+  });
+
+  it("refuses a cached query whose body was held back past a revocation", async () => {
+    const { application, bearer } = await startApplication();
+    const { server, url } = await serveYoga(application, await manualsCache());
+    await fetch(`${url}?query={me}`, { headers: bearer });
+    const headers = { ...bearer, "content-type": "application/json" };
+    const held = request(url, { method: "POST", headers });
+    held.write('{"query":');
+    await once(server, "request");
+
+    await application.sessions.revokeSubject("ada");
+    const [response] = (await once(held.end('"{me}"}'), "response")) as [IncomingMessage];
+
+    expect(response.resume().statusCode).toBe(401);
+  });
 });
 
 describe("Yoga", () => {

@@ -28,11 +28,18 @@ export async function serveTrpc(application: Application) {
   }>("trpc.ts", { sessions: application.sessions });
   const router = t.router({
     me: userProcedure.mutation(({ ctx }) => application.me(ctx.coatcheck)),
+    open: t.procedure.mutation(({ ctx }) => application.me(ctx.coatcheck)),
+    pages: userProcedure.query(({ ctx }) => application.feed(ctx.ended)),
     echo: userProcedure.input(String).mutation(({ input }) => input),
     feed: userProcedure.subscription(({ ctx }) => application.feed(ctx.ended)),
   });
-  const server = createHTTPServer({ router, createContext });
-  return { router, url: await listen(server) };
+  const reported: string[] = [];
+  const server = createHTTPServer({
+    router,
+    createContext,
+    onError: ({ error }) => void reported.push(error.code),
+  });
+  return { router, reported, url: await listen(server) };
 }
 
 export type Router = Awaited<ReturnType<typeof serveTrpc>>["router"];

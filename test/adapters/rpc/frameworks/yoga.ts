@@ -26,7 +26,7 @@ interface Result {
 }
 
 /** Serves a schema with the manual's recipe. */
-export async function serveYoga(application: Application) {
+export async function serveYoga(application: Application, plugins: unknown[] = []) {
   const schema = createSchema({
     typeDefs: "type Query { me: String } type Subscription { feed: String }",
     resolvers: {
@@ -40,7 +40,11 @@ export async function serveYoga(application: Application) {
     },
   });
   const { sessions } = application;
-  const { server } = await runRecipe<{ server: Server }>("graphql.ts", { sessions, schema });
+  const { server } = await runRecipe<{ server: Server }>("graphql.ts", {
+    sessions,
+    schema,
+    plugins,
+  });
   return { server, url: `${await listen(server)}/graphql` };
 }
 
