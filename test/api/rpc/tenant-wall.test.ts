@@ -29,6 +29,26 @@ async function summarize(call: Promise<object>): Promise<string> {
   }
 }
 
+it("a subject spans the client ids of its tenant, and no other tenant", async () => {
+  const sessions = [
+    [acme, await acme.create({ subject: "42", clientId: "shop" })],
+    [acme, await acme.create({ subject: "42", clientId: "forum" })],
+    [globex, await globex.create({ subject: "42", clientId: "shop" })],
+  ] as const;
+  async function read(): Promise<unknown[]> {
+    const results = await Promise.all(sessions.map(([sdk, { token }]) => sdk.validate(token)));
+    return results.map((result) =>
+      result.kind === "valid" ? result.session.attributes.get("role") : result.kind,
+    );
+  }
+
+  expect((await acme.list("42")).sessions).toHaveLength(2);
+  await acme.updateSubject("42", { set: { role: "admin" } });
+  expect(await read()).toEqual(["admin", "admin", undefined]);
+  await acme.revokeSubject("42");
+  expect(await read()).toEqual(["invalid", "invalid", undefined]);
+});
+
 describe("an SDK client of another tenant", () => {
   it("cannot read, update, rotate or revoke a session, even with its id or token", async () => {
     const { session, token } = await acme.create({ subject: "alice" });
