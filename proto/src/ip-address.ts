@@ -57,7 +57,7 @@ export function isSameAddress(one: string, other: string, prefixes: AddressPrefi
  * IPv6. Returns undefined if the string is not an address. A zone suffix such as `%eth0` is
  * ignored, because it only names a local interface.
  */
-function parseAddress(text: string): readonly number[] | undefined {
+export function parseAddress(text: string): readonly number[] | undefined {
   if (text.length > ADDRESS_CHARS_MAX) {
     return undefined;
   }

@@ -49,6 +49,21 @@ it.each(RELEASES.map(({ name }) => name))(
     ]);
     // The first release does not implement RevokeTenantSessions.
     if (!canFind) return;
+    // These releases compare addresses as strings.
+    const { session } = await api.create({
+      tenantId: "acme",
+      device: { ...device, ipAddress: "::ffff:198.51.100.7" },
+    });
+    const sessionId = session?.sessionId;
+    const range = "198.51.100.0/24";
+    expect(await call("address", { tenant: "acme", address: range, cursor: "" })).toMatchObject({
+      rows: [{ sessionId }],
+    });
+    expect(await call("address", { tenant: "", address: `${range}0`, cursor: "" })).toMatchObject({
+      kind: "invalid",
+    });
+    const found = await runCli(["sessions", "find", "--address", range, "--ids"], env);
+    expect(found.stdout).toBe(`${sessionId}\n`);
     const matched = await runCli(
       ["sessions", "revoke-tenant", "acme", "--client", "tv", "--yes"],
       env,

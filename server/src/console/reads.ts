@@ -1,7 +1,7 @@
 import { FindSessionsRequest, type ListAuditEventsRequest } from "@coatcheck/proto";
 
 import { systemClock } from "../base/clock.js";
-import { matchesFilter } from "../session/codec/search-filter.js";
+import { readSearchPage } from "../session/codec/search-filter.js";
 import { ConsoleError } from "./failure.js";
 import type { Instances } from "./instances.js";
 import type { AuditRow, Page, SessionRow } from "./page/api.js";
@@ -45,10 +45,8 @@ export async function findSessions(
 ): Promise<Page<SessionRow>> {
   const { rows, next } = await scan(limits, async (pageToken, pageSize) => {
     const request = FindSessionsRequest.create({ ...filter, pageToken, pageSize });
-    const reply = await instances.call("findSessions", request);
-    // An older authority ignores the subject.
-    const matches = reply.sessions.filter((session) => matchesFilter(session, request));
-    return { rows: matches.map(sessionRow), next: reply.nextPageToken };
+    const reply = await readSearchPage(request, (sent) => instances.call("findSessions", sent));
+    return { rows: reply.sessions.map(sessionRow), next: reply.nextPageToken };
   });
   // A scan can return a session twice.
   return { rows: [...new Map(rows.map((row) => [row.sessionId, row])).values()], next };

@@ -1,3 +1,4 @@
+import { isMalformedRange, RANGE_FORMAT } from "../session/codec/address-search.js";
 import { ConsoleError } from "./failure.js";
 import type { Instances } from "./instances.js";
 import type {
@@ -53,12 +54,14 @@ function whyMissing(error: unknown): "deleted" | "unreadable" {
   return kind === "not-found" ? "deleted" : "unreadable";
 }
 
-/** Finds the sessions that were created from an IP address, among about 65,000 per page. */
+/** Finds the sessions that were created from an IP address or range, among up to 65,000 per page. */
 export async function findByAddress(
   instances: Instances,
   { tenant: tenantId, address, cursor }: Api["address"]["request"],
 ): Promise<Page<ListedRow>> {
-  const filter = { tenantId, ipAddress: address, matchMappedIpv4: true };
+  // An older authority would accept it and find nothing.
+  if (isMalformedRange(address)) throw new ConsoleError("invalid", `Enter ${RANGE_FORMAT}`);
+  const filter = { tenantId, ipAddress: address };
   const found = await findSessions(instances, filter, { cursor, rows: ROWS_MAX, calls: 64 });
   const rows = found.rows.map((record) => {
     const { tenant, subject, sessionId, createdAtMs = 0 } = record;

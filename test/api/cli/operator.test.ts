@@ -167,6 +167,35 @@ describe("coatcheck sessions find, revoke-listed and revoke-tenant", () => {
     ]);
   });
 
+  it("finds an address in any notation and a range, and reports other input", async () => {
+    const device = { id: "", name: "", ipAddress: "::ffff:203.0.113.7", userAgent: "" };
+    const { session } = await api.create({ tenantId, device });
+    await create();
+    async function find(address: string): Promise<CliResult> {
+      return await coatcheck(
+        "sessions",
+        "find",
+        "--tenant",
+        tenantId,
+        "--address",
+        address,
+        "--ids",
+      );
+    }
+    const found = { code: 0, stdout: `${session?.sessionId}\n`, stderr: "" };
+
+    expect(await find("203.0.113.7")).toMatchObject(found);
+    expect(await find("203.0.113.0/24")).toMatchObject(found);
+    expect(await find("203.0.113.0/33")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("such as 203.0.113.0/24") as unknown,
+    });
+    expect(await find("203.0.113")).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("is not an IP address or range") as unknown,
+    });
+  });
+
   it("reports that the search stopped at --limit", async () => {
     for (const subject of ["a", "b", "c"]) await create(subject);
 

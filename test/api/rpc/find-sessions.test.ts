@@ -86,18 +86,6 @@ describe("FindSessions", () => {
     });
   });
 
-  it("matches the IPv4-mapped form of an address only on request", async () => {
-    const plain = await create({ device });
-    const mapped = await create({ device: { ...device, ipAddress: "::ffff:192.0.2.9" } });
-    await create({ device: { ...device, name: "192.0.2.9", ipAddress: "192.0.2.99" } });
-    const both = [plain.sessionId, mapped.sessionId].sort();
-
-    expect(await find({ ipAddress: "192.0.2.9" })).toEqual([plain.sessionId]);
-    expect(await find({ ipAddress: "192.0.2.9", matchMappedIpv4: true })).toEqual(both);
-    expect(await find({ ipAddress: "::FFFF:192.0.2.9", matchMappedIpv4: true })).toEqual(both);
-    expect(await find({ matchMappedIpv4: true })).toHaveLength(3);
-  });
-
   it("finds sessions by each searchable field", async () => {
     const tv = await create({ clientId: "tv", subject: "" });
     const kiosk = await create({ device, subject: "bob" });

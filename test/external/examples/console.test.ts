@@ -559,6 +559,48 @@ describe.each([
     await tab.sees("Enter the user's tenant");
   });
 
+  it("finds a range, offers no Revoke all for an address, and finds a user with a slash", async () => {
+    const backend = await start();
+    const shop = backend.service("shop");
+    await shop.create({ subject: "ada", device: { ipAddress: "::ffff:cb00:7107" } });
+    await shop.create({ subject: "sales/42", device: { ipAddress: "fe80::1" } });
+    await shop.create({ subject: "10.0.0.0/8" });
+    const tab = await openConsole(backend.authority);
+    const revokeAll = tab.page.getByRole("button", { name: "Revoke all" });
+    const asUser = tab.page.getByRole("link", { name: "Search for a user with this id" });
+
+    for (const [text, subject] of [
+      ["203.0.113.0/24", "ada"],
+      ["FE80::/10", "sales/42"],
+      ["0:0:0:0:0:ffff:203.0.113.7", "ada"],
+      ["[fe80::1%eth0]:443", "sales/42"],
+      ["203.0.113.7:51234", "ada"],
+    ] as const) {
+      await tab.search(text);
+      await tab.sees(`Sessions from ${text}`);
+      expect(await tab.rows("Sessions from this address")).toEqual([
+        expect.stringContaining(subject),
+      ]);
+    }
+    for (const text of ["203.0.113.0/33", "203.0.113/24", "203.0.113.*", "203.0.113.1-9"]) {
+      await tab.search(text);
+      await tab.sees(`Sessions from ${text}`);
+      await tab.sees("such as 203.0.113.0/24");
+      expect(await revokeAll.count()).toBe(0);
+    }
+    await asUser.click();
+    await tab.sees("No active sessions");
+    expect(await revokeAll.count()).toBe(0);
+
+    await tab.search("10.0.0.0/8");
+    await tab.sees("No session has this address");
+    await asUser.click();
+    await revokeAll.waitFor();
+    await tab.search("sales/42");
+    await tab.sees("fe80::1");
+    await revokeAll.waitFor();
+  });
+
   it("shows each ended session once, with its device, reason and caller", async () => {
     const backend = await start();
     const shop = backend.service("shop");

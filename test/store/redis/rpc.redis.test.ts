@@ -20,6 +20,7 @@ describeApiTests(
   "rpc/create-session",
   "rpc/validate-session",
   "rpc/read-sessions",
+  "rpc/find-by-address",
   "rpc/update-session",
   "rpc/rotate-session",
   "rpc/revoke-sessions",

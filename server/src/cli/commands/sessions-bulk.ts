@@ -9,8 +9,9 @@ import {
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
+import { isMalformedRange, parseRange, RANGE_FORMAT } from "../../session/codec/address-search.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
-import { matchesFilter } from "../../session/codec/search-filter.js";
+import { readSearchPage } from "../../session/codec/search-filter.js";
 import { echoInstant, INSTANT_HELP, parseTimeArgument } from "../common/arguments.js";
 import { runBulk, showProgress } from "../common/bulk.js";
 import { call, type CommandContext, type Runner } from "../common/connection.js";
@@ -104,8 +105,8 @@ function addFind(sessions: Command, run: Runner): void {
     .option("--device <device-id>", "include only sessions with this device id", parseNonEmpty, "")
     .option(
       "--address <ip>",
-      "include only sessions with this IP address, written as stored, such as ::ffff:203.0.113.7",
-      parseNonEmpty,
+      "include only sessions with this IP address in any notation, or in a range such as 203.0.113.0/24",
+      parseAddressFilter,
       "",
     )
     .option(
@@ -237,6 +238,9 @@ async function reencrypt(
 async function find({ connection, print }: CommandContext, options: FindOptions): Promise<void> {
   const states: Readonly<Record<string, SessionState>> = SessionState;
   const found = new Map<string, Session>();
+  if (options.address !== "" && parseRange(options.address) === undefined) {
+    warn("--address is not an IP address or range, so it matches only the identical string.");
+  }
   let pageToken = "";
   do {
     const request = FindSessionsRequest.create({
@@ -251,11 +255,8 @@ async function find({ connection, print }: CommandContext, options: FindOptions)
       pageSize: Math.min(BATCH_MAX, options.limit - found.size),
       pageToken,
     });
-    const page = await call(connection, "findSessions", request);
-    // An authority of an earlier release ignores the subject, and returns everybody's sessions.
-    for (const session of page.sessions.filter((each) => matchesFilter(each, request))) {
-      found.set(session.sessionId, session);
-    }
+    const page = await readSearchPage(request, (sent) => call(connection, "findSessions", sent));
+    for (const session of page.sessions) found.set(session.sessionId, session);
     pageToken = page.nextPageToken;
     showProgress(
       `${found.size} sessions found, ${page.partitionsLeft} of 16 partitions left to search`,
@@ -404,6 +405,11 @@ async function revokeListed(
 export function parseNonEmpty(text: string): string {
   if (text === "") throw new InvalidArgumentError("It must not be empty.");
   return text;
+}
+
+function parseAddressFilter(text: string): string {
+  if (isMalformedRange(text)) throw new InvalidArgumentError(`It must be ${RANGE_FORMAT}.`);
+  return parseNonEmpty(text);
 }
 
 function parseCreatedBefore(text: string): Timestamp {

@@ -41,7 +41,7 @@ export function RecentSessions({ tenant }: { tenant: string }): VNode {
   );
 }
 
-/** The stored sessions that were created from an IP address. */
+/** The stored sessions that were created from an IP address or range. */
 export function AddressSessions(search: { tenant: string; address: string }): VNode {
   const pages = usePages();
   const query = useQuery("address", { ...search, cursor: pages.cursor });
@@ -65,8 +65,8 @@ export function AddressSessions(search: { tenant: string; address: string }): VN
               <Empty
                 title={pages.cursor === "" ? "No session has this address" : "No more sessions"}
               >
-                A session has the address of its login, as your service wrote it. Ended sessions are
-                found until their records are deleted.
+                A session has the address of its login, if your service supplied it. Ended sessions
+                are found until their records are deleted.
               </Empty>
             )}
           </>

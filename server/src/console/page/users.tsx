@@ -16,7 +16,13 @@ const REFRESH_MS = 5000;
 const REQUIRED_ROLES = "auditor, revoker, issuer or admin, with access to this tenant";
 
 const SESSION_ID = /^0[0-9a-f][0-9A-Za-z]{22}$/;
-const IP_ADDRESS = /^(?:(?:::ffff:)?\d{1,3}(?:\.\d{1,3}){3}|(?:[\da-f]{0,4}:){2,7}[\da-f]{0,4})$/i;
+const IP = String.raw`\d+(?:\.\d+){3}|(?:[\da-f]{0,4}:){2,8}(?:[\da-f]{0,4}|[\d.]+)`;
+const PARTIAL_IP = String.raw`\d+(?:\.\d+){1,2}\.?|[\da-f]{4}:[\da-f]{1,4}`;
+/** An address or a range, including a mistyped one, which must not be taken for a user. */
+const IP_ADDRESS = new RegExp(
+  String.raw`^(?:\[?(?:${IP})(?:%[\w.~-]+)?\]?(?::\d+)?\s*(?:$|[/*-])|(?:${PARTIAL_IP})(?:\*|/\d+$))`,
+  "i",
+);
 
 /** Lists recent sessions, or shows the user, session or address that a search or a link names. */
 export function Users({ info, params, tenant }: ViewProps): VNode {
@@ -42,7 +48,11 @@ export function Users({ info, params, tenant }: ViewProps): VNode {
     <>
       <Filters view="users" values={{ tenant, q: text }} action="Search" onRepeat={repeat}>
         <Field label="Tenant" name="tenant" placeholder="All tenants" />
-        <Field label="User, session id or IP address" name="q" placeholder="Exact value" />
+        <Field
+          label="User, session id or IP address"
+          name="q"
+          placeholder="Exact value or IP range"
+        />
       </Filters>
       {text === "" && info.sampleUsers.length > 0 && (
         <p class="samples">
@@ -76,6 +86,7 @@ function Devices(user: User): VNode {
   const isOnlyPage = pages.cursor === "" && query.data?.next === "";
   const wasFound = useRef(false);
   if (query.data?.rows[0]) wasFound.current = true;
+  const isUser = wasFound.current || !IP_ADDRESS.test(user.subject.trim());
   // The history is read again when the active sessions change.
   const active = query.data?.rows.map(({ sessionId }) => sessionId).join();
   return (
@@ -86,7 +97,7 @@ function Devices(user: User): VNode {
             <Text of={user.subject} short />
           </h2>
           <a href={linkTo("audit", { ...user })}>Audit trail of this user</a>
-          {query.data && (
+          {query.data && isUser && (
             <button class="quiet red" onClick={revoke.bind(undefined, user)}>
               Revoke all
             </button>

@@ -13,6 +13,7 @@ import { sessionOf } from "../../session/codec/session-codec.js";
 import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
+import { SESSIONS_PER_STEP } from "../../store/steps.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { FIND_RULES } from "../validation/admin-rules.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
@@ -65,8 +66,11 @@ export async function findSessions(
     dataContains: encodeFilter(request),
   };
   const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
+  const hasAddress = request.ipAddress !== "";
+  // The store cannot filter by address, so a small limit would also shorten every step.
+  const limitMin = hasAddress ? SESSIONS_PER_STEP : 1;
   const sessions: Session[] = [];
-  const unreadable = new Set<string>();
+  const unreadableSessionIds: string[] = [];
   let bytes = 0;
   const { first, end } = partitionsOf(request);
   let cursor = parsePageToken(request.pageToken);
@@ -74,15 +78,17 @@ export async function findSessions(
   for (let step = 0; step < STEPS_MAX && cursor.partition < end; step += 1) {
     call.check();
     const { partition } = cursor;
-    const found = await store.find({ ...cursor, filter, limit: pageSize - sessions.length });
-    const read = found.records.map((record) => {
+    const limit = Math.max(limitMin, pageSize - sessions.length);
+    const found = await store.find({ ...cursor, filter, limit });
+    for (const record of found.records) {
       bytes += record.data.length;
+      const stored = sessionOf(record);
+      if (!matchesFilter(stored, request)) continue;
       // Return a session even if it cannot be decrypted, because revoking it needs no key.
       const data = decryptSessionData(keyring, record);
-      if (data === undefined) unreadable.add(record.sessionId);
-      return sessionOf({ ...record, data: data ?? record.data });
-    });
-    sessions.push(...read.filter((session) => matchesFilter(session, request)));
+      if (data === undefined) unreadableSessionIds.push(record.sessionId);
+      sessions.push(data === undefined ? stored : sessionOf({ ...record, data }));
+    }
     cursor =
       found.next === undefined
         ? { partition: partition + 1, after: undefined }
@@ -94,9 +100,8 @@ export async function findSessions(
     sessions,
     nextPageToken: partitionsLeft === 0 ? "" : formatPageToken(cursor),
     partitionsLeft,
-    unreadableSessionIds: sessions
-      .map(({ sessionId }) => sessionId)
-      .filter((id) => unreadable.has(id)),
+    unreadableSessionIds,
+    ...(hasAddress && { addressParsed: true }),
   };
 }
 

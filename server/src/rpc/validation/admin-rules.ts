@@ -10,6 +10,7 @@ import {
   type SetIncidentModeRequest,
 } from "@coatcheck/proto";
 
+import { isMalformedRange, RANGE_FORMAT } from "../../session/codec/address-search.js";
 import { ceilMillis } from "../../session/codec/convert.js";
 import { MAX_STALENESS_MS } from "../../session/policy.js";
 import { STATISTICS_DAYS_MAX } from "../../store/statistics.js";
@@ -89,7 +90,10 @@ export const FIND_RULES = rulesOf<FindSessionsRequest>({
   subject: [identifier("subject", (m) => m.subject, { bytesMax: SUBJECT_BYTES_MAX })],
   clientId: [identifier("client_id", (m) => m.clientId, NAME_BOUNDS)],
   deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BOUNDS)],
-  ipAddress: [freeText("ip_address", (m) => m.ipAddress, IP_ADDRESS_BOUNDS)],
+  ipAddress: [
+    freeText("ip_address", (m) => m.ipAddress, IP_ADDRESS_BOUNDS),
+    mustBe("ip_address", RANGE_FORMAT, (m) => !isMalformedRange(m.ipAddress)),
+  ],
   // Both true and false are valid.
   matchMappedIpv4: [],
   origin: [identifier("origin", (m) => m.origin, NAME_BOUNDS)],
