@@ -1,6 +1,7 @@
 import { instantOf } from "./base/instant.js";
 import type { LogChanges } from "./cache/log-follower.js";
 import { ValidationCache } from "./cache/validation-cache.js";
+import { AttributeListener, type FollowOptions } from "./follow/attribute-listener.js";
 import { ExpiryTracker, type EndedSession } from "./follow/expiry-tracker.js";
 import { Followers } from "./follow/followers.js";
 import type { FollowerState } from "./follow/session-check.js";
@@ -135,6 +136,16 @@ export class ClientCore {
       remove();
       if (this.#endListeners.count === 0) this.#expiryTracker.stop();
     };
+  }
+
+  /** Wraps an `onAttributes` callback, so that its errors are logged. */
+  attributeListener(callback: NonNullable<FollowOptions["onAttributes"]>): AttributeListener {
+    const listeners = new Listeners<Parameters<typeof callback>[0]>(
+      "onAttributes",
+      this.#options.logger,
+    );
+    listeners.add(callback);
+    return new AttributeListener(listeners.notify.bind(listeners));
   }
 
   count(counter: AdapterCounter): void {

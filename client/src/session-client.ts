@@ -3,6 +3,7 @@ import type { RevocationEvent } from "./base/event.js";
 import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
 import { ClientCore } from "./client-core.js";
+import type { FollowOptions } from "./follow/attribute-listener.js";
 import type { EndedSession } from "./follow/expiry-tracker.js";
 import type { Follow } from "./follow/followers.js";
 import type {
@@ -49,7 +50,7 @@ import {
   resolveOptions,
   type SessionClientOptions,
 } from "./options/client-options.js";
-import { callable, name } from "./options/option-validators.js";
+import { callable, callback, name } from "./options/option-validators.js";
 import { readArgument, readOptions } from "./options/read-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
 import type { ClientStatus, CompleteStatus } from "./telemetry/client-status.js";
@@ -253,7 +254,7 @@ export interface SessionClient extends AsyncDisposable {
    * client can follow up to 100,000 connections; beyond that, the signal is already aborted with
    * `too-many-calls`.
    */
-  follow(token: TokenLike | null | undefined): Follow;
+  follow(token: TokenLike | null | undefined, options?: FollowOptions): Follow;
   /**
    * Opens the connections and resolves once the cache can be used, or once the authority reports
    * that caching is turned off. You do not have to await `ready()`: until the cache can be used,
@@ -475,10 +476,12 @@ class AuthorityClient implements SessionClient {
     return await this.#open(async () => await this.#revocations.revokeTenant(options));
   }
 
-  follow(token: TokenLike | null | undefined): Follow {
+  follow(token: TokenLike | null | undefined, input: FollowOptions = {}): Follow {
+    const { onAttributes } = readOptions<FollowOptions>(input, { onAttributes: callback() });
+    const listener = onAttributes && this.#core.attributeListener(onAttributes);
     const tenantId = chooseTenant(this.#scope.tenantIds);
     this.#core.synchronizer.start();
-    return this.#core.followers.follow(Token.charactersOf(token) ?? token, tenantId);
+    return this.#core.followers.follow(Token.charactersOf(token) ?? token, tenantId, listener);
   }
 
   async ready(input: ReadyOptions = {}): Promise<void> {

@@ -10,6 +10,7 @@ import type { PartitionState } from "../cache/partition-state.js";
 import { Backoff } from "../sync/backoff.js";
 import { callService, inBackground } from "../telemetry/tracing/background.js";
 import type { Validation, ValidationResult } from "../validation/validation.js";
+import type { AttributeListener } from "./attribute-listener.js";
 import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.js";
 import { UnprovenPartitions } from "./unproven-partitions.js";
 
@@ -74,7 +75,7 @@ interface Follower extends FollowerState {
   check: "none" | "running" | "outdated";
   /** When the current run of failed rechecks began, on the monotonic clock. */
   failingSinceMs: number | undefined;
-  /** The revision of the last reset. An older response may have missed the session's end. */
+  /** A response that is older than this revision may have missed a change or the session's end. */
   minRevision: Revision | undefined;
 }
 
@@ -106,7 +107,7 @@ export class Followers {
   /**
    * Starts following a token. If the token is missing or malformed, the signal is already aborted.
    */
-  follow(input: unknown, tenantId: string): Follow {
+  follow(input: unknown, tenantId: string, listener?: AttributeListener): Follow {
     const controller = new AbortController();
     const token = Token.charactersOf(input) ?? "";
     const sessionId = sessionIdOf(token);
@@ -135,6 +136,7 @@ export class Followers {
       check: "none",
       failingSinceMs: undefined,
       minRevision: undefined,
+      listener,
     };
     this.#add(follower);
     this.#check(follower);
@@ -186,7 +188,7 @@ export class Followers {
     // The cache has already applied the cutoff, so rechecks of unaffected sessions are cache hits.
     for (const follower of this.#all()) {
       if (partitionOf(follower.sessionId) !== event.revision.partition) continue;
-      if (mayAffect(event, follower.session)) this.#check(follower);
+      if (mayAffect(event, follower.session)) this.#checkAfter(follower, event);
     }
   }
 
@@ -196,6 +198,14 @@ export class Followers {
       return;
     }
     if (event.kind === "changed" && event.trigger !== undefined) follower.rotation = "defensive";
+    this.#checkAfter(follower, event);
+  }
+
+  #checkAfter(follower: Follower, { kind, revision }: RevocationEvent): void {
+    if (kind === "changed" && follower.listener !== undefined) {
+      follower.listener.isOutdated = true;
+      follower.minRevision = revision;
+    }
     this.#check(follower);
   }
 
@@ -207,6 +217,7 @@ export class Followers {
       if (!partitions.has(partition)) continue;
       markOutdated(follower);
       follower.minRevision = this.#options.partitions()[partition]?.appliedRevision;
+      if (follower.listener !== undefined) follower.listener.isOutdated = true;
       // The reset may have hidden a defensive rotation. Assume one until the token is confirmed.
       follower.rotation = "defensive";
       if (!follower.isAfterReset) this.#scheduleCheck(follower, randomness.fraction() * boundMs);
@@ -246,7 +257,9 @@ export class Followers {
     const { validation } = result;
     switch (validation.kind) {
       case "valid":
-        this.#onValid(follower, validation, result.sourceEntry);
+        follower.listener?.onChecked(result.isByFamily ? undefined : validation.session.attributes);
+        // The listener may have closed the follower.
+        if (this.#has(follower)) this.#onValid(follower, validation, result.sourceEntry);
         break;
       case "invalid":
         this.#end(follower, validation);
@@ -291,6 +304,7 @@ export class Followers {
     // until the first Sync after a reset, or if Syncs are rejected because of another tenant.
     const hasEvents = partition?.lease !== undefined && this.#options.isCovered(follower.tenantId);
     const delayMs = hasEvents && !isBeforeReset ? remainingMs : 0;
+    if (follower.listener !== undefined) follower.listener.isOutdated = !hasEvents || isBeforeReset;
     this.#scheduleCheck(follower, Math.max(delayMs, this.#options.boundMs()));
   }
 

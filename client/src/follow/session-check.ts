@@ -4,6 +4,7 @@ import type { Session } from "../base/session.js";
 import type { Token } from "../base/token.js";
 import type { FollowTarget } from "../validation/validation-input.js";
 import type { Validation, ValidationResult } from "../validation/validation.js";
+import type { AttributeListener } from "./attribute-listener.js";
 
 /** The ways to check a followed session. None of them counts as activity. */
 export interface SessionQueries {
@@ -30,9 +31,13 @@ export interface FollowerState {
   readonly tokenFamily: Revision | undefined;
   /** The kind of rotation seen since the token was last confirmed. */
   readonly rotation: "none" | "periodic" | "defensive";
-  /** The revision of the partition's last reset. */
+  /** The revision of the partition's last reset, or of a later change that `listener` awaits. */
   readonly minRevision: Revision | undefined;
+  readonly listener: AttributeListener | undefined;
 }
+
+/** The result of a check. If it is `isByFamily`, a valid session is the follower's earlier copy. */
+type CheckResult = ValidationResult & { readonly isByFamily?: true };
 
 /**
  * Checks whether a followed session is still valid. It looks up the token in the cache, and then
@@ -56,13 +61,19 @@ export class SessionCheck {
   }
 
   /** Runs one check. Expected failures are returned as results, so it rejects only on a bug. */
-  async run(follower: FollowerState): Promise<ValidationResult> {
-    const { session, tokenFamily, minRevision } = follower;
+  async run(follower: FollowerState): Promise<CheckResult> {
+    const { session, tokenFamily, minRevision, listener } = follower;
     const cached = this.#queries.fromCache(follower);
     if (cached !== undefined) return cached;
     if (session === undefined || tokenFamily === undefined) return await this.#byToken(follower);
+    // Only the holder of a valid token gets the session data.
+    if (listener?.isOutdated === true && !listener.isTokenRetired) {
+      const withData = await this.#queries.fromAuthority(follower);
+      if (withData.validation.kind === "valid") return withData;
+      listener.isTokenRetired = withData.validation.kind === "invalid";
+    }
     const result = await this.#queries.validateFollowed({ session, tokenFamily }, minRevision);
-    if (!isFamilyUnknown(result.validation)) return result;
+    if (!isFamilyUnknown(result.validation)) return { ...result, isByFamily: true };
     const byToken = await this.#byToken(follower);
     // The session still exists, but the authority remembers only its most recent retired tokens.
     const isForgotten = isRotated(result.validation) && isNotFound(byToken.validation);

@@ -13,7 +13,10 @@ export class Listeners<Event> {
   readonly #listeners = new Set<{ readonly listener: Listener<Event> }>();
   readonly #logger: Logger | undefined;
 
-  constructor(method: "onRevoked" | "onGap" | "onEnded", logger: Logger | undefined) {
+  constructor(
+    method: "onRevoked" | "onGap" | "onEnded" | "onAttributes",
+    logger: Logger | undefined,
+  ) {
     this.#method = method;
     this.#logger = logger;
   }

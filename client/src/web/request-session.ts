@@ -1,5 +1,6 @@
 import type { Added } from "../base/added.js";
 import type { Session } from "../base/session.js";
+import type { FollowOptions } from "../follow/attribute-listener.js";
 import type { Follow } from "../follow/followers.js";
 import type {
   AuthenticationFacts,
@@ -126,7 +127,7 @@ export interface RequestSession extends Added<LoginMarking> {
    * adapter stops watching when the response or its connection closes. After that, this method
    * returns a signal that has already aborted. Under Socket.IO, call `close()` on disconnection.
    */
-  follow(): Follow;
+  follow(options?: FollowOptions): Follow;
   /**
    * Returns a CSRF token for the `_csrf` form field or the `X-CSRF-Token` header. It is empty if
    * the request has no session or `csrf.secrets` is not set.

@@ -2,6 +2,7 @@ import { SessionAuthorityError } from "../base/errors.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOfRecoveryToken, sessionIdOf } from "../base/token.js";
+import type { FollowOptions } from "../follow/attribute-listener.js";
 import type { Follow } from "../follow/followers.js";
 import type {
   CreateOptions,
@@ -261,10 +262,10 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
-  follow(): Follow {
+  follow(options?: FollowOptions): Follow {
     // `follow` does not check the binding, so do not follow a token that this request's validation
     // rejected.
-    if (this.session !== undefined) return this.#state.follow();
+    if (this.session !== undefined) return this.#state.follow(options);
     return abortedFollow(this.validation);
   }
 

@@ -6,6 +6,7 @@ import {
 import { ageMs, type Instant, instantOf } from "../base/instant.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOf } from "../base/token.js";
+import type { FollowOptions } from "../follow/attribute-listener.js";
 import type { Follow } from "../follow/followers.js";
 import type { TenantSessions } from "../session-client.js";
 import {
@@ -232,8 +233,8 @@ export class VisitState<Native> {
   }
 
   /** Follows the token until the request ends. If it has ended, the signal is already aborted. */
-  follow(): Follow {
-    const follow = this.sessions.follow(this.token);
+  follow(options?: FollowOptions): Follow {
+    const follow = this.sessions.follow(this.token, options);
     let result = follow;
     this.request.onEnd(() => {
       follow.close();

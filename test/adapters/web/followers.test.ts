@@ -154,3 +154,27 @@ it("follows a WebSocket in Hono, whose server replaces Request and Response", as
 
   expect((await closed)[0]).toBe(4001);
 });
+
+it("passes onAttributes on to the client", async () => {
+  const { sessions, cookie } = await logIn();
+  const roles: unknown[] = [];
+  let subject = "";
+  const handler = forFetch(sessions).wrap((_request, coatcheck) => {
+    subject = coatcheck.session?.subject ?? "";
+    coatcheck.follow({ onAttributes: (attributes) => roles.push(attributes?.get("role")) });
+    return new Response(new ReadableStream());
+  });
+  const { port, close } = await serve(serveFetch(handler));
+  const socket = connect(port, "127.0.0.1");
+  onTestFinished(() => {
+    socket.destroy();
+    close();
+  });
+  socket.write(`GET / HTTP/1.1\r\nHost: localhost\r\nCookie: ${cookie}\r\n\r\n`);
+  await eventually(() => roles.length > 0);
+
+  await sessions.updateSubject(subject, { set: { role: "suspended" } });
+
+  await eventually(() => roles.length > 1);
+  expect(roles.slice(1)).toEqual(["suspended"]);
+});

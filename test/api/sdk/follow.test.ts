@@ -191,3 +191,41 @@ describe("the validation of a followed session", () => {
 function hex(partition = 0): string {
   return partition.toString(16).padStart(2, "0");
 }
+
+describe("follow with onAttributes", () => {
+  async function followRole() {
+    const admin = deployment.sdk(authority, { serviceKey: ISSUER.key });
+    const { token } = await admin.create({ subject: "ada", attributes: { role: "admin" } });
+    const roles: (string | undefined)[] = [];
+    await sdk.ready();
+    const { signal } = sdk.follow(token, {
+      onAttributes: (attributes) => {
+        roles.push(attributes?.get("role"));
+        throw new Error("a bug in the listener");
+      },
+    });
+    await eventually(() => roles.length > 0);
+    return { admin, token: token.reveal(), roles, signal };
+  }
+
+  it("reports each change once, and stays open", async () => {
+    const { admin, roles, signal } = await followRole();
+
+    await admin.updateSubject("ada", { set: { role: "editor" } });
+    await eventually(() => roles.includes("editor"));
+    await admin.updateSubject("ada", { set: { role: "guest" } });
+    await eventually(() => roles.includes("guest"));
+
+    expect([roles, signal.aborted]).toEqual([["admin", "editor", "guest"], false]);
+  });
+
+  it("reports undefined if a periodic rotation has retired the token", async () => {
+    const { admin, token, roles, signal } = await followRole();
+    await rotate(token, RotationTrigger.PERIODIC);
+
+    await admin.updateSubject("ada", { set: { role: "guest" } });
+    await eventually(() => roles.length > 1);
+
+    expect([roles.slice(0, 2), signal.aborted]).toEqual([["admin", undefined], false]);
+  });
+});

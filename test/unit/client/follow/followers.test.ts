@@ -58,6 +58,23 @@ describe("follow", () => {
     expect(signal.aborted).toBe(true);
   });
 
+  it("reports attributes that changed during a gap in the stream", async () => {
+    await using harness = await createHarness();
+    const roles: unknown[] = [];
+    function reply(role: string, sequence: number) {
+      const data = session({ sessionId: SESSION_ID, attributes: new Map([["role", role]]) });
+      return validReply({ session: data, tokenFamily: FAMILY, asOf: rev(sequence, 1, PARTITION) });
+    }
+    harness.client.follow(TOKEN, { onAttributes: (each) => roles.push(each?.get("role")) });
+    await harness.respond(reply("admin", 0));
+
+    harness.transport.emit(batch(3, 4));
+    await harness.clock.advanceAsync(L_MS + 1);
+    await harness.respond(reply("guest", 4));
+
+    expect(roles).toEqual(["admin", "guest"]);
+  });
+
   it("stays open across a periodic rotation", async () => {
     await using harness = await createHarness();
     const { signal } = harness.client.follow(TOKEN);
