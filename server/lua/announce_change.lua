@@ -1,13 +1,22 @@
 #!lua flags=allow-oom
--- announce_change: appends the event that precedes a change of all sessions of a subject.
+-- announce_change: appends the event that precedes a pass over all sessions of a subject, or records
+-- that their change is complete (P-140).
 --
 -- KEYS[1]  head
 -- ARGV[1…2]  as lib/log.lua says
--- ARGV[3]  JSON: partition, event, tenant_id, subject_id, and the values of lib/audit.lua
+-- ARGV[3]  JSON: partition, request, arguments, event, tenant_id, subject_id, subject (a digest), the
+--          values of lib/audit.lua, and completed (optional: a change as in lib/change_order.lua,
+--          with its revision and updatedCount)
 --
--- Returns {the event's revision, its time, the largest staleness bound granted}
+-- Returns {status, …}
+--   "ANNOUNCED"  the event's revision, the largest staleness bound granted, the change's order, the
+--                latest creation time that it covers, and "repeated" or "new"
+--   "COMPLETED"  the last event's revision, the largest staleness bound, the number of sessions
+--   "REUSED"     the request id was used for something else
 
--- luacheck: read globals head now text require_head require_same_run append_changed_subject audit
+-- luacheck: read globals head now text prefix index_key head_number require_head require_same_run
+-- luacheck: read globals append_changed_subject audit recall remember record_order
+-- luacheck: globals head_changes
 
 -- @include lib/base.lua
 
@@ -17,9 +26,46 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/log.lua
 -- @include lib/audit.lua
 -- @include lib/changed.lua
+-- @include lib/request.lua
+-- @include lib/change_order.lua
+
+-- Must match `TRACKED_SESSIONS_MAX` in `store/commands/update-session.ts`.
+local TRACKED_SESSIONS_MAX = 100
+
+-- True if a later session may have copied old values from one that the first attempt found.
+local function may_have_copies(ids)
+  for _, id in ipairs(ids) do
+    local ended = redis.call('HMGET', prefix .. 's:' .. id, 'end_reason', 'end_entity')
+    -- A recovery, which the system initiates, keeps the creation time.
+    if ended[1] == 'replaced' and ended[2] ~= 'system' then
+      return true
+    end
+  end
+  return #ids == TRACKED_SESSIONS_MAX
+end
 
 require_head({})
 require_same_run()
+local completed = command.completed
+if completed then
+  record_order(command.subject, completed)
+  remember('subject', { 'completed', completed.revision, text(completed.updatedCount) })
+  return { 'COMPLETED', completed.revision, head.lmax, text(completed.updatedCount) }
+end
+local known = recall('subject')
+if known and known.reused then
+  return { 'REUSED' }
+elseif known and known[1] == 'completed' then
+  return { 'COMPLETED', known[2], head.lmax, known[3] }
+end
 local revision = append_changed_subject(command)
 audit({ id = command.event, tenant = command.tenant_id, subject = command.subject_id, rev = revision })
-return { revision, text(now), head.lmax }
+if known then
+  local created_until = may_have_copies({ unpack(known, 3) }) and text(now) or known[2]
+  return { 'ANNOUNCED', revision, head.lmax, known[1], created_until, 'repeated' }
+end
+local order = math.max(now, (head_number('change_order') or 0) + 1)
+head_changes.change_order = order
+local ids = redis.call('ZRANGE', index_key(command.subject), 0, TRACKED_SESSIONS_MAX - 1)
+remember('subject', { text(order), text(now), unpack(ids) })
+return { 'ANNOUNCED', revision, head.lmax, text(order), text(now), 'new' }

@@ -9,7 +9,8 @@
 --          (absent: none), version (expected), invalidate, history (the earlier versions to keep), idle
 --          (the new idle timeout in ms; absent to leave it), presented (a token digest, optional),
 --          recoverable (true to change a recoverable or replaced session too, as updateSubject does),
---          costly (true if recent updates hold so much memory that they must give way to logins), and
+--          costly (true if recent updates hold so much memory that they must give way to logins),
+--          change (as lib/change_order.lua says, if all sessions of the subject change), and
 --          these binary values: facts (absent if unchanged); private (empty to delete the private
 --          attributes, absent to leave them); held (the facts on which the change is based, if the
 --          instance did not read them for this call), with held_in (the generation in which it did)
@@ -20,6 +21,7 @@
 --   "CONFLICT"   the version; nothing written. Also if the held facts are outdated
 --   "NOT_LIVE"   the packed record; nothing written
 --   "NOT_FOUND"  no such session, or it does not meet the precondition
+--   "SUPERSEDED" the keys of `change` that it or a later one has written; nothing written
 --   "REUSED"     the request id was used for something else
 --
 -- An update that changes nothing writes nothing. Not allow-oom: facts may grow.
@@ -42,6 +44,7 @@ local command
 -- @include lib/room.lua
 -- @include lib/end.lua
 -- @include lib/changed.lua
+-- @include lib/change_order.lua
 -- @include lib/request.lua
 -- @include lib/update_count.lua
 
@@ -96,10 +99,18 @@ local function update_session(item, key)
   load_cutoffs(s)
   local e = judge(s)
   if known then
+    if command.change then
+      confirm(known[1])
+    end
     return { 'UPDATED', known[1], pack_record(s, e) }
   end
-  if e and not (command.recoverable and (select(2, retained_until(s, e)) or (e.reason == 'replaced' and e.entity == 'user'))) then
+  local awaits_successor = e and e.reason == 'replaced' and e.entity == 'user'
+  if e and not (command.recoverable and (awaits_successor or select(2, retained_until(s, e)))) then
     return { 'NOT_LIVE', pack_record(s, e) }
+  end
+  local superseded = command.change and superseded_keys(s, command.change)
+  if superseded then
+    return { 'SUPERSEDED', superseded }
   end
   -- A failover can reuse a version, and a re-encryption keeps it.
   local is_outdated = command.held and (command.held_in ~= head.gen or ARGV[command.held] ~= s.facts)
@@ -119,7 +130,8 @@ local function update_session(item, key)
     idle, ceiling = allowed_idle(s, command.idle)
   end
   local is_shorter = idle and (s.idle == 0 or idle < s.idle)
-  local revision = (command.invalidate or is_shorter) and append_changed(s, command.event, nil) or place()
+  local revision = command.change and append_changed(s, command.event, nil, 'subject_wide', '1')
+    or (command.invalidate or is_shorter) and append_changed(s, command.event, nil) or place()
   audit_session(s, { id = command.event, rev = revision })
   if idle then
     set_idle(s, idle, ceiling)
@@ -138,6 +150,9 @@ local function update_session(item, key)
     redis.call('HDEL', s.key, 'private')
   elseif private then
     redis.call('HSET', s.key, 'private', private)
+  end
+  if command.change then
+    record_order(s.id, command.change)
   end
   keep_time(0)
   remember('update', { revision })

@@ -19,12 +19,14 @@ it.each(Object.entries(FIXED_LIMITS))("%s declares its documented limits", (file
 });
 
 it.each([
+  ["announce_change.lua", "store/commands/update-session.ts", 100],
   ["create_session.lua", "store/memory/create-session.ts", 4],
   ["find_sessions.lua", "store/memory/read-sessions.ts", 500],
   ["revoke_device.lua", "store/memory/revoke-sessions.ts", 100],
   ["revoke_device.lua", "store/memory/revoke-sessions.ts", 10],
   ["revoke_scope.lua", "store/memory/partition/cutoff-table.ts", 1000],
   ["trim_history.lua", "store/redis/history/history-trimmer.ts", 200],
+  ["lib/change_order.lua", "store/memory/update-session.ts", 1_200_000],
   ["lib/room.lua", "store/memory-order.ts", 0.85],
   ["lib/room.lua", "store/memory-order.ts", 0.8],
   ["lib/log.lua", "store/memory/partition/memory-log.ts", 16],

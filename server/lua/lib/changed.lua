@@ -1,10 +1,10 @@
 -- Appends the event of a session that differs from the copies in caches. One without a record is
--- { id, tenant_id }.
-local function append_changed(s, event_id, trigger)
+-- { id, tenant_id }. Further arguments are the names and values of additional fields.
+local function append_changed(s, event_id, trigger, ...)
   return append({
     'id', event_id, 'kind', 'changed', 'on', 'session', 'session', s.id, 'trigger', trigger or '',
     'tenant', s.tenant_id or redis.call('HGET', s.key, 'tenant_id'),
-    'reason', 'unspecified', 'entity', 'unspecified',
+    'reason', 'unspecified', 'entity', 'unspecified', ...
   })
 end
 

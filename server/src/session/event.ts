@@ -35,6 +35,8 @@ export interface RevocationEvent {
   readonly kind: "revoked" | "changed";
   /** The trigger of the rotation, if this is the `changed` event of a rotation. */
   readonly trigger: RotationTrigger | undefined;
+  /** Set if this is the `changed` event of one session in a change of all of its subject's. */
+  readonly isSubjectWide?: true;
   readonly target: EventTarget;
   /** For a cutoff by revision, the matching sessions issued before this revision are revoked. */
   readonly cutoff: Revision | undefined;

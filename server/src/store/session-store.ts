@@ -121,7 +121,7 @@ export interface SessionStore {
   erase(sessionId: string): Promise<EraseResult>;
   /** Replaces the data or idle timeout of a live session, if its version is the expected one. */
   update(command: UpdateCommand): Promise<UpdateResult>;
-  /** Appends the event that precedes a change of all of a subject's sessions. */
+  /** Appends the event that precedes a change of a subject's sessions, or records its completion. */
   announceChange(command: AnnounceCommand): Promise<AnnounceResult>;
   /**
    * Replaces only the stored bytes of a session's data and earlier versions, even if the session

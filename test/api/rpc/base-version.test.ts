@@ -123,6 +123,23 @@ describe("a creation with a predecessor (P-143)", () => {
     expect((await sessions.list("ada")).sessions).toEqual([]);
   });
 
+  it("is changed by the retry of an updateSubject that missed its predecessor", async () => {
+    const { sessions, intercept, created, token } = await start();
+    await sessions.revoke(created, REPLACED);
+    const demotion = { ...DEMOTE, requestId: "demote" };
+    intercept.before = (method) => {
+      if (method === "update") throw new Error("the attempt stops here");
+    };
+    await expect(sessions.updateSubject("ada", demotion)).rejects.toThrow();
+    intercept.before = undefined;
+    const login = { subject: "ada", attributes: { role: "admin" } };
+    const { session } = await sessions.create({ ...login, predecessor: { token, baseVersion: 1 } });
+
+    await sessions.updateSubject("ada", demotion);
+
+    expect((await sessions.get(session.sessionId)).attributes.get("role")).toBe("guest");
+  });
+
   it("keeps a spent value out through several logins, at no cost to the size limit", async () => {
     const { sessions, created, secretsOf } = await start();
     let current = created;

@@ -10,7 +10,9 @@ import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const ADMIN = { subject: "ada", attributes: { role: "admin", theme: "dark" } };
+const GUEST = { subject: "ada", attributes: { role: "guest" } };
 const DEMOTE = { set: { role: "guest" } };
+const PROMOTE = { set: { role: "admin" }, requestId: "promotion" };
 
 async function start(intercept: Intercept = {}) {
   const authority = await deployment.startAuthority({
@@ -46,6 +48,26 @@ async function roleOf(sessions: SessionClient, sessionId: string) {
 async function recover(sessions: SessionClient, { recoveryToken }: CreatedSession) {
   const recovery = await sessions.recover(recoveryToken ?? "");
   return recovery.kind === "recovered" ? recovery.session.sessionId : expect.fail(recovery.kind);
+}
+
+/** Runs a call that fails before it has changed a session. */
+async function interrupt(intercept: Intercept, call: () => Promise<unknown>) {
+  intercept.before = (method) => {
+    if (method === "list") throw new Error("a crash");
+  };
+  await expect(call()).rejects.toMatchObject({ applied: "unknown" });
+  intercept.before = undefined;
+  // Later sessions get a later creation time.
+  await sleep(2);
+}
+
+/** Runs `action` before the next call of a store method. */
+function beforeNext(intercept: Intercept, name: string, action: () => unknown) {
+  intercept.before = async (method) => {
+    if (method !== name) return;
+    intercept.before = undefined;
+    await action();
+  };
 }
 
 describe("updateSubject", () => {
@@ -181,6 +203,24 @@ describe("updateSubject", () => {
     });
   });
 
+  it("refuses a login that copies a session which was created during the call", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    let [lists, loginMarker] = [0, ""];
+    intercept.before = async (method) => {
+      if (method !== "list") return;
+      lists += 1;
+      if (lists === 1) await sleep(2).then(() => sessions.create(ADMIN));
+      if (lists === 2) loginMarker = await sessions.beginLogin();
+    };
+
+    await sessions.updateSubject("ada", DEMOTE);
+
+    await expect(sessions.create({ ...ADMIN, loginMarker })).rejects.toMatchObject({
+      reason: "session-not-live",
+    });
+  });
+
   it("does not undo a later change when it is retried", async () => {
     const { sessions } = await start();
     const { sessionId } = (await sessions.create(ADMIN)).session;
@@ -203,4 +243,127 @@ describe("updateSubject", () => {
     await expect(call).rejects.toThrow(/max_attribute_bytes.*sessions that have the change: 1/);
     expect(await roleOf(sessions, sessionId)).toBe("suspended");
   });
+});
+
+describe("a retry of a completed updateSubject", () => {
+  it.each(["a demotion", "a revocation"])("does not promote a login after %s", async (cause) => {
+    const { sessions } = await start();
+    await sessions.create(GUEST);
+    const first = await sessions.updateSubject("ada", PROMOTE);
+    await (cause === "a demotion"
+      ? sessions.updateSubject("ada", DEMOTE)
+      : sessions.revokeSubject("ada"));
+    const { session: phone } = await sessions.create(GUEST);
+
+    const retry = await sessions.updateSubject("ada", PROMOTE);
+
+    expect(await roleOf(sessions, phone.sessionId)).toBe("guest");
+    expect(retry).toMatchObject({ updatedCount: 1, revision: first.revision });
+  });
+
+  it("refuses no login", async () => {
+    const { sessions } = await start();
+    await sessions.updateSubject("ada", PROMOTE);
+    const loginMarker = await sessions.beginLogin();
+
+    await sessions.updateSubject("ada", PROMOTE);
+
+    expect((await sessions.create({ ...ADMIN, loginMarker })).session.state).toBe("active");
+  });
+
+  it("is refused with other arguments, and is a new call for another subject", async () => {
+    const { sessions } = await start();
+    await sessions.updateSubject("ada", PROMOTE);
+    await sessions.create({ ...GUEST, subject: "bob" });
+
+    await expect(sessions.updateSubject("ada", { ...PROMOTE, ...DEMOTE })).rejects.toMatchObject({
+      reason: "request-id-reused",
+      applied: "no",
+    });
+    expect(await sessions.updateSubject("bob", PROMOTE)).toMatchObject({ updatedCount: 1 });
+  });
+});
+
+describe("a retry of an incomplete updateSubject", () => {
+  it("writes only the keys that no later call has changed", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    const { session: laptop } = await sessions.create(GUEST);
+    const promotion = { ...PROMOTE, set: { role: "admin", plan: "pro" } };
+    await interrupt(intercept, () => sessions.updateSubject("ada", promotion));
+    await sessions.updateSubject("ada", DEMOTE);
+    const { session: phone } = await sessions.create(GUEST);
+
+    await sessions.updateSubject("ada", promotion);
+
+    const { attributes } = await sessions.get(laptop.sessionId);
+    expect(Object.fromEntries(attributes)).toEqual({ role: "guest", plan: "pro" });
+    expect((await sessions.get(phone.sessionId)).version).toBe(1);
+  });
+
+  it("changes the copy of a session that was regenerated in between", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    const old = await sessions.create(ADMIN);
+    const demotion = { ...DEMOTE, requestId: "demotion" };
+    await interrupt(intercept, () => sessions.updateSubject("ada", demotion));
+    await sessions.revoke(old, { reason: "replaced" });
+    const { session: copy } = await sessions.create(ADMIN);
+
+    await sessions.updateSubject("ada", demotion);
+
+    expect(await roleOf(sessions, copy.sessionId)).toBe("guest");
+  });
+
+  it("does not undo a later call in a session that was regenerated after that call", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    const old = await sessions.create(GUEST);
+    await interrupt(intercept, () => sessions.updateSubject("ada", PROMOTE));
+    await sessions.updateSubject("ada", { remove: ["role"] });
+    await sessions.revoke(old, { reason: "replaced" });
+    const { session: copy } = await sessions.create({ subject: "ada" });
+
+    await sessions.updateSubject("ada", PROMOTE);
+
+    expect(await roleOf(sessions, copy.sessionId)).toBeUndefined();
+  });
+
+  it("does not undo a later call that is still running", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    const { session } = await sessions.create(GUEST);
+    await interrupt(intercept, () => sessions.updateSubject("ada", PROMOTE));
+    beforeNext(intercept, "update", () => {
+      beforeNext(intercept, "announceChange", () => sessions.updateSubject("ada", PROMOTE));
+    });
+
+    await sessions.updateSubject("ada", DEMOTE);
+
+    expect(await roleOf(sessions, session.sessionId)).toBe("guest");
+  });
+
+  it("does not rely on a later call that is incomplete", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    const { session } = await sessions.create(ADMIN);
+    const demotion = { ...DEMOTE, requestId: "demotion" };
+    await interrupt(intercept, () => sessions.updateSubject("ada", demotion));
+    await interrupt(intercept, () => sessions.updateSubject("ada", DEMOTE));
+
+    await sessions.updateSubject("ada", demotion);
+
+    expect(await roleOf(sessions, session.sessionId)).toBe("guest");
+  });
+});
+
+it("does not let a slow updateSubject undo a later one", async () => {
+  const intercept: Intercept = {};
+  const { sessions } = await start(intercept);
+  const { session } = await sessions.create(GUEST);
+  beforeNext(intercept, "list", () => sessions.updateSubject("ada", DEMOTE));
+
+  expect(await sessions.updateSubject("ada", PROMOTE)).toMatchObject({ updatedCount: 0 });
+
+  expect(await roleOf(sessions, session.sessionId)).toBe("guest");
 });

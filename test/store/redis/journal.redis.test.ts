@@ -89,6 +89,11 @@ const ENDINGS: Record<string, (world: World, session: SessionCredential) => Prom
     world.store.sessions.revokeDevice(world.deviceCommand({ deviceId: "laptop" })),
   "an eviction": (world) => world.create({ policy: { maxSessionsPerSubject: 1 } }),
   "a rotation at login": (world, session) => world.rotate(session, "login"),
+  "one session's part of updateSubject": (world, { sessionId }) =>
+    world.store.sessions.update({
+      ...{ sessionId, data: Buffer.from("demoted"), expectedVersion: 1, invalidateCaches: true },
+      ...{ subjectChange: { order: 1, keys: ["role"] }, request: undefined, eventId: "demotion" },
+    }),
   "a login from an anonymous session": (world, { sessionId, tokenDigest }) =>
     world.store.sessions.replace({
       sessionId,

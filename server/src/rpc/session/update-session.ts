@@ -31,7 +31,8 @@ const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
  * A subject-wide change also applies to a recoverable or replaced session. It deletes the earlier versions,
  * whose attributes a recovery could restore, and therefore writes even unchanged data.
  */
-type ChangeRequest = UpdateSessionRequest & { readonly isSubjectWide?: boolean };
+type ChangeRequest = UpdateSessionRequest &
+  Pick<UpdateCommand, "subjectChange"> & { readonly isSubjectWide?: boolean };
 
 type ChangeCall = Pick<AdmittedCall, "caller" | "origin" | "check">;
 
@@ -89,6 +90,7 @@ async function change(
     sessionId: request.sessionId,
     invalidateCaches: request.invalidateCaches,
     includesRecoverable: request.isSubjectWide,
+    subjectChange: request.subjectChange,
     request: requestRecord({
       method: "UpdateSession",
       scope: [request.sessionId],
@@ -271,6 +273,11 @@ function respond(
         idleTimeout: request.idleTimeout && millisToDuration(result.record.idleTimeoutMs),
         validation: validationAfterUpdate(result, context.incidents),
       };
+    case "superseded":
+      // Only update-subject-sessions.ts gets this error, and it continues without these keys.
+      throw new RpcError("VERSION_CONFLICT", "A later call has changed some of the keys", {
+        metadata: { superseded: result.keyDigests },
+      });
     case "not-found":
       throw sessionNotFound(request.sessionId);
     case "not-live":

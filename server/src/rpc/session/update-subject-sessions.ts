@@ -6,13 +6,18 @@ import {
 } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { fromWireRevision, toWireRevision } from "../../session/codec/convert.js";
+import { toWireRevision } from "../../session/codec/convert.js";
+import { sortedAttributes } from "../../session/codec/session-codec.js";
 import { awaitsSuccessor } from "../../session/outcome.js";
-import { laterRevision, type Revision } from "../../session/revision.js";
-import type { AuditOrigin } from "../../store/commands/common.js";
+import { keyDigest } from "../../session/partition.js";
 import type { ListCursor } from "../../store/commands/read-sessions.js";
-import type { AnnounceResult } from "../../store/commands/update-session.js";
+import type {
+  AnnounceCommand,
+  Announcement,
+  CompletedChange,
+} from "../../store/commands/update-session.js";
 import { SESSIONS_PER_STEP } from "../../store/steps.js";
+import { refuseReusedId, requestRecord } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { UPDATE_SUBJECT_RULES } from "../validation/session-rules.js";
@@ -21,28 +26,30 @@ import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.js
 import { changeSession } from "./update-session.js";
 
 /*
- * Changes attributes in all sessions of a subject, so that none keeps the old values.
+ * Changes attributes in all sessions of a subject, so that none keeps the old values (P-140).
  *
  * 1. A `changed` event for the subject refuses the logins with an earlier marker. Every other login
  *    with a marker has either created its session already, or reads the application's new values.
- * 2. The sessions that exist at that event are updated one by one.
- * 3. A session that is recovered meanwhile continues under a new id with the same creation time, so
- *    step 2 repeats until it finds no further session. A recovery fails if the data that it copied
- *    is outdated.
- * 4. A login that began after step 1 can replace a session and copy its old values, as a regeneration
- *    does. All steps therefore run twice, which refuses that login or finds its session.
+ * 2. The sessions that exist at that event are updated one by one, except for the keys that a later
+ *    call has changed.
+ * 3. Before its update, a session can be recovered, or replaced by a login that copies its values,
+ *    as a regeneration does. Both steps therefore repeat until a repetition finds no further session,
+ *    which refuses that login or finds its session. A recovery fails if its data is outdated.
+ * 4. The store records the result, which later retries return.
  */
+
+type Target = Pick<AnnounceCommand, "tenantId" | "subject" | "request">;
 
 /** The progress of one call. */
 interface SubjectUpdate {
   readonly request: UpdateSubjectSessionsRequest;
   readonly call: AdmittedCall;
-  announcedAtMs: number;
+  readonly order: number;
+  createdUntilMs: number;
   readonly foundIds: Set<string>;
   /** The failures of single sessions, which do not stop the others from changing. */
   readonly failures: unknown[];
   updatedCount: number;
-  revision: Revision;
 }
 
 /** Changes attributes in a subject's live and recoverable sessions. */
@@ -56,43 +63,74 @@ export async function updateSubjectSessions(
   await context.rateLimits.admitChange(attempt);
   await context.rateLimits.countChange(attempt);
   call.check();
-  const announced = await announce(context, request, call.origin);
-  const update: SubjectUpdate = {
-    ...{ request, call, announcedAtMs: announced.atMs, revision: announced.revision },
-    ...{ foundIds: new Set(), failures: [], updatedCount: 0 },
-  };
-  try {
-    await updateNewlyFound(context, update);
-    const again = await announce(context, request);
-    [update.announcedAtMs, update.revision] = [again.atMs, again.revision];
-    for (let pass = 1; await updateNewlyFound(context, update); pass += 1) {
-      if (pass === CONFLICT_ATTEMPTS_MAX) throw unfinished();
-    }
-    if (update.failures.length > 0) throw update.failures[0];
-  } catch (error) {
-    throw withUpdatedCount(error, update.updatedCount);
-  }
-  const committed = { revisions: [update.revision], leaseMaxMs: announced.leaseMaxMs };
+  const first = await announce(context, { ...targetOf(request), audit: call.origin });
+  const { revision, updatedCount } =
+    first.kind === "completed" ? first : await updateAll(context, first, { request, call });
+  const committed = { revisions: [revision], leaseMaxMs: first.leaseMaxMs };
   return {
-    updatedCount: update.updatedCount,
-    revision: toWireRevision(update.revision),
+    updatedCount,
+    revision: toWireRevision(revision),
     ...(await context.propagation.waitFor(request.propagation, committed, call)),
   };
 }
 
-async function announce(
-  { store, counters }: SessionContext,
-  { tenantId, subject }: UpdateSubjectSessionsRequest,
-  audit?: AuditOrigin,
-): Promise<AnnounceResult> {
-  const result = await store.announceChange({
-    tenantId,
-    subject,
-    eventId: randomBase62(22),
-    audit,
+function targetOf({
+  tenantId,
+  subject,
+  requestId,
+  set,
+  remove,
+}: UpdateSubjectSessionsRequest): Target {
+  const request = requestRecord({
+    method: "UpdateSubjectSessions",
+    scope: [tenantId, subject],
+    requestId,
+    effect: [JSON.stringify([[...sortedAttributes(set)], remove.toSorted()])],
+    isSalted: true,
   });
-  counters.countEvents(1);
+  return { tenantId, subject, request };
+}
+
+async function announce(context: SessionContext, command: Omit<AnnounceCommand, "eventId">) {
+  const eventId = randomBase62(22);
+  const result = refuseReusedId(await context.store.announceChange({ ...command, eventId }));
+  if (result.kind === "announced") context.counters.countEvents(1);
   return result;
+}
+
+/** Runs the steps that follow the first announcement. */
+async function updateAll(
+  context: SessionContext,
+  { order, createdUntilMs, isRetry }: Announcement,
+  { request, call }: Pick<SubjectUpdate, "request" | "call">,
+): Promise<CompletedChange> {
+  const update: SubjectUpdate = {
+    ...{ request, call, order, createdUntilMs },
+    ...{ foundIds: new Set(), failures: [], updatedCount: 0 },
+  };
+  const target = targetOf(request);
+  try {
+    await updateNewlyFound(context, update);
+    for (let pass = 0; pass < CONFLICT_ATTEMPTS_MAX; pass += 1) {
+      // A first attempt covers every session that is created while it runs.
+      const again = await announce(context, isRetry ? target : { ...target, request: undefined });
+      if (again.kind === "completed") return again;
+      update.createdUntilMs = again.createdUntilMs;
+      if (await updateNewlyFound(context, update)) continue;
+      if (update.failures.length > 0) throw update.failures[0];
+      const result = { revision: again.revision, updatedCount: update.updatedCount };
+      const completed = { ...result, order, keys: keyDigestsOf(request) };
+      await announce(context, { ...target, completed });
+      return result;
+    }
+    throw unfinished();
+  } catch (error) {
+    throw withUpdatedCount(error, update.updatedCount);
+  }
+}
+
+function keyDigestsOf({ subject, set, remove }: UpdateSubjectSessionsRequest): readonly string[] {
+  return [...set.keys(), ...remove].map((key) => keyDigest(subject, key));
 }
 
 /** Runs step 2 once. Returns true if it found a session that no earlier pass did. */
@@ -108,12 +146,14 @@ async function updateNewlyFound(context: SessionContext, update: SubjectUpdate):
     const ids = page.records
       .filter(
         ({ state, end, createdAtMs }) =>
-          (state !== "revoked" || awaitsSuccessor(end)) && createdAtMs <= update.announcedAtMs,
+          (state !== "revoked" || awaitsSuccessor(end)) && createdAtMs <= update.createdUntilMs,
       )
       .map(({ sessionId }) => sessionId)
       .filter((sessionId) => !foundIds.has(sessionId));
     for (const sessionId of ids) foundIds.add(sessionId);
-    await Promise.all(ids.map((sessionId) => updateOne(context, update, sessionId)));
+    await Promise.all(
+      ids.map((sessionId) => updateOne(context, update, { ...request, sessionId })),
+    );
     after = page.next;
   } while (after !== undefined);
   return foundIds.size > foundBefore;
@@ -122,26 +162,35 @@ async function updateNewlyFound(context: SessionContext, update: SubjectUpdate):
 async function updateOne(
   context: SessionContext,
   update: SubjectUpdate,
-  sessionId: string,
+  change: UpdateSubjectSessionsRequest & { readonly sessionId: string },
 ): Promise<void> {
   const { caller, origin } = update.call;
+  const subjectChange = { order: update.order, keys: keyDigestsOf(change) };
   const request = {
     ...UpdateSessionRequest.create(),
-    ...update.request,
-    ...{ sessionId, invalidateCaches: true, isSubjectWide: true },
+    ...change,
+    ...{ invalidateCaches: true, isSubjectWide: true, subjectChange },
   };
   try {
     // The call has already written, so it must not fail as "not started".
-    const { revision, session } = await changeSession(context, request, {
+    const { session } = await changeSession(context, request, {
       caller,
       origin,
       check: () => undefined,
     });
     if (session?.state !== SessionState.REVOKED) update.updatedCount += 1;
-    if (revision) update.revision = laterRevision(update.revision, fromWireRevision(revision));
   } catch (error) {
-    const { reason } = toRpcError(error);
-    if (reason !== "SESSION_NOT_LIVE" && reason !== "SESSION_NOT_FOUND")
+    const { reason, details } = toRpcError(error);
+    const superseded = details.metadata?.["superseded"]?.split(" ");
+    if (superseded !== undefined) {
+      function isKept(key: string): boolean {
+        return superseded?.includes(keyDigest(change.subject, key)) === false;
+      }
+      const set = new Map([...change.set].filter(([key]) => isKept(key)));
+      // Each repetition has fewer keys. The request id stands only for the original ones.
+      const rest = { ...change, requestId: "", set, remove: change.remove.filter(isKept) };
+      if (set.size + rest.remove.length > 0) await updateOne(context, update, rest);
+    } else if (reason !== "SESSION_NOT_LIVE" && reason !== "SESSION_NOT_FOUND")
       update.failures.push(error);
   }
 }

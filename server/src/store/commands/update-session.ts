@@ -29,6 +29,8 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly historyVersions?: number | undefined;
   /** True to change the data of an expired session too, if it can still be recovered. */
   readonly includesRecoverable?: boolean | undefined;
+  /** Set if all sessions of the subject change. If Redis loses the update, the session is revoked. */
+  readonly subjectChange?: SubjectChange | undefined;
   /** True if a `changed` event is to be appended. */
   readonly invalidateCaches: boolean;
   readonly request: IdempotentRequest | undefined;
@@ -48,22 +50,55 @@ export type UpdateResult =
   | { readonly kind: "version-conflict"; readonly version: number }
   | { readonly kind: "not-live"; readonly record: SessionRecord }
   | { readonly kind: "not-found" }
+  /** The subject-wide change or a later one has written these keys, separated by spaces. */
+  | { readonly kind: "superseded"; readonly keyDigests: string }
   | RequestIdReused;
+
+/** The number of sessions for which a retry can check whether they were replaced. */
+export const TRACKED_SESSIONS_MAX = 100;
+
+/** A change of all sessions of a subject. It never overwrites one with a higher order (P-140). */
+export interface SubjectChange {
+  readonly order: number;
+  /** The digests of the attribute keys that it sets or removes. */
+  readonly keys: readonly string[];
+}
 
 /** A command to append the `changed` event of a whole subject, with an audit entry. */
 export interface AnnounceCommand extends Audited {
   readonly tenantId: string;
   readonly subject: string;
   readonly eventId: string;
+  readonly request?: IdempotentRequest | undefined;
+  /** If set, the store appends nothing, and records that every session has this change. */
+  readonly completed?: SubjectChange & CompletedChange;
 }
 
-export interface AnnounceResult {
+/** The outcome of a subject-wide change, as its retries return it. */
+export interface CompletedChange {
   readonly revision: Revision;
-  /** The time of the event. No existing session of the subject was created later. */
-  readonly atMs: number;
+  readonly updatedCount: number;
+}
+
+export interface Announcement {
+  readonly kind: "announced";
+  readonly revision: Revision;
   /** The largest staleness bound ever granted, in ms. */
   readonly leaseMaxMs: number;
+  /** The order of the request's first attempt. */
+  readonly order: number;
+  /**
+   * The change covers the sessions created until this time. For a retry, it is the time of the first
+   * attempt, unless a session of that time may have been replaced. Otherwise it is the event's.
+   */
+  readonly createdUntilMs: number;
+  readonly isRetry: boolean;
 }
+
+export type AnnounceResult =
+  | Announcement
+  | (CompletedChange & { readonly kind: "completed"; readonly leaseMaxMs: number })
+  | RequestIdReused;
 
 /**
  * A command to replace the stored bytes of a session's data and earlier versions, for example to

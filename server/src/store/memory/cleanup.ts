@@ -88,6 +88,7 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
   partition.importMappings.forgetExpired(nowMs, limit);
   partition.providerLogins.forgetExpired(nowMs, limit);
   partition.providerLogouts.forgetExpired(nowMs, limit);
+  partition.changeOrders.forgetExpired(nowMs, limit);
   const expired = partition.audit.trim(nowMs, limit);
   partition.log.trimExpired(nowMs);
   partition.cutoffs.dropSetBefore(nowMs - partition.lifetimeMaxMs);

@@ -1,17 +1,23 @@
 import { awaitsSuccessor } from "../../session/outcome.js";
+import { keyDigest } from "../../session/partition.js";
 import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
 import { findToken } from "../../session/rules/token-slots.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
-import type {
-  AnnounceCommand,
-  AnnounceResult,
-  RewriteCommand,
-  RewriteResult,
-  UpdateCommand,
-  UpdateResult,
+import {
+  type AnnounceCommand,
+  type AnnounceResult,
+  type RewriteCommand,
+  type RewriteResult,
+  type SubjectChange,
+  TRACKED_SESSIONS_MAX,
+  type UpdateCommand,
+  type UpdateResult,
 } from "../commands/update-session.js";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
 import { failsPrecondition, isRecoverable, type MemoryRecord } from "./partition/memory-record.js";
+
+/** Must match `ORDER_TTL_MS` in `lua/lib/change_order.lua`. */
+const ORDER_TTL_MS = 1_200_000;
 
 /** Replaces the data or idle timeout of a live session, if its version is the expected one. */
 export function updateSession(partition: MemoryPartition, command: UpdateCommand): UpdateResult {
@@ -40,6 +46,11 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   ) {
     return { kind: "not-live", record: partition.snapshot(record, nowMs) };
   }
+  const { subjectChange } = command;
+  const keyDigests = subjectChange
+    ? supersededKeys(partition, record, subjectChange).join(" ")
+    : "";
+  if (keyDigests !== "") return { kind: "superseded", keyDigests };
   if (record.version !== command.expectedVersion) {
     return { kind: "version-conflict", version: record.version };
   }
@@ -54,12 +65,14 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   const { eventId, data, idleTimeoutMs } = command;
   const isShorter =
     idleTimeoutMs !== undefined && setIdleTimeout(partition, record, { idleTimeoutMs, nowMs });
+  const event = { eventId, trigger: undefined, atMs: nowMs };
   const revision =
-    command.invalidateCaches || isShorter
-      ? partition.appendChanged(record, { eventId, trigger: undefined, atMs: nowMs })
+    command.invalidateCaches || isShorter || subjectChange
+      ? partition.appendChanged(record, subjectChange ? { ...event, isSubjectWide: true } : event)
       : partition.log.head;
   partition.appendAudit(command.audit, { eventId, ...ownerOf(record), revision }, nowMs);
   if (data !== undefined) replaceData(record, { ...command, data });
+  if (subjectChange) recordOrder(partition, record.sessionId, subjectChange);
   record.updatedAtMs = nowMs;
   partition.requests.save(command.request, { kind: "update", revision }, nowMs);
   return { kind: "updated", record: partition.snapshot(record, nowMs), revision, currentToken };
@@ -92,16 +105,62 @@ function setIdleTimeout(
   return record.idleTimeoutMs < beforeMs;
 }
 
-/** Appends the `changed` event of a whole subject. */
+function supersededKeys(
+  partition: MemoryPartition,
+  { sessionId, subjectKey = "" }: MemoryRecord,
+  { keys, order }: SubjectChange,
+): readonly string[] {
+  return keys.filter((key) =>
+    [sessionId, subjectKey].some((owner) => orderOf(partition, `${owner} ${key}`) >= order),
+  );
+}
+
+function orderOf(partition: MemoryPartition, name: string): number {
+  return partition.changeOrders.read(name, partition.now()) ?? 0;
+}
+
+function recordOrder(partition: MemoryPartition, owner: string, change: SubjectChange): void {
+  for (const name of change.keys.map((key) => `${owner} ${key}`)) {
+    const order = Math.max(change.order, orderOf(partition, name));
+    partition.changeOrders.write(name, order, partition.now() + ORDER_TTL_MS);
+  }
+}
+
+/** Appends the `changed` event of a whole subject, or records that its change is complete. */
 export function announceChange(
   partition: MemoryPartition,
   command: AnnounceCommand,
 ): AnnounceResult {
-  const { tenantId, subject, eventId, audit } = command;
+  const { tenantId, subject, eventId, audit, request, completed } = command;
+  const { leaseMaxMs } = partition;
   const atMs = partition.now();
+  const subjectKey = keyDigest(tenantId, subject);
+  if (completed !== undefined) {
+    const result = { kind: "completed", ...completed } as const;
+    recordOrder(partition, subjectKey, completed);
+    partition.requests.save(request, result, atMs);
+    return { ...result, leaseMaxMs };
+  }
+  const known = partition.requests.find(request, atMs);
+  if (known?.kind === "completed") return { ...known, leaseMaxMs };
+  if (known !== undefined && known.kind !== "announced") return REQUEST_ID_REUSED;
   const revision = partition.appendChangedSubject(command, atMs);
   partition.appendAudit(audit, { eventId, tenantId, subject, revision }, atMs);
-  return { revision, atMs, leaseMaxMs: partition.leaseMaxMs };
+  const shared = { kind: "announced", revision, leaseMaxMs, isRetry: known !== undefined } as const;
+  if (known !== undefined) {
+    const mayHaveCopies =
+      known.sessionIds.length === TRACKED_SESSIONS_MAX ||
+      known.sessionIds.some((id) => {
+        const end = partition.records.get(id)?.ended?.end;
+        return end?.reason === "replaced" && end.initiatingEntity !== "system";
+      });
+    return { ...shared, order: known.order, createdUntilMs: mayHaveCopies ? atMs : known.atMs };
+  }
+  const order = partition.nextNumber();
+  const tracked = partition.indexOf(subjectKey)?.after(undefined, TRACKED_SESSIONS_MAX) ?? [];
+  const sessionIds = tracked.map(({ sessionId }) => sessionId);
+  partition.requests.save(request, { kind: "announced", order, atMs, sessionIds }, atMs);
+  return { ...shared, order, createdUntilMs: atMs };
 }
 
 /** Replaces a session's stored data and history, if its version equals `expectedVersion`. */

@@ -1,4 +1,4 @@
-import { partitionOf, subjectPartition } from "../../session/partition.js";
+import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type {
   AnnounceCommand,
@@ -19,7 +19,7 @@ import {
 import type { ScriptRunner } from "./connection/script-runner.js";
 import type { HeldRecords } from "./held-records.js";
 import { decodeRecord, packHistory } from "./scripts/decode-session.js";
-import { decodeRevision, ReplyList } from "./scripts/reply.js";
+import { decodeRevision, encodeRevision, ReplyList } from "./scripts/reply.js";
 
 /** Returns the store's `update` function, which batches the calls of one event loop turn. */
 export function createBatchingUpdater(
@@ -38,6 +38,7 @@ export function createBatchingUpdater(
       history: command.historyVersions ?? 0,
       idle: command.idleTimeoutMs,
       recoverable: command.includesRecoverable,
+      change: command.subjectChange,
       costly: costlyUpdates.has(partitionOf(command.sessionId)) || undefined,
       presented: command.tokenDigest,
       facts: attach(command.data),
@@ -73,6 +74,8 @@ function decodeUpdate(reply: ReplyList, { sessionId }: UpdateCommand): UpdateRes
       return { kind: "not-live", record: decodeRecord(sessionId, reply.bytes(1)) };
     case "NOT_FOUND":
       return { kind: "not-found" };
+    case "SUPERSEDED":
+      return { kind: "superseded", keyDigests: reply.text(1) };
     case "REUSED":
       return REQUEST_ID_REUSED;
     default:
@@ -91,10 +94,10 @@ function decodeCurrentToken(
   };
 }
 
-/** Appends the `changed` event of a whole subject. */
+/** Appends the `changed` event of a whole subject, or records that its change is complete. */
 export async function announceChange(
   runner: ScriptRunner,
-  { tenantId, subject, eventId, audit }: AnnounceCommand,
+  { tenantId, subject, eventId, audit, request, completed }: AnnounceCommand,
 ): Promise<AnnounceResult> {
   const partition = subjectPartition(tenantId, subject);
   const reply = await mutate(runner, {
@@ -106,11 +109,20 @@ export async function announceChange(
       event: eventId,
       tenant_id: tenantId,
       subject_id: subject,
+      subject: keyDigest(tenantId, subject),
+      completed: completed && { ...completed, revision: encodeRevision(completed.revision) },
+      ...encodeRequest(request),
       ...runner.auditArgument(audit),
     },
   });
-  const revision = decodeRevision(partition, reply.text(0));
-  return { revision, atMs: reply.number(1), leaseMaxMs: reply.number(2) };
+  const status = reply.text(0);
+  if (status === "REUSED") return REQUEST_ID_REUSED;
+  const revision = decodeRevision(partition, reply.text(1));
+  const shared = { revision, leaseMaxMs: reply.number(2) };
+  if (status === "COMPLETED")
+    return { kind: "completed", ...shared, updatedCount: reply.number(3) };
+  const [order, createdUntilMs] = [reply.number(3), reply.number(4)];
+  return { kind: "announced", ...shared, order, createdUntilMs, isRetry: reply.text(5) !== "new" };
 }
 
 /** Replaces a session's stored data and its earlier versions, for example after re-encryption. */

@@ -1,7 +1,7 @@
 import { UNCHECKED_EVENTS_MAX } from "#server/store/commands/create-session.js";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, SUBJECT, TENANT, type World } from "../world.js";
+import { type ContractCase, mustBe, SUBJECT, TENANT, type World } from "../world.js";
 
 async function revokeOthers(world: World, count: number): Promise<void> {
   const scope = {
@@ -32,7 +32,7 @@ export function describeLoginMarker(test: ContractCase): void {
       expect((await world.tryCreate({ checkedThrough })).kind).toBe("created");
 
       const change = { tenantId: TENANT, subject: SUBJECT, eventId: "e" };
-      const { revision } = await world.store.sessions.announceChange(change);
+      const { revision } = mustBe(await world.store.sessions.announceChange(change), "announced");
 
       expect((await world.events()).at(-1)).toMatchObject({
         ...{ revision, kind: "changed", tenantId: TENANT },

@@ -91,6 +91,20 @@ describe("instances that rely on votes", () => {
     for (const voter of voters) expect(await voter.firstOutcome(live.token)).toBe("REVOKED");
   });
 
+  it("revoke a session whose updateSubject the promoted replica lacks (P-141)", async () => {
+    const { old, next, voters, promote } = await startFleet();
+    const sessions = deployment.sdk(voters[0].instance);
+    const { token } = await sessions.create({ subject: "ada", attributes: { role: "admin" } });
+    await promote();
+    await sessions.updateSubject("ada", { set: { role: "guest" } });
+
+    await old.kill();
+    for (const { endpoint } of voters) endpoint.redirect(next.port);
+
+    await voters[1].until(token.reveal(), "REVOKED");
+    expect(await voters[2].firstOutcome(token.reveal())).toBe("REVOKED");
+  });
+
   it("stay with a majority on the old primary, and replay its journals", async () => {
     const { old, next, voters, join, promote } = await startFleet();
     const [a, b, early] = voters;

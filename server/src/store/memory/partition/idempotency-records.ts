@@ -33,6 +33,13 @@ export type SavedResult =
   | { readonly kind: "claim"; readonly sessionId: string }
   | { readonly kind: "update"; readonly revision: Revision }
   | {
+      readonly kind: "announced";
+      readonly order: number;
+      readonly atMs: number;
+      readonly sessionIds: readonly string[];
+    }
+  | { readonly kind: "completed"; readonly revision: Revision; readonly updatedCount: number }
+  | {
       readonly kind: "revoke";
       readonly revision: Revision;
       readonly recoveredAs: string | undefined;

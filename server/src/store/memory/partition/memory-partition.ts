@@ -81,6 +81,8 @@ export class MemoryPartition {
   readonly providerLogins = new ExpiringMap<Map<string, number>>();
   /** For each provider index, the provider's time of the latest logout. */
   readonly providerLogouts = new ExpiringMap<number>();
+  /** The twin of `lua/lib/change_order.lua`, by `<session id or subject> <attribute key>`. */
+  readonly changeOrders = new ExpiringMap<number>();
   readonly records = new Map<string, MemoryRecord>();
   readonly labels = new LabelIndex();
   readonly reapQueue = new ReapQueue();
@@ -188,7 +190,7 @@ export class MemoryPartition {
   /** Appends a `changed` event, which makes caches revalidate the session. */
   appendChanged(
     record: Pick<MemoryRecord, "sessionId" | "tenantId">,
-    change: Pick<NewEvent, "eventId" | "trigger" | "atMs">,
+    change: Pick<NewEvent, "eventId" | "trigger" | "atMs" | "isSubjectWide">,
   ): Revision {
     return this.append({
       ...change,
@@ -278,7 +280,7 @@ export class MemoryPartition {
     this.unindex(record);
   }
 
-  /** Returns the next number in the partition's sequence of created sessions. */
+  /** Returns the next number in the partition's sequence of created sessions and subject changes. */
   nextNumber(): number {
     this.#created += 1;
     return this.#created;

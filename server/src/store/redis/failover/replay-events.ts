@@ -146,16 +146,17 @@ function toReplay({ event, effectRevision }: RememberedEvent): EventToReplay {
 /**
  * Encodes an event for the replay script and the journal, with only the digest of a subject. A lost
  * rotation is replayed as a revocation of the session, because the old token would otherwise be
- * valid again, and an attacker may hold it.
+ * valid again, and an attacker may hold it. So is a session's part of a subject-wide change, whose
+ * values are in no event (P-141).
  */
 export function effectOf(event: RevocationEvent): object {
-  const isRotation = event.kind === "changed";
+  const isChange = event.kind === "changed";
   return {
-    // The revocation is a different event from the rotation, so it needs its own id.
-    event: isRotation ? `${event.eventId}.1` : event.eventId,
+    // The revocation is a different event from the change, so it needs its own id.
+    event: isChange ? `${event.eventId}.1` : event.eventId,
     ...encodeCause({
-      reason: isRotation ? "security-policy" : event.reason,
-      initiatingEntity: isRotation ? "system" : event.initiatingEntity,
+      reason: isChange ? "security-policy" : event.reason,
+      initiatingEntity: isChange ? "system" : event.initiatingEntity,
       reasonAdmin: "",
       reasonUser: "",
     }),

@@ -25,7 +25,7 @@ const CRC_LENGTH = 8;
 const STATE = "state ";
 const RECEIPT = "receipt ";
 
-/** An event that ended sessions or a token. */
+/** An event that ended sessions or a token, or that must end a session if it is lost. */
 export interface JournalEvent {
   readonly revision: Revision;
   readonly atMs: number;

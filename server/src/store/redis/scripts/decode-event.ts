@@ -38,6 +38,7 @@ function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
     eventId: fields.get("id") ?? "",
     kind,
     trigger: TRIGGERS.find((trigger) => trigger === fields.get("trigger")),
+    ...(fields.has("subject_wide") && { isSubjectWide: true }),
     target,
     cutoff: isCutoff ? original : undefined,
     tenantId: fields.get("tenant") ?? "",

@@ -42,8 +42,9 @@ interface PartitionEvents {
   lateArrivalCount: number;
 }
 
-/** True if the event ended sessions or a token, which would become valid again if it were lost. */
-function revokesAccess({ kind, trigger }: RevocationEvent): boolean {
+/** True if losing the event would bring back a session, a token or a subject's old attributes. */
+function revokesAccess({ kind, trigger, isSubjectWide }: RevocationEvent): boolean {
+  if (isSubjectWide === true) return true;
   return kind === "revoked" || (trigger !== undefined && trigger !== "periodic");
 }
 
