@@ -91,7 +91,8 @@ type SharedOptions = Pick<
 /**
  * The options of express-session, and those that Coatcheck adds. Unlike in the other adapters,
  * there is no CSRF protection unless you set `csrf`, and only sessions with the adapter's
- * `clientId` are accepted.
+ * `clientId` are accepted. Calls by subject span client ids, so separate user tables need separate
+ * tenants.
  */
 export interface SessionOptions extends SharedOptions {
   /**

@@ -31,8 +31,7 @@ const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
  * A subject-wide change also applies to a recoverable or replaced session. It deletes the earlier versions,
  * whose attributes a recovery could restore, and therefore writes even unchanged data.
  */
-type ChangeRequest = UpdateSessionRequest &
-  Pick<UpdateCommand, "subjectChange"> & { readonly isSubjectWide?: boolean };
+type ChangeRequest = UpdateSessionRequest & Pick<UpdateCommand, "subjectChange">;
 
 type ChangeCall = Pick<AdmittedCall, "caller" | "origin" | "check">;
 
@@ -89,7 +88,7 @@ async function change(
   const shared = {
     sessionId: request.sessionId,
     invalidateCaches: request.invalidateCaches,
-    includesRecoverable: request.isSubjectWide,
+    includesRecoverable: request.subjectChange && true,
     subjectChange: request.subjectChange,
     request: requestRecord({
       method: "UpdateSession",
@@ -165,10 +164,11 @@ function changeOf(context: SessionContext, request: ChangeRequest, record: BaseR
   const session = Session.decode(record.data);
   const policy = context.policies.get(policyNameOf(session.policy));
   const isAllowed = isExpected(request, record) && !missesSubjectUpdate(request, session);
-  if (request.isSubjectWide === true) session.subjectUpdateVersion = BigInt(record.version + 1);
+  if (request.subjectChange !== undefined)
+    session.subjectUpdateVersion = BigInt(record.version + 1);
   return {
     expectedVersion: isAllowed ? record.version : NO_VERSION,
-    historyVersions: request.isSubjectWide === true ? 0 : policy?.historyVersions,
+    historyVersions: request.subjectChange !== undefined ? 0 : policy?.historyVersions,
     ...changedData(context, request, { record, session }),
     ...("basis" in record
       ? { basis: record.basis }
@@ -210,7 +210,7 @@ function changedData(
   // may not read the value.
   const writesPrivate =
     request.setPrivate.size > 0 || request.removePrivate.some((key) => before.has(key));
-  const mustWrite = writesPrivate || request.isSubjectWide === true;
+  const mustWrite = writesPrivate || request.subjectChange !== undefined;
   if (!mustWrite && areEqual(attributes, session.attributes)) return { data: undefined };
   return {
     data: encodeSessionData(Object.assign(session, { attributes })),

@@ -169,7 +169,7 @@ async function updateOne(
   const request = {
     ...UpdateSessionRequest.create(),
     ...change,
-    ...{ invalidateCaches: true, isSubjectWide: true, subjectChange },
+    ...{ invalidateCaches: true, subjectChange },
   };
   try {
     // The call has already written, so it must not fail as "not started".
