@@ -2,6 +2,7 @@ import type { Request } from "express";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
+import type { Validation } from "../validation/validation.js";
 import { unsignedId } from "../web/imported-cookie.js";
 import type { Reporter } from "../web/reporter.js";
 import type { Secret } from "../web/signatures.js";
@@ -21,6 +22,12 @@ import {
   toDraft,
 } from "./session-data.js";
 import { SubjectCheck } from "./subject-check.js";
+
+/**
+ * The result for a session that another request ended while this one waited on the old store. The
+ * browser may have a newer cookie by now, so this request must not start an anonymous session.
+ */
+export const OVERTAKEN: Validation = { kind: "invalid", outcome: "rotated" };
 
 /**
  * Moves sessions out of express-session's store, each at its next request. The old cookie and the
@@ -80,7 +87,9 @@ export class OldSessions {
     await this.follow(state);
     const id = mayMove(state) ? state.readOldCookie() : undefined;
     const record = id === undefined || id === movedId ? undefined : await readRecord(store, id);
-    if (id === undefined || record === undefined) return false;
+    // Since the exchange failed, another request may have moved the session and logged the user in.
+    const mayBeOvertaken = hasUnknownOldCookie(state);
+    if (id === undefined || record === undefined) return mayBeOvertaken;
 
     const draft = toDraft(record, id, encodeValues(record));
     const subject = subjectIfKnown(draft.values, this.#options);
@@ -102,7 +111,7 @@ export class OldSessions {
       attributes: toAttributes(draft, { oldId: seal(id, this.#secrets), oldExpiresAtMs }),
     });
     try {
-      return ["imported", "present"].includes(await orUnavailable(importing));
+      return ["imported", "present"].includes(await orUnavailable(importing)) || mayBeOvertaken;
     } catch (error) {
       if (!(error instanceof SessionAuthorityError) || error.reason !== "invalid-field")
         throw error;
@@ -156,8 +165,8 @@ export async function revoke(
 ): Promise<void> {
   const initiatingEntity = reason === "user-logout" ? "user" : "system";
   const { sessions, token = "" } = state;
-  await orUnavailable(sessions.revoke({ token }, { reason, initiatingEntity }));
-  state.validation = { kind: "invalid", outcome: "revoked" };
+  const result = await orUnavailable(sessions.revoke({ token }, { reason, initiatingEntity }));
+  state.validation = result.alreadyRevoked ? OVERTAKEN : { kind: "invalid", outcome: "revoked" };
 }
 
 /** Records the expiry of an old record that an old instance has written since the move. */
@@ -176,10 +185,17 @@ async function recordExpiry(
   }
 }
 
+/** True if the request has only an old cookie, for which the authority had no session. */
+export function hasUnknownOldCookie({ token, validation }: VisitState<Request>): boolean {
+  return token === undefined && validation.kind === "invalid" && validation.outcome === "not-found";
+}
+
 /** False if the request belongs to a logged-in user, or to a session that may still be live. */
 function mayMove(state: VisitState<Request>): boolean {
   const { validation, cookies } = state;
   if (cookies === undefined || cookies.hasHiddenSession) return false;
   if (validation.kind !== "invalid") return state.session?.subject === "";
+  // The request that ended the session may have found a later login at an old instance.
+  if (validation === OVERTAKEN) return true;
   return validation.outcome !== "rotated" && validation.outcome !== "binding-mismatch";
 }

@@ -13,7 +13,7 @@ import { SessionActions } from "../web/session-actions.js";
 import { SessionCookies } from "../web/session-cookies.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
-import { OldSessions, revoke } from "./old-store.js";
+import { hasUnknownOldCookie, OldSessions, OVERTAKEN, revoke } from "./old-store.js";
 import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
 import type { SharedValues } from "./request-values.js";
 import { textsOf } from "./session-data.js";
@@ -96,6 +96,9 @@ export class SessionLoader {
       header: (name) => (name === "cookie" ? cookie : described.header(name)),
     });
     const moved = this.#accept(visit);
+    const { validation } = moved.state;
+    const hasEnded = validation.kind === "invalid" && validation.outcome === "revoked";
+    if (hasEnded && hasUnknownOldCookie(state)) moved.state.validation = OVERTAKEN;
     // The new session's idle timeout starts now, and the old record must not expire before it.
     await this.#oldSessions.follow(moved.state);
     return moved;
@@ -139,9 +142,10 @@ export class SessionLoader {
    * the successor's. A browser that keeps sending that token has missed the successor, so it can.
    */
   #forgetIfOrphaned(state: VisitState<Request>): void {
-    const { validation, token = "", context } = state;
+    const { validation, token, context } = state;
     if (validation.kind !== "invalid" || validation.outcome !== "rotated") return;
-    const digest = tokenDigest(token);
+    if (validation === OVERTAKEN) return;
+    const digest = tokenDigest(token ?? state.readOldCookie() ?? "");
     const nowMs = context.clock.monotonicMs();
     const sinceMs = this.#replacedAtMs.get(digest) ?? nowMs;
     this.#replacedAtMs.set(digest, sinceMs);
