@@ -4,7 +4,7 @@ import type { SessionClient } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
   describeExpressRequest,
-  sendRefusal,
+  refuseRequest,
   useDictionaryMode,
   writeHeadersInTime,
 } from "../web/node-http.js";
@@ -80,7 +80,8 @@ export function coatcheck(
   }
 
   async function refuse(refusal: SessionRefusal, request: Request, response: Response) {
-    if (onRefusal === undefined || !Reflect.has(response, "status")) sendRefusal(refusal, response);
+    if (onRefusal === undefined || !Reflect.has(response, "status"))
+      refuseRequest(refusal, request, response);
     else await onRefusal(refusal, request, response.status(refusal.status).set(refusal.headers));
   }
 

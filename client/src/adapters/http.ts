@@ -8,7 +8,7 @@ import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
   describeRequest,
   refuseHandshake,
-  sendRefusal,
+  refuseRequest,
   writeHeadersInTime,
 } from "../web/node-http.js";
 import type { RequestSession } from "../web/request-session.js";
@@ -94,7 +94,7 @@ export function coatcheck(
       writeHeadersInTime(visit, response);
       const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal === undefined) return visit.coatcheck;
-      sendRefusal(refusal, response);
+      refuseRequest(refusal, request, response);
       return undefined;
     },
     async upgrade(request, socket, rule = {}) {

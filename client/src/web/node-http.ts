@@ -1,3 +1,4 @@
+import { EventEmitter } from "node:events";
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import { type ParsedUrlQueryInput, stringify } from "node:querystring";
 import { type Duplex, Readable } from "node:stream";
@@ -25,7 +26,7 @@ export function useDictionaryMode(object: object): void {
 
 /**
  * Converts a Node request to a `GateRequest`, which ends with the response or the upgraded
- * connection.
+ * connection. With a stand-in for the response, such as `{}`, it ends with the request's socket.
  */
 export function describeRequest(
   request: IncomingMessage,
@@ -47,16 +48,17 @@ export function describeRequest(
       (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString(),
     onEnd: (listener) => {
       // A connection that starts with long polling outlives its first request.
-      if (isTransport && !isUpgrade) return;
+      if (isTransport && headers.upgrade === undefined) return;
+      const watched = end instanceof EventEmitter ? end : socket;
       // Watch the socket as well as the response. An HTTP/2 response is never `destroyed`, and a
       // pipelined response that is still queued never emits `close`.
       function onClose(): void {
-        end.off("close", onClose);
+        watched.off("close", onClose);
         socket.off("close", onClose);
         listener();
       }
-      if (end.destroyed || socket.destroyed) listener();
-      else for (const closing of new Set([end, socket])) closing.once("close", onClose);
+      if (watched.destroyed || socket.destroyed) listener();
+      else for (const closing of new Set([watched, socket])) closing.once("close", onClose);
     },
   };
 }
@@ -106,7 +108,7 @@ export function nodeAddressOf(bindings: unknown): string | undefined {
   return incoming instanceof Readable ? incoming.socket?.remoteAddress : undefined;
 }
 
-/** False for an upgraded socket, and for the stand-in that Engine.IO passes with a handshake. */
+/** False for an upgraded socket, and for the stand-in that a WebSocket server passes instead. */
 export function isHttpResponse(end: object): boolean {
   return "hasHeader" in end;
 }
@@ -163,6 +165,16 @@ export function sendRefusal(refusal: SessionRefusal, response: ServerResponse): 
   }
   response.writeHead(refusal.status, { ...refusal.headers, "content-type": "application/json" });
   response.end(JSON.stringify(refusal));
+}
+
+/** Like `sendRefusal`, but also for a stand-in that has no socket of its own, such as `{}`. */
+export function refuseRequest(
+  refusal: SessionRefusal,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  if (isHttpResponse(response) || response.socket === null) sendRefusal(refusal, response);
+  else refuseHandshake(request.socket, refusal.status, refusal.headers);
 }
 
 /** Responds to a WebSocket handshake with an error, and closes its connection. */
