@@ -1,4 +1,4 @@
-import type { Clock } from "../base/clock.js";
+import { type Clock, systemClock } from "../base/clock.js";
 
 export function msUntil(expires: Date, clock: Clock): number {
   return expires.getTime() - clock.wallMs();
@@ -9,12 +9,16 @@ export function dateAfter(maxAge: number, clock: Clock): Date {
   return new Date(clock.wallMs() + maxAge);
 }
 
-/** `req.session.cookie`. A handler can change the lifetime, and only read the other attributes. */
+/**
+ * `req.session.cookie`. A handler can change the lifetime, and only read the other attributes.
+ * lodash's clones keep this prototype but no private field, so no method may depend on one.
+ */
 export class CookieLifetime {
   /** The lifetime that `touch` restores, in ms, or null if the cookie ends with the browser. */
   originalMaxAge: number | null = null;
+  /** The expiry, under the name that it has in express-session. */
+  _expires: Date | null = null;
   readonly #clock: Clock;
-  #expires: Date | null = null;
 
   constructor(clock: Clock, attributes: object, maxAge: number | null) {
     this.#clock = clock;
@@ -23,30 +27,35 @@ export class CookieLifetime {
   }
 
   get expires(): Date | null {
-    return this.#expires;
+    return this._expires;
   }
 
-  /** Any value but a valid date makes the cookie end with the browser. */
+  /** A JSON copy holds the date as a string. Without a valid date, the cookie ends with the browser. */
   set expires(date: unknown) {
-    this.maxAge = date;
+    this.maxAge = typeof date === "string" ? new Date(date) : date;
   }
 
   get maxAge(): number | null {
-    return this.#expires === null ? null : msUntil(this.#expires, this.#clock);
+    return this._expires === null ? null : msUntil(this._expires, CookieLifetime.#clockOf(this));
   }
 
   set maxAge(input: unknown) {
-    const ms = input instanceof Date ? msUntil(input, this.#clock) : input;
+    const clock = CookieLifetime.#clockOf(this);
+    const ms = input instanceof Date ? msUntil(input, clock) : input;
     if (typeof ms !== "number" && Boolean(ms)) {
       throw new TypeError("maxAge must be a number or Date");
     }
     this.originalMaxAge = typeof ms === "number" && Number.isFinite(ms) ? ms : null;
-    this.#expires =
-      this.originalMaxAge === null ? null : dateAfter(this.originalMaxAge, this.#clock);
+    this._expires = this.originalMaxAge === null ? null : dateAfter(this.originalMaxAge, clock);
   }
 
   /** @public `JSON.stringify` calls it. */
   toJSON(): object {
-    return { ...Object.fromEntries(Object.entries(this)), expires: this.#expires };
+    const { _expires: expires, ...attributes } = Object.fromEntries<unknown>(Object.entries(this));
+    return { ...attributes, expires };
+  }
+
+  static #clockOf(cookie: object): Clock {
+    return #clock in cookie ? cookie.#clock : systemClock;
   }
 }

@@ -41,6 +41,8 @@ export interface Operations {
 /** `req.session`. Only `cookie` and the application's data are enumerable. */
 export class SessionObject {
   cookie: CookieLifetime;
+  /** The first `cookie`, which a handler may have deleted or replaced with a copy. */
+  readonly #cookie: CookieLifetime;
   readonly #id: string;
   readonly #operations: Operations;
   readonly #values: RequestValues;
@@ -52,7 +54,7 @@ export class SessionObject {
   ) {
     this.#id = id;
     this.#operations = operations;
-    this.cookie = cookie;
+    this.cookie = this.#cookie = cookie;
     this.#values = new RequestValues(this, values);
   }
 
@@ -64,9 +66,21 @@ export class SessionObject {
 
   /** Takes a snapshot. It is static, because a further method would reserve another key. */
   static draftOf(session: SessionObject): Draft {
+    const id: unknown = session.id;
+    if (typeof id !== "string")
+      throw new TypeError("Cannot save a copy of req.session. Assign its keys to req.session");
     // An application may have wrapped the session in a proxy, which has no private fields.
     const values = #values in session ? session.#values.encode() : encodeValues(session);
-    return toDraft(session, session.id, values);
+    return toDraft({ cookie: SessionObject.cookieOf(session) }, id, values);
+  }
+
+  /** Returns the cookie. As in express-session, a plain copy counts only for its `originalMaxAge`. */
+  static cookieOf(session: SessionObject): CookieLifetime {
+    const assigned = session.cookie as CookieLifetime | { originalMaxAge?: unknown } | undefined;
+    if (assigned instanceof CookieLifetime) return assigned;
+    const cookie = #cookie in session ? session.#cookie : new CookieLifetime(systemClock, {}, null);
+    if (assigned) cookie.maxAge = Number(assigned.originalMaxAge ?? Number.NaN);
+    return cookie;
   }
 
   /** Returns the origin of a request's data, if `values` is its `req.session`. */
@@ -80,8 +94,9 @@ export class SessionObject {
     return this;
   }
 
+  /** As in express-session, lodash's clone of a session has no id. */
   get id(): string {
-    return this.#id;
+    return #id in this ? this.#id : (undefined as never);
   }
 
   /** @public The application calls it. */
@@ -113,7 +128,8 @@ export class SessionObject {
   }
 
   resetMaxAge(): this {
-    this.cookie.maxAge = this.cookie.originalMaxAge;
+    const cookie = SessionObject.cookieOf(this);
+    cookie.maxAge = cookie.originalMaxAge;
     return this;
   }
 }

@@ -121,24 +121,24 @@ export class SessionTracker implements Operations {
   finishCookie(): Date | null {
     const { session } = this.#request;
     if (!(session instanceof SessionObject)) return null;
-    if (!this.#wantsRenewal()) return session.touch().cookie.expires;
+    const cookie = SessionObject.cookieOf(session.touch());
+    if (!this.#wantsRenewal()) return cookie.expires;
     const { cookies } = this.#state;
     cookies?.recordRenewal();
     // A concurrent request may have changed the lifetime, which this one must not revert.
     const latest = cookies?.latest(this.#state);
     const settings =
       latest?.kind === "valid" ? decodeSettings(latest.session.attributes) : undefined;
-    if (settings && session.cookie.originalMaxAge === this.#loadedMaxAge) {
-      session.cookie.maxAge = settings.maxAge;
-    }
-    return session.touch().cookie.expires;
+    if (settings && cookie.originalMaxAge === this.#loadedMaxAge) cookie.maxAge = settings.maxAge;
+    return cookie.expires;
   }
 
   #wantsRenewal(): boolean {
     const { session } = this.#request;
     if (!(session instanceof SessionObject) || this.#state.session === undefined) return false;
     if (this.#state.validation.kind === "stale") return false;
-    const hasExpiry = session.cookie.originalMaxAge !== null || this.#loadedMaxAge !== null;
+    const { originalMaxAge } = SessionObject.cookieOf(session);
+    const hasExpiry = originalMaxAge !== null || this.#loadedMaxAge !== null;
     return this.#options.rolling === true || (this.#stored.hasChanged && hasExpiry);
   }
 
