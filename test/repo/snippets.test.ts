@@ -46,8 +46,8 @@ function blocksIn(language: string): Snippet[] {
 }
 
 it("the manual's TypeScript fragments compile", () => {
-  // Next.js is not a dependency of this repository.
-  const fragments = blocksIn("ts").filter(({ code }) => !code.includes('from "next/'));
+  // Next.js and SvelteKit are not dependencies of this repository.
+  const fragments = blocksIn("ts").filter(({ code }) => !/from "(?:next|@sveltejs)\//.test(code));
   using pasted = new SnippetPackage([
     ...fragments.map(({ location, code }) => ({
       location,

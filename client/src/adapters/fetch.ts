@@ -1,5 +1,11 @@
 import type { SessionClient } from "../session-client.js";
-import { copyResponse, headerReader, peekForm, thrownResponse } from "../web/fetch-messages.js";
+import {
+  approximateResponse,
+  copyResponse,
+  headerReader,
+  peekForm,
+  thrownResponse,
+} from "../web/fetch-messages.js";
 import { needsRelay, relayResponse } from "../web/form-post.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import { nodeAddressOf, onNodeEnd } from "../web/node-http.js";
@@ -28,8 +34,9 @@ export interface FetchOptions extends GateOptions<Request> {
    * `update()`, the adapter rethrows the value instead.
    *
    * By default, the adapter sends a thrown `Response` that the handler built, and answers
-   * Next.js's `redirect()` and `notFound()` as Next.js would. It logs anything else to the console,
-   * including a result of `fetch`, and responds with 500.
+   * Next.js's `redirect()` and `notFound()` as Next.js would. It rethrows anything else, unless the
+   * response has a new token. It then also converts the values of SvelteKit, React Router and Hono,
+   * and logs the rest to the console, including a result of `fetch`, and responds with 500.
    */
   readonly onError?: (error: unknown, request: Request) => Answer;
 }
@@ -79,7 +86,7 @@ export interface FetchSessions extends Middleware {
 export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
   const {
     onRefusal = (refusal: SessionRefusal) => refusal.getResponse(),
-    onError = (error: unknown) => thrownResponse(error) ?? logAndFail(error),
+    onError,
     ...options
   } = given;
   const gate = new SessionGate(sessions, options);
@@ -96,8 +103,12 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
     } catch (error) {
       end();
       if (error instanceof SessionRefusal) return deliver(await onRefusal(error, request));
-      if (!mustDeliverCookies(visit)) throw error;
-      return deliver(await onError(error, request));
+      const change = cookieChangeOf(visit);
+      if (change === "none") throw error;
+      if (onError !== undefined) return deliver(await onError(error, request));
+      const exact = thrownResponse(error);
+      if (exact === undefined && change !== "token") throw error;
+      return deliver(exact ?? approximateResponse(error) ?? logAndFail(error));
     }
   }
 
@@ -192,12 +203,19 @@ async function open(gate: SessionGate<Request>, request: Request, env: unknown) 
   return { visit, deliver, end };
 }
 
-/** True if the response sets a cookie other than the version cookie, which is only a hint. */
-function mustDeliverCookies(visit: Visit): boolean {
-  const hint = SessionActions.stateOf(visit.coatcheck).context.cookies.nameOf("version");
+/**
+ * Classifies the response's cookies. Only a new token must reach the browser: a later response can
+ * clear a cookie or set the CSRF cookie, and the version cookie is a hint that counts as no change.
+ */
+function cookieChangeOf(visit: Visit): "token" | "other" | "none" {
+  const { cookies } = SessionActions.stateOf(visit.coatcheck).context;
   const headers = new Headers();
   visit.writeHeaders(headers);
-  return headers.getSetCookie().some((cookie) => !cookie.startsWith(`${hint}=`));
+  const values = headers.getSetCookie();
+  const [session, hint] = [`${cookies.nameOf()}=`, `${cookies.nameOf("version")}=`];
+  if (values.some((value) => value.startsWith(session) && value !== cookies.clear()))
+    return "token";
+  return values.some((value) => !value.startsWith(hint)) ? "other" : "none";
 }
 
 function logAndFail(error: unknown): Response {

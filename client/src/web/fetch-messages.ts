@@ -16,12 +16,34 @@ export function thrownResponse(thrown: unknown): Response | undefined {
   }
   const { digest } = Object(thrown) as { digest?: unknown };
   if (typeof digest !== "string") return undefined;
+  if (digest === "NEXT_NOT_FOUND") return new Response(null, { status: 404 });
   const [, status] = NEXT_STATUS.exec(digest) ?? [];
   if (status !== undefined) return new Response(null, { status: Number(status) });
   const [, location, redirect] = NEXT_REDIRECT.exec(digest) ?? [];
   // A header cannot hold other characters, and a second exception would lose the cookies.
   if (location === undefined || /[^ -~\u0080-\u00ff]/.test(location)) return undefined;
   return new Response(null, { status: Number(redirect), headers: { location } });
+}
+
+/**
+ * Returns a stand-in for the response that SvelteKit, React Router or Hono would build for a thrown
+ * value. Their own can differ, as with an error page, so prefer to rethrow the value.
+ */
+export function approximateResponse(thrown: unknown): Response | undefined {
+  const value = Object(thrown) as Record<string, unknown> & ResponseInit;
+  const { status = 500, location, body, type, data, init, getResponse } = value;
+  // An HTTP client's error has a status and a body too, which may be private.
+  const keys = thrown instanceof Error ? "" : Object.keys(value).sort().join();
+  try {
+    if (keys === "location,status" && status >= 300 && status <= 308)
+      return new Response(null, { status, headers: { location: String(location) } });
+    if (keys === "body,status" && status >= 400) return Response.json(body, { status });
+    if (type === "DataWithResponseInit") return Response.json(data, init ?? {});
+    return typeof getResponse === "function" ? thrownResponse(getResponse.call(thrown)) : undefined;
+  } catch {
+    // The value is no valid response, and a second exception would lose the cookies.
+    return undefined;
+  }
 }
 
 /**
