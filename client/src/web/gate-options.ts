@@ -50,10 +50,10 @@ export interface GateOptions<Native> {
    */
   readonly alwaysHttps?: boolean;
   /**
-   * Selects the requests that check credentials, such as `POST /login`. The adapter takes a login
-   * marker when such a request arrives, so that its login fails with 401 if a password reset revokes
-   * the user's sessions meanwhile. A login without a marker then fails with an error. Requires the
-   * `issuer` role.
+   * Selects the first step of every login, sign-up, provider callback and impersonation. The adapter
+   * takes a login marker when such a request arrives, so that its login fails with 401 if a password
+   * reset revokes the user's sessions meanwhile. A login without a marker then fails with an error,
+   * even if it checks no password. Requires the `issuer` role.
    */
   readonly guardLogin?: (request: Native) => boolean;
   /** The client id of the sessions that this adapter creates. By default, they have none. */

@@ -1,19 +1,22 @@
 // guarantee/fault/login-marker.test.ts races Passport's login against a reset.
 
+import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 
 import type { SessionClient } from "@coatcheck/client";
+import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
+import { ROOT } from "../../kit/process/child.js";
 import { recipe, runModule } from "../web/manual.js";
 import { call, changing, openShop, pause, renew } from "./shop.js";
 
 const GUARDED = { guardLogin: ({ path }: Request) => path === "/login" };
 
-function logIn(request: Request): Promise<void> {
+function logIn(request: Request, id = 7): Promise<void> {
   return promisify((done: (error?: Error) => void) => {
-    request.login({ id: 7 }, done);
+    request.login({ id }, done);
   })();
 }
 
@@ -57,6 +60,36 @@ it("cannot use the marker of its own regeneration to log another user in", async
 
   expect(response).toMatch(/^500 .*guardLogin does not select/);
   expect((await sessions.list(8)).sessions).toEqual([]);
+});
+
+it("logs users in by sign-up, a provider and impersonation, with the manual's selection", async () => {
+  const manual = readFileSync(`${ROOT}docs/sdk/web.md`, "utf8");
+  const example = /### Guard the login route[\s\S]*?```js\n([\s\S]*?)```/.exec(manual)?.[1];
+  let guarded: SessionOptions = {};
+  await runModule(example ?? "", {
+    sessions: undefined,
+    coatcheck: (_sessions: unknown, options: SessionOptions) => (guarded = options),
+  });
+  const routes = [
+    ["post", "/signup"],
+    ["get", "/auth/callback"],
+    ["post", "/login"],
+    ["post", "/impersonate"],
+  ] as const;
+  const { visitor } = await openShop(guarded, (app) => {
+    for (const [id, [method, path]] of [...routes, ["post", "/unselected"] as const].entries()) {
+      app[method](
+        path,
+        changing((request) => logIn(request, id + 1)),
+      );
+    }
+  });
+
+  for (const [id, [method, path]] of routes.entries()) {
+    const { status } = await visitor.send(path, { method });
+    expect([path, status, (await visitor.open()).user]).toEqual([path, 302, { id: id + 1 }]);
+  }
+  expect((await visitor.send("/unselected", { method: "post" })).status).toBe(500);
 });
 
 it("sees a key that updateSubject has changed in all sessions", async () => {
