@@ -24,8 +24,8 @@ import {
 import { SubjectCheck } from "./subject-check.js";
 
 /**
- * The result for a session that another request ended while this one waited on the old store. The
- * browser may have a newer cookie by now, so this request must not start an anonymous session.
+ * The result for a session that another request replaced while this one waited on the old store.
+ * The browser has a newer cookie by now, so this request must not start an anonymous session.
  */
 export const OVERTAKEN: Validation = { kind: "invalid", outcome: "rotated" };
 
@@ -166,7 +166,16 @@ export async function revoke(
   const initiatingEntity = reason === "user-logout" ? "user" : "system";
   const { sessions, token = "" } = state;
   const result = await orUnavailable(sessions.revoke({ token }, { reason, initiatingEntity }));
-  state.validation = result.alreadyRevoked ? OVERTAKEN : { kind: "invalid", outcome: "revoked" };
+  state.validation = { kind: "invalid", outcome: "revoked" };
+  if (!result.alreadyRevoked) return;
+  const checked = await sessions.validate(token, { touch: false });
+  if (checked.kind === "invalid" && checked.outcome === "rotated") state.validation = OVERTAKEN;
+  else expectNewerCookie(state);
+}
+
+/** Keeps the cookie after another request's logout, which a login may have followed. */
+export function expectNewerCookie({ cookies }: VisitState<Request>): void {
+  if (cookies !== undefined) cookies.hasHiddenSession = true;
 }
 
 /** Records the expiry of an old record that an old instance has written since the move. */
@@ -192,10 +201,9 @@ export function hasUnknownOldCookie({ token, validation }: VisitState<Request>):
 
 /** False if the request belongs to a logged-in user, or to a session that may still be live. */
 function mayMove(state: VisitState<Request>): boolean {
-  const { validation, cookies } = state;
-  if (cookies === undefined || cookies.hasHiddenSession) return false;
+  const { validation, cookies, token } = state;
+  // The request that revoked this token first may have found a later login at an old instance.
+  if (cookies === undefined || (cookies.hasHiddenSession && token === undefined)) return false;
   if (validation.kind !== "invalid") return state.session?.subject === "";
-  // The request that ended the session may have found a later login at an old instance.
-  if (validation === OVERTAKEN) return true;
   return validation.outcome !== "rotated" && validation.outcome !== "binding-mismatch";
 }

@@ -13,7 +13,13 @@ import { SessionActions } from "../web/session-actions.js";
 import { SessionCookies } from "../web/session-cookies.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
-import { hasUnknownOldCookie, OldSessions, OVERTAKEN, revoke } from "./old-store.js";
+import {
+  expectNewerCookie,
+  hasUnknownOldCookie,
+  OldSessions,
+  OVERTAKEN,
+  revoke,
+} from "./old-store.js";
 import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
 import type { SharedValues } from "./request-values.js";
 import { textsOf } from "./session-data.js";
@@ -98,7 +104,7 @@ export class SessionLoader {
     const moved = this.#accept(visit);
     const { validation } = moved.state;
     const hasEnded = validation.kind === "invalid" && validation.outcome === "revoked";
-    if (hasEnded && hasUnknownOldCookie(state)) moved.state.validation = OVERTAKEN;
+    if (hasEnded && hasUnknownOldCookie(state)) expectNewerCookie(moved.state);
     // The new session's idle timeout starts now, and the old record must not expire before it.
     await this.#oldSessions.follow(moved.state);
     return moved;

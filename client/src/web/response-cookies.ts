@@ -18,7 +18,7 @@ interface TokenState {
 
 /** Records what a request does to its session, and builds the response's cookies from that. */
 export class ResponseCookies<Native> {
-  /** Set if the request has the old cookie of a session whose new cookie it could not carry. */
+  /** Set if the request has the old cookie of a session, and the browser may have a newer cookie. */
   hasHiddenSession = false;
   /** Set if the request was refused because of its cookie. */
   wasRefused = false;

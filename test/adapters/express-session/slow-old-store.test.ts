@@ -89,6 +89,24 @@ describe.each(["has moved", "has not moved yet"])("a visitor whose session %s", 
     });
   });
 
+  it("completes both requests of a double click on logout", async () => {
+    const { visitor, current, at, overlap } = await start();
+    await visitor.logIn(7);
+    if (phase === "has moved") await at(current);
+
+    expect((await overlap("get", "/logout", ["/logout"])).status).toBe(302);
+
+    expect((await visitor.open()).user).toBeUndefined();
+  });
+
+  it("refuses a write that a login has overtaken", async () => {
+    const { visitor, current, at, overlap } = await start();
+    await visitor.open("/set?cart=coat");
+    if (phase === "has moved") await at(current);
+
+    expect((await overlap("get", "/set?theme=dark", [LOGIN])).status).toBe(401);
+  });
+
   it("stays logged in after a login without regenerate", async () => {
     const { visitor, current, at, stored, overlap } = await start({ subject: userIdOf });
     await visitor.open("/set?cart=coat");

@@ -39,7 +39,7 @@ const ADAPTERS = {
   "the Fetch API": (sessions) => async (incoming, outgoing) => {
     let opened: RequestSession | undefined;
     const headers = { cookie: incoming.headers.cookie ?? "", upgrade: "websocket" };
-    await forFetch(sessions).wrap((_request, coatcheck, _bindings: object) => {
+    await forFetch(sessions).wrap<Request, [object]>((_request, coatcheck) => {
       opened = coatcheck;
       return new Response();
     })(new Request("https://shop.example", { headers }), { incoming, outgoing });
