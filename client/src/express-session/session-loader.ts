@@ -123,7 +123,7 @@ export class SessionLoader {
     const actions = SessionActions.of<Request>(visit.coatcheck);
     const state = SessionActions.stateOf<Request>(actions);
     const options = this.#options;
-    // Separate secrets kept applications apart. One's user ids may mean other users in another.
+    // Separate secrets made applications ignore each other's sessions. The client id does that here.
     if (state.session && state.session.clientId !== (options.clientId ?? "")) state.detach();
     return {
       visit,

@@ -56,7 +56,10 @@ export interface GateOptions<Native> {
    * even if it checks no password. Requires the `issuer` role.
    */
   readonly guardLogin?: (request: Native) => boolean;
-  /** The client id of the sessions that this adapter creates. By default, they have none. */
+  /**
+   * The client id of the sessions that this adapter creates. By default, they have none. Calls by
+   * subject span client ids, so separate user tables need separate tenants.
+   */
   readonly clientId?: string;
   /**
    * Returns the tenant of a request, which must be one of the client's tenants. It is required if
