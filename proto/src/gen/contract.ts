@@ -889,6 +889,11 @@ export interface StreamIssuerWritesRequest_Item {
     /** The request of RotateSession. */
     | { $case: "rotateSession"; value: RotateSessionRequest }
     | undefined;
+  /**
+   * The client's deadline, in milliseconds after it opened the stream. Unlike `timeout_ms`, it
+   * includes the time that the item spends in transit. After it, the item fails with NOT_STARTED.
+   */
+  deadlineMs?: number | undefined;
 }
 export const StreamIssuerWritesRequest_Item = coatcheck_v1_session_service.StreamIssuerWritesRequest_Item as MessageFns<StreamIssuerWritesRequest_Item>;
 
@@ -1337,7 +1342,10 @@ export interface UpdateSubjectSessionsRequest {
   remove: string[];
   /** How far the change should spread before the call returns. */
   propagation: coatcheck_v1_session_service.Propagation;
-  /** Idempotency key. A retry changes the sessions that the first attempt did not. */
+  /**
+   * Idempotency key. For ten minutes, a retry completes an incomplete call, and has no effect after a
+   * complete one. It never overwrites a key that a later call has changed.
+   */
   requestId: string;
 }
 export const UpdateSubjectSessionsRequest = coatcheck_v1_session_service.UpdateSubjectSessionsRequest as MessageFns<UpdateSubjectSessionsRequest>;
@@ -1966,6 +1974,7 @@ export interface SessionServiceClient extends grpc.Client {
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
    * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   * If Redis loses a session's change, the authority revokes that session.
    */
   updateSubjectSessions(request: UpdateSubjectSessionsRequest, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   updateSubjectSessions(request: UpdateSubjectSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
@@ -2325,8 +2334,8 @@ export interface FindSessionsRequest extends Added<{
    */
   subject: string;
   /**
-   * If true, an IPv4 address in `ip_address` also matches its IPv4-mapped form, such as
-   * `::ffff:203.0.113.7`, and the reverse. An older authority ignores this field.
+   * Has no effect, except on an older authority that compares `ip_address` as a string. There, it
+   * may make an IPv4 address match its IPv4-mapped form, such as `::ffff:203.0.113.7`.
    */
   matchMappedIpv4: boolean;
 }> {
@@ -2336,7 +2345,11 @@ export interface FindSessionsRequest extends Added<{
   clientId: string;
   /** Matches sessions with this device id. */
   deviceId: string;
-  /** Matches sessions whose device has this IP address, compared as a string. */
+  /**
+   * Matches sessions whose device has this IP address in any notation, or an address in this CIDR
+   * range, such as `203.0.113.0/24`. A malformed range is INVALID_ARGUMENT. Any other value is
+   * compared as a string.
+   */
   ipAddress: string;
   /** Matches sessions created with this `origin`. */
   origin: string;
@@ -2349,7 +2362,7 @@ export interface FindSessionsRequest extends Added<{
   createdBefore: Timestamp | undefined;
   /**
    * The target page size, at most 256. 0 means 50. A page can contain a few more sessions than
-   * requested.
+   * requested, or about 32 more if `ip_address` is set.
    */
   pageSize: number;
   /** The previous page's `next_page_token`. */
@@ -2376,6 +2389,11 @@ export interface FindSessionsResponse {
    * They can still be revoked.
    */
   unreadableSessionIds: string[];
+  /**
+   * True if the request has an `ip_address`. An older authority leaves this field unset and
+   * compares addresses as strings, so request the page again without `ip_address` and filter it.
+   */
+  addressParsed?: boolean | undefined;
 }
 export const FindSessionsResponse = coatcheck_v1_admin_service.FindSessionsResponse as MessageFns<FindSessionsResponse>;
 

@@ -439,7 +439,11 @@ export interface FindSessionsRequest {
   deviceId?:
     | string
     | undefined;
-  /** Matches sessions whose device has this IP address, compared as a string. */
+  /**
+   * Matches sessions whose device has this IP address in any notation, or an address in this CIDR
+   * range, such as `203.0.113.0/24`. A malformed range is INVALID_ARGUMENT. Any other value is
+   * compared as a string.
+   */
   ipAddress?:
     | string
     | undefined;
@@ -460,7 +464,7 @@ export interface FindSessionsRequest {
     | undefined;
   /**
    * The target page size, at most 256. 0 means 50. A page can contain a few more sessions than
-   * requested.
+   * requested, or about 32 more if `ip_address` is set.
    */
   pageSize?:
     | number
@@ -477,8 +481,8 @@ export interface FindSessionsRequest {
     | string
     | undefined;
   /**
-   * If true, an IPv4 address in `ip_address` also matches its IPv4-mapped form, such as
-   * `::ffff:203.0.113.7`, and the reverse. An older authority ignores this field.
+   * Has no effect, except on an older authority that compares `ip_address` as a string. There, it
+   * may make an IPv4 address match its IPv4-mapped form, such as `::ffff:203.0.113.7`.
    */
   matchMappedIpv4?: boolean | undefined;
 }
@@ -507,7 +511,14 @@ export interface FindSessionsResponse {
    * The sessions returned without attributes because this authority instance cannot decrypt them.
    * They can still be revoked.
    */
-  unreadableSessionIds?: string[] | undefined;
+  unreadableSessionIds?:
+    | string[]
+    | undefined;
+  /**
+   * True if the request has an `ip_address`. An older authority leaves this field unset and
+   * compares addresses as strings, so request the page again without `ip_address` and filter it.
+   */
+  addressParsed?: boolean | undefined;
 }
 
 /**
@@ -2818,7 +2829,7 @@ export const FindSessionsRequest: MessageFns<FindSessionsRequest> = {
 };
 
 function createBaseFindSessionsResponse(): FindSessionsResponse {
-  return { sessions: [], nextPageToken: "", partitionsLeft: 0, unreadableSessionIds: [] };
+  return { sessions: [], nextPageToken: "", partitionsLeft: 0, unreadableSessionIds: [], addressParsed: undefined };
 }
 
 export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
@@ -2838,6 +2849,9 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
       for (const v of message.unreadableSessionIds) {
         writer.uint32(34).string(v!);
       }
+    }
+    if (message.addressParsed !== undefined) {
+      writer.uint32(40).bool(message.addressParsed);
     }
     return writer;
   },
@@ -2893,6 +2907,14 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
             }
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.addressParsed = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2914,6 +2936,7 @@ export const FindSessionsResponse: MessageFns<FindSessionsResponse> = {
     message.nextPageToken = object.nextPageToken ?? "";
     message.partitionsLeft = object.partitionsLeft ?? 0;
     message.unreadableSessionIds = object.unreadableSessionIds?.map((e) => e) || [];
+    message.addressParsed = object.addressParsed ?? undefined;
     return message;
   },
 };

@@ -646,6 +646,11 @@ export interface StreamIssuerWritesRequest_Item {
     /** The request of RotateSession. */
     { $case: "rotateSession"; value: RotateSessionRequest }
     | undefined;
+  /**
+   * The client's deadline, in milliseconds after it opened the stream. Unlike `timeout_ms`, it
+   * includes the time that the item spends in transit. After it, the item fails with NOT_STARTED.
+   */
+  deadlineMs?: number | undefined;
 }
 
 /** Results of calls on a StreamIssuerWrites stream, and the stream's current credit. */
@@ -1219,7 +1224,10 @@ export interface UpdateSubjectSessionsRequest {
   propagation?:
     | Propagation
     | undefined;
-  /** Idempotency key. A retry changes the sessions that the first attempt did not. */
+  /**
+   * Idempotency key. For ten minutes, a retry completes an incomplete call, and has no effect after a
+   * complete one. It never overwrites a key that a later call has changed.
+   */
   requestId?: string | undefined;
 }
 
@@ -4040,7 +4048,7 @@ export const StreamIssuerWritesRequest: MessageFns<StreamIssuerWritesRequest> = 
 };
 
 function createBaseStreamIssuerWritesRequest_Item(): StreamIssuerWritesRequest_Item {
-  return { id: 0, timeoutMs: 0, traceparent: "", request: undefined };
+  return { id: 0, timeoutMs: 0, traceparent: "", request: undefined, deadlineMs: undefined };
 }
 
 export const StreamIssuerWritesRequest_Item: MessageFns<StreamIssuerWritesRequest_Item> = {
@@ -4064,6 +4072,9 @@ export const StreamIssuerWritesRequest_Item: MessageFns<StreamIssuerWritesReques
       case "rotateSession":
         RotateSessionRequest.encode(message.request.value, writer.uint32(58).fork()).join();
         break;
+    }
+    if (message.deadlineMs !== undefined) {
+      writer.uint32(64).uint32(message.deadlineMs);
     }
     return writer;
   },
@@ -4129,6 +4140,14 @@ export const StreamIssuerWritesRequest_Item: MessageFns<StreamIssuerWritesReques
             message.request = { $case: "rotateSession", value: RotateSessionRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.deadlineMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4169,6 +4188,7 @@ export const StreamIssuerWritesRequest_Item: MessageFns<StreamIssuerWritesReques
         break;
       }
     }
+    message.deadlineMs = object.deadlineMs ?? undefined;
     return message;
   },
 };
@@ -10319,6 +10339,7 @@ export const SessionServiceService = {
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
    * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   * If Redis loses a session's change, the authority revokes that session.
    */
   updateSubjectSessions: {
     path: "/coatcheck.v1.SessionService/UpdateSubjectSessions" as const,
@@ -10518,6 +10539,7 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
    * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   * If Redis loses a session's change, the authority revokes that session.
    */
   updateSubjectSessions: handleUnaryCall<UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse>;
   /**
@@ -10786,6 +10808,7 @@ export interface SessionServiceClient extends Client {
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
    * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
+   * If Redis loses a session's change, the authority revokes that session.
    */
   updateSubjectSessions(
     request: UpdateSubjectSessionsRequest,
