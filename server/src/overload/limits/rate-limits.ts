@@ -73,6 +73,8 @@ interface ChangeAttempt {
   readonly tenantId: string;
   /** True for UpdateSession. */
   readonly isRoutine?: boolean;
+  /** True for a change that may exceed the limits by their reserve (lease-write.ts). */
+  readonly mayUseReserve?: boolean;
 }
 
 /** A well-formed token for which the store returned NOT_FOUND. */
@@ -84,6 +86,9 @@ interface Miss {
 // Each limit has 2^14 slots. At the default of 30 per 10 s, the slots together admit more than an
 // authority instance can process, so a flood with many subjects hits the per-caller limit first.
 const SLOT_MASK = (1 << 14) - 1;
+
+/** A limit's reserve is half of the limit, but at least this many changes a second. */
+const RESERVE_PER_SECOND_MIN = 100;
 
 type RateName = Exclude<keyof RateLimitSettings, "rateWindowMs" | "slotSecret">;
 
@@ -145,14 +150,13 @@ export class RateLimits {
   }
 
   /** Rejects with RATE_LIMITED if the quota of changes for this window is used up. */
-  async admitChange({ caller, tenantId, isRoutine }: ChangeAttempt): Promise<void> {
+  async admitChange({ caller, tenantId, isRoutine, mayUseReserve }: ChangeAttempt): Promise<void> {
     if (tenantId !== "") {
-      await this.#requireQuota(
-        "changesPerTenantMax",
-        counterOf(this.#slotOf(caller, tenantId), isRoutine),
-      );
+      const tenantKey = counterOf(this.#slotOf(caller, tenantId), isRoutine);
+      await this.#requireQuota("changesPerTenantMax", tenantKey, mayUseReserve);
     }
-    await this.#requireQuota("changesPerCallerMax", counterOf(this.#keyOf(caller), isRoutine));
+    const callerKey = counterOf(this.#keyOf(caller), isRoutine);
+    await this.#requireQuota("changesPerCallerMax", callerKey, mayUseReserve);
   }
 
   /** Counts a change that was made. */
@@ -205,9 +209,11 @@ export class RateLimits {
   }
 
   /** Rejects if the limit has been reached, without counting the call. */
-  async #requireQuota(name: RateName, key: string | number): Promise<void> {
+  async #requireQuota(name: RateName, key: string | number, mayUseReserve = false): Promise<void> {
     const used = await this.#limiters[name]?.get(key);
-    if (used && used.remainingPoints <= 0) this.#refuse(name, used);
+    const { points = 0, duration = 0 } = this.#limiters[name] ?? {};
+    const reserve = mayUseReserve ? Math.max(points / 2, RESERVE_PER_SECOND_MIN * duration) : 0;
+    if (used && used.consumedPoints >= points + reserve) this.#refuse(name, used);
   }
 
   #refuse(name: RateName, { msBeforeNext }: RateLimiterRes): never {

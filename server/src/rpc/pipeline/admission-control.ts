@@ -1,7 +1,13 @@
-import { type CreateSessionRequest, SessionServiceService } from "@coatcheck/proto";
+import {
+  type CreateSessionRequest,
+  RevocationServiceService,
+  SessionServiceService,
+  type UpdateSessionRequest,
+} from "@coatcheck/proto";
 
 import type { Caller } from "../../configuration/callers/caller.js";
 import type { ConnectionClaims } from "../../overload/limits/connection-claims.js";
+import { isLeaseWrite } from "../../overload/limits/lease-write.js";
 import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
 import { callWeight } from "../../overload/shedding/weights.js";
 import type { Authentication, IncomingCall } from "../auth/authentication.js";
@@ -79,8 +85,12 @@ export class AdmissionControl {
   /** Checks the load and returns the call's weight, which counts until `releaseCapacity`. */
   acquireCapacity(methodPath: string, request: unknown, callerKey: string): number {
     const weight = callWeight(methodPath, request);
-    if (isRoutine(methodPath, request)) this.#shedder.requireCapacity(methodPath, callerKey, true);
-    this.#shedder.enter(methodPath, callerKey, weight);
+    const isUpdate = methodPath === SessionServiceService.updateSession.path;
+    // A refresher's lease is as urgent as a cache's, which a Sync renews.
+    const isLease = isUpdate && isLeaseWrite(request as UpdateSessionRequest);
+    const path = isLease ? RevocationServiceService.syncRevocations.path : methodPath;
+    if (isRoutine(path, request)) this.#shedder.requireCapacity(path, callerKey, true);
+    this.#shedder.enter(path, callerKey, weight);
     return weight;
   }
 

@@ -1,6 +1,7 @@
 import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { isLeaseWrite } from "../../overload/limits/lease-write.js";
 import { floorMillis, millisToDuration, toWireRevision } from "../../session/codec/convert.js";
 import {
   encodePrivateData,
@@ -63,7 +64,7 @@ export async function updateSession(
   const sessionId = input.sessionId === "" ? input.ownedSessionId : input.sessionId;
   const request = { ...input, sessionId };
   const attempt = { caller: call.callerKey, tenantId: request.tenantId, isRoutine: true };
-  await context.rateLimits.admitChange(attempt);
+  await context.rateLimits.admitChange({ ...attempt, mayUseReserve: isLeaseWrite(request) });
   const response = await changeSession(context, request, call);
   await context.rateLimits.countChange(attempt);
   return response;

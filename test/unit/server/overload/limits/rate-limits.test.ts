@@ -4,7 +4,7 @@ import { callerKey, streamKey } from "#server/overload/limits/caller-key.js";
 import { PeerStreamLimit } from "#server/overload/limits/peer-stream-limit.js";
 import { RateLimits, type RateLimitSettings } from "#server/overload/limits/rate-limits.js";
 import { RpcError } from "#server/rpc/wire/status.js";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { heapBytes } from "../../../../kit/process/heap-bytes.js";
 import { SEED } from "../../../../kit/random/seed.js";
@@ -45,6 +45,21 @@ async function countAdmitted(calls: number, work: () => Promise<void>): Promise<
   const refusals = await Promise.all(Array.from({ length: calls }, () => refusal(work())));
   return refusals.filter((error) => error === undefined).length;
 }
+
+it.each([
+  [3, 103],
+  [400, 600],
+])("a limit of %i changes a second admits %i with its reserve", async (limit, expected) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const limits = createRateLimits({ changesPerTenantMax: limit, rateWindowMs: 1_000 });
+  const change = { ...attempt, mayUseReserve: true };
+  for (let count = 1; count < expected; count += 1) await limits.countChange(change);
+
+  expect(await refusal(limits.admitChange(change))).toBeUndefined();
+  await limits.countChange(change);
+  expect(await refusal(limits.admitChange(change))).toMatchObject({ reason: "RATE_LIMITED" });
+});
 
 describe("session creations", () => {
   it.each([

@@ -5,7 +5,7 @@ import { Authentication } from "#server/rpc/auth/authentication.js";
 import { AdmissionControl } from "#server/rpc/pipeline/admission-control.js";
 import { UndecodableRequest } from "#server/rpc/validation/decode-errors.js";
 import { toRpcError } from "#server/rpc/wire/status.js";
-import { SessionServiceService } from "@coatcheck/proto";
+import { SessionServiceService, UpdateSessionRequest } from "@coatcheck/proto";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
@@ -69,6 +69,33 @@ describe("admission control", () => {
     ["5 (load)", ALLOWED, "shed"],
   ])("runs check %s before the later checks", (_, input, reason) => {
     expect(refusal(input)).toBe(reason);
+  });
+
+  it.each([
+    ["a renewal", true, { setPrivate: new Map([["a/heartbeat", "1"]]) }],
+    ["a release", true, { removePrivate: ["a/heartbeat"], invalidateCaches: true }],
+    ["a new lease", false, { setPrivate: new Map(Object.entries({ a: "1", "a/heartbeat": "1" })) }],
+    ["another private write", false, { setPrivate: new Map([["a", "1"]]) }],
+    ["a release with public data", false, { removePrivate: ["a/heartbeat"], remove: ["cart"] }],
+  ])("under overload, admits %s of a refresher: %s", (_, isAdmitted, fields) => {
+    const shedder = new LoadShedder(
+      { callsInFlightMax: 100, callsPerCallerMax: 1, eventLoopDelayMaxMs: 1, storeWaitMaxMs: 1 },
+      { delayMs: () => 10, storeWaitMs: () => 10 },
+    );
+    shedder.enter(SessionServiceService.revokeSession.path, "shop", 1);
+    const admission = new AdmissionControl({
+      connections: { claim: () => undefined },
+      authentication: new Authentication(() => new CallerDirectory([])),
+      shedder,
+    });
+    const request = { ...UpdateSessionRequest.decode(Buffer.alloc(0)), ...fields };
+
+    const acquire = expect(() =>
+      admission.acquireCapacity(SessionServiceService.updateSession.path, request, "shop"),
+    );
+
+    (isAdmitted ? acquire.not : acquire).toThrow("overloaded");
+    expect(shedder.inFlight).toBe(isAdmitted ? 2 : 1);
   });
 
   it("admits a call that passes every check", () => {
