@@ -4,12 +4,12 @@ import { wrongValue } from "../base/invalid-argument.js";
 import { systemRandomness } from "../base/random.js";
 import type { Session } from "../base/session.js";
 import { isPlainObject, stringMap } from "../options/option-validators.js";
-import type { TenantSessions } from "../session-client.js";
+import { findSuccessor, type Sessions } from "./successor.js";
 
 type Secrets = ReadonlyMap<string, string>;
 
 interface AttemptContext {
-  readonly sessions: Pick<TenantSessions, "get" | "getPrivate" | "update">;
+  readonly sessions: Sessions;
   readonly sessionId: string;
   readonly refresh: (secrets: Secrets, session: Session) => Promise<unknown>;
   readonly leaseMs: number;
@@ -27,6 +27,7 @@ interface Snapshot {
 }
 
 const POLL_MS = 100;
+const RENEWALS_PER_LEASE = 5;
 /** The time limit of each phase: getting the lease, holding it, and storing the result. */
 const PHASE_MAX_MS = 60_000;
 /** The failed writes after which the holder stores its result without a version check. */
@@ -42,7 +43,11 @@ const FINAL: ReadonlySet<FailureReason> = new Set([
  *
  * The lease is taken by compare-and-set. The heartbeat is a second attribute and needs no version
  * check, so unrelated updates cannot starve it and a former holder cannot overwrite the lease.
- * Neither holds a time: a waiter takes over once it has seen no heartbeat for the lease's duration.
+ * Neither holds a time: a waiter takes over once it has seen no heartbeat for the lease's duration,
+ * during which the authority accepted its own writes.
+ *
+ * If a login replaces the session, the attempt continues in the successor, which has a copy of the
+ * private attributes and therefore of the lease.
  */
 export class RefreshAttempt {
   readonly #context: AttemptContext;
@@ -50,26 +55,30 @@ export class RefreshAttempt {
   readonly #held: string;
   readonly #heartbeatKey: string;
   #renewal: Timer | undefined;
+  #sessionId: string;
+  /** The search for a successor that the heartbeats and the poll share. */
+  #search: Promise<string | undefined> | undefined;
 
   constructor(context: AttemptContext) {
     this.#context = context;
+    this.#sessionId = context.sessionId;
     this.#held = `held ${this.#id} ${context.leaseMs}`;
     this.#heartbeatKey = `${context.leaseKey}/heartbeat`;
   }
 
   /** Reads the version first, so that a write with that version proves the secrets unchanged. */
   async read(options: { readonly signal?: AbortSignal } = {}): Promise<Snapshot> {
-    const { sessions, sessionId, leaseKey } = this.#context;
-    const session = await sessions.get(sessionId, options);
+    const { sessions, leaseKey } = this.#context;
+    const session = await sessions.get(this.#sessionId, options);
     if (session.state !== "active") throw failure("session-not-live", "the session has ended");
-    const all = await sessions.getPrivate(sessionId, options);
+    const all = await sessions.getPrivate(session.sessionId, options);
     const [lease = "", heartbeat = ""] = [all.get(leaseKey), all.get(this.#heartbeatKey)];
     const secrets = [...all].filter(([key]) => key !== leaseKey && key !== this.#heartbeatKey);
     return { session, secrets: new Map(secrets), lease, heartbeat };
   }
 
   async run(first: Snapshot, isDue: (secrets: Secrets) => boolean): Promise<Secrets> {
-    const { sessions, sessionId, leaseKey, leaseMs, clock } = this.#context;
+    const { sessions, leaseKey, leaseMs, clock } = this.#context;
     let last: Snapshot | undefined;
     let silentMs = 0;
     const outcome = await this.#poll(async () => {
@@ -85,10 +94,22 @@ export class RefreshAttempt {
       silentMs = isSilent ? silentMs + POLL_MS : 0;
       // This attempt finds its own lease if a response was lost, and then writes it again.
       const isHeldByOther = state === "held" && now.lease !== this.#held;
-      if (isHeldByOther && silentMs < Number(holderMs)) return undefined;
+      const { sessionId, version: expectedVersion } = now.session;
+      if (isHeldByOther && silentMs < Number(holderMs)) {
+        const periodMs = Number(holderMs) / RENEWALS_PER_LEASE;
+        if (silentMs < 2 * periodMs || silentMs % periodMs >= POLL_MS) return undefined;
+        // Rewrites the overdue heartbeat unchanged. A refusal may have silenced the holder too.
+        const setPrivate = { [this.#heartbeatKey]: now.heartbeat };
+        await sessions
+          .update(sessionId, { setPrivate, expectedVersion })
+          .catch((error: unknown) => {
+            if (reasonOf(error) !== "version-conflict") last = undefined;
+          });
+        return undefined;
+      }
       const sentAtMs = clock.monotonicMs();
       const setPrivate = { [leaseKey]: this.#held, ...this.#heartbeat() };
-      await sessions.update(sessionId, { setPrivate, expectedVersion: now.session.version });
+      await sessions.update(sessionId, { setPrivate, expectedVersion });
       // After a pause, another process may have taken over.
       return clock.monotonicMs() - sentAtMs < leaseMs / 2 ? now : undefined;
     });
@@ -115,6 +136,7 @@ export class RefreshAttempt {
       return stored;
     } catch (thrown) {
       this.#renewal?.cancel();
+      if (reasonOf(thrown) === "session-not-live") throw thrown;
       // If the release fails too, the lease expires.
       await Promise.allSettled([this.#finish("failed", base, new Map())]);
       throw thrown;
@@ -123,35 +145,51 @@ export class RefreshAttempt {
 
   /** Stores the changes and releases the lease in one write. Returns the resulting secrets. */
   async #finish(state: "done" | "failed", base: Snapshot, changes: Secrets): Promise<Secrets> {
-    const { sessions, sessionId, leaseKey } = this.#context;
+    const { sessions, leaseKey } = this.#context;
     let writes = 0;
     return await this.#poll(async () => {
       const { session, secrets, lease } = await this.read();
       const isHolder = lease === this.#held;
       // Only the holder can write without a version check, so renewals would starve anyone else.
       if (!isHolder) this.#renewal?.cancel();
+      // A value that was stored during the refresh, as by a new login, is newer than the result.
+      const newest = [...changes].filter(([key]) => secrets.get(key) === base.secrets.get(key));
       // A former holder may have the only usable token, but must not overwrite a newer one.
-      const isNewest = [...changes.keys()].every((k) => secrets.get(k) === base.secrets.get(k));
-      if (!isHolder && (changes.size === 0 || !isNewest)) return secrets;
+      if (!isHolder && (newest.length === 0 || newest.length < changes.size)) return secrets;
       writes += 1;
-      await sessions.update(sessionId, {
-        setPrivate: new Map([...changes, [leaseKey, `${state} ${this.#id}`]]),
+      await sessions.update(session.sessionId, {
+        setPrivate: new Map([...newest, [leaseKey, `${state} ${this.#id}`]]),
         removePrivate: [this.#heartbeatKey],
         ...(!(isHolder && writes > CHECKED_WRITES_MAX) && { expectedVersion: session.version }),
         // Otherwise other caches would keep a version that fails every compare-and-set.
         invalidateCaches: true,
       });
-      return new Map([...secrets, ...changes]);
+      return new Map([...secrets, ...newest]);
     });
   }
 
   /** Sends heartbeats until `#renewal` is cancelled. No write waits for an earlier one. */
   #scheduleRenewal(): void {
-    const { sessions, sessionId, leaseMs, clock } = this.#context;
-    this.#renewal = clock.setTimer(leaseMs / 5, () => {
+    const { sessions, leaseMs, clock } = this.#context;
+    this.#renewal = clock.setTimer(leaseMs / RENEWALS_PER_LEASE, () => {
       this.#scheduleRenewal();
-      sessions.update(sessionId, { setPrivate: this.#heartbeat() }).catch(() => undefined);
+      const sessionId = this.#sessionId;
+      sessions
+        .update(sessionId, { setPrivate: this.#heartbeat() })
+        .catch((error: unknown) => this.#moveOn(sessionId, error))
+        .catch(() => undefined);
     });
+  }
+
+  /** Moves to the successor if `error` is due to a login that has replaced the session, or throws. */
+  async #moveOn(sessionId: string, error: unknown): Promise<undefined> {
+    const { sessions } = this.#context;
+    if (reasonOf(error) !== "session-not-live") throw error;
+    if (sessionId !== this.#sessionId) return;
+    this.#search ??= findSuccessor(sessions, sessionId).finally(() => (this.#search = undefined));
+    const successorId = await this.#search;
+    if (successorId === undefined) throw error;
+    this.#sessionId = successorId;
   }
 
   #heartbeat(): Record<string, string> {
@@ -165,7 +203,8 @@ export class RefreshAttempt {
     for (;;) {
       let delayMs = POLL_MS;
       try {
-        const result = await step();
+        const sessionId = this.#sessionId;
+        const result = await step().catch((error: unknown) => this.#moveOn(sessionId, error));
         if (result !== undefined) return result;
       } catch (thrown) {
         const isTransient = thrown instanceof SessionAuthorityError && !FINAL.has(thrown.reason);
@@ -200,6 +239,10 @@ export async function within<Result>(
     if (signal?.aborted === true) onAbort();
     else signal?.addEventListener("abort", onAbort);
   });
+}
+
+function reasonOf(error: unknown): FailureReason | undefined {
+  return error instanceof SessionAuthorityError ? error.reason : undefined;
 }
 
 function timeout(waitMs: number): SessionAuthorityError {

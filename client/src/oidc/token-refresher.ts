@@ -56,11 +56,13 @@ const CALL: Schema<RefreshCallOptions> = { isDue: callback(), waitMs: integer(1,
 
 /**
  * Creates a function that lets one process refresh a session's upstream tokens while the others
- * wait for its result. The client needs the roles `issuer` and `private-reader`. Throws an
+ * wait for its result. The client needs the roles `issuer` and `private-reader`. If `sessions` has
+ * no `list`, a refresh cannot continue after a login has replaced its session. Throws an
  * `InvalidArgumentError` for a missing or invalid option.
  */
 export function tokenRefresher(
-  sessions: Pick<TenantSessions, "get" | "getPrivate" | "update">,
+  sessions: Pick<TenantSessions, "get" | "getPrivate" | "update"> &
+    Partial<Pick<TenantSessions, "list">>,
   given: TokenRefresherOptions,
 ): TokenRefresher {
   const client = withMethods("a client from createSessionClient()", ["getPrivate"]);

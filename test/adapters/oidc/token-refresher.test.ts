@@ -75,7 +75,7 @@ async function start(policy = POLICY) {
     const refresh = vi.fn(options.refresh ?? (() => Promise.resolve(NEW)));
     const clock = new FastClock();
     const fresh = tokenRefresher(
-      { get, update, getPrivate: client.getPrivate.bind(client) },
+      { get, update, getPrivate: client.getPrivate.bind(client), list: client.list.bind(client) },
       { isDue, clock, ...options, refresh },
     );
     return {
@@ -436,6 +436,18 @@ describe("the session", () => {
 
     errors.push(errorOf(instance({ isDue: () => false }).tokens()));
     expect(await Promise.all(errors)).toMatchObject(Array(3).fill({ reason: "session-not-live" }));
+  });
+
+  it("may be replaced by a login that never creates its session", async () => {
+    const { holding, sessions, id } = await start();
+    const holder = await holding();
+    const other = await sessions.create({ subject: "ada", privateAttributes: OLD });
+
+    await sessions.revoke({ sessionId: id }, { reason: "replaced" });
+    holder.respond(NEW);
+
+    expect(await errorOf(holder.result)).toMatchObject({ reason: "session-not-live" });
+    expect(Object.fromEntries(await sessions.getPrivate(other.session.sessionId))).toEqual(OLD);
   });
 
   it.for(["periodic", "privilege-change"] as const)("may have a %s rotation", async (trigger) => {
