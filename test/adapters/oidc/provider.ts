@@ -65,8 +65,6 @@ export async function startProvider(
     jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "test" }] },
     cookies: { keys: ["a cookie key for tests"] },
     features: { backchannelLogout: { enabled: true } },
-    pkce: { required: () => false },
-    issueRefreshToken: () => true,
     findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub }) }),
     ttl: {
       AccessToken: 600,

@@ -28,12 +28,18 @@ async function start(beforeRedemption: (nth: number) => Promise<unknown>) {
   );
   provider.oidc.on("refresh_token.consumed", () => (counts.redemptions += 1));
   const { config } = provider;
+  const pkceCodeVerifier = openid.randomPKCECodeVerifier();
   const login = openid.buildAuthorizationUrl(config, {
     redirect_uri: `${callback.url}/`,
-    scope: "openid",
+    scope: "openid offline_access",
+    prompt: "consent",
+    code_challenge: await openid.calculatePKCECodeChallenge(pkceCodeVerifier),
+    code_challenge_method: "S256",
   });
   const page = await new Browser().logIn(login.href, "ada");
-  const { refresh_token = "" } = await openid.authorizationCodeGrant(config, new URL(page.url));
+  const { refresh_token = "" } = await openid.authorizationCodeGrant(config, new URL(page.url), {
+    pkceCodeVerifier,
+  });
 
   const redis = await deployment.startRedis();
   const policies = { default: { maxPrivateAttributeBytes: 1_024 } };
