@@ -7,6 +7,8 @@ import { isPlainObject, stringMap } from "../options/option-validators.js";
 import { findSuccessor, type Sessions } from "./successor.js";
 
 type Secrets = ReadonlyMap<string, string>;
+/** The secrets after a refresh, unless a login has brought its own tokens and dropped the lease. */
+type Stored = Secrets | "new login";
 
 interface AttemptContext {
   readonly sessions: Sessions;
@@ -46,8 +48,8 @@ const FINAL: ReadonlySet<FailureReason> = new Set([
  * Neither holds a time: a waiter takes over once it has seen no heartbeat for the lease's duration,
  * during which the authority accepted its own writes.
  *
- * If a login replaces the session, the attempt continues in the successor, which has a copy of the
- * private attributes and therefore of the lease.
+ * If a login replaces the session, the attempt continues in the successor. That has a copy of the
+ * private attributes, and therefore of the lease, unless the login brought new ones.
  */
 export class RefreshAttempt {
   readonly #context: AttemptContext;
@@ -116,14 +118,12 @@ export class RefreshAttempt {
     if (outcome instanceof Error) throw outcome;
     if (!("lease" in outcome)) return outcome;
     this.#scheduleRenewal();
-    try {
-      return await within(this.#redeem(outcome), { clock, waitMs: PHASE_MAX_MS });
-    } finally {
-      this.#renewal?.cancel();
-    }
+    const redeemed = within(this.#redeem(outcome), { clock, waitMs: PHASE_MAX_MS });
+    const stored = await redeemed.finally(() => this.#renewal?.cancel());
+    return stored === "new login" ? await this.run(first, isDue) : stored;
   }
 
-  async #redeem(base: Snapshot): Promise<Secrets> {
+  async #redeem(base: Snapshot): Promise<Stored> {
     const { refresh } = this.#context;
     try {
       const result = await refresh(new Map(base.secrets), base.session);
@@ -144,11 +144,12 @@ export class RefreshAttempt {
   }
 
   /** Stores the changes and releases the lease in one write. Returns the resulting secrets. */
-  async #finish(state: "done" | "failed", base: Snapshot, changes: Secrets): Promise<Secrets> {
+  async #finish(state: "done" | "failed", base: Snapshot, changes: Secrets): Promise<Stored> {
     const { sessions, leaseKey } = this.#context;
     let writes = 0;
     return await this.#poll(async () => {
       const { session, secrets, lease } = await this.read();
+      if (lease === "" && session.sessionId !== base.session.sessionId) return "new login";
       const isHolder = lease === this.#held;
       // Only the holder can write without a version check, so renewals would starve anyone else.
       if (!isHolder) this.#renewal?.cancel();

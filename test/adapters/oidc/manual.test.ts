@@ -246,6 +246,17 @@ describe("a refresh in flight", () => {
 
     expect(await response).toMatchObject(ORDERS);
     expect(await secrets()).toMatchObject({ access_token, refresh_token, expires_at });
-    expect((await secrets())["coatcheck/refresh"]).toMatch(/^done /);
+  });
+
+  it("refreshes the tokens of a new login if those are due", async () => {
+    const { logIn, expire, secrets, respond, response, refreshTokenGrant } = await refreshing();
+    await logIn();
+    await expire();
+    const { refresh_token } = await secrets();
+
+    respond();
+
+    expect(await response).toMatchObject(ORDERS);
+    expect(refreshTokenGrant).toHaveBeenLastCalledWith(expect.anything(), refresh_token);
   });
 });

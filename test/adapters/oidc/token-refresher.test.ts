@@ -438,6 +438,17 @@ describe("the session", () => {
     expect(await Promise.all(errors)).toMatchObject(Array(3).fill({ reason: "session-not-live" }));
   });
 
+  it("keeps a value that was stored during the refresh", async () => {
+    const { holding, sessions, id, stored } = await start();
+    const holder = await holding();
+
+    await sessions.update(id, { setPrivate: { access_token: "of a step-up" } });
+    holder.respond(NEW);
+
+    const expected = { ...NEW, access_token: "of a step-up" };
+    expect([await holder.result, await stored()]).toEqual([expected, expected]);
+  });
+
   it("may be replaced by a login that never creates its session", async () => {
     const { holding, sessions, id } = await start();
     const holder = await holding();
