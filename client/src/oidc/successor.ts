@@ -1,5 +1,5 @@
 import { sleep, systemClock } from "../base/clock.js";
-import type { SessionPage } from "../mutations/mutation-results.js";
+import type { Session } from "../base/session.js";
 import type { TenantSessions } from "../session-client.js";
 
 /** The methods that a refresher uses. Without `list`, it cannot find a replaced session's successor. */
@@ -16,23 +16,33 @@ export async function findSuccessor(
   sessions: Sessions,
   sessionId: string,
 ): Promise<string | undefined> {
-  const { subject, ended } = await sessions.get(sessionId);
-  if (ended?.reason !== "replaced" || subject === "" || !sessions.list) return undefined;
+  const old = await sessions.get(sessionId);
+  if (old.ended?.reason !== "replaced" || old.subject === "" || !sessions.list) return undefined;
   for (const pauseMs of PAUSES_MS) {
     // The login's network calls take real time, even under a test's clock.
     await sleep(systemClock, pauseMs, "keeps-alive");
-    let pageToken: string | undefined = "";
-    for (let page = 0; page < PAGES_MAX && pageToken !== undefined; page += 1) {
-      const listed: SessionPage = await sessions.list(subject, { pageSize: 100, pageToken });
-      for (const live of listed.sessions) {
-        let link = live;
-        for (let logins = 0; logins < LOGINS_MAX; logins += 1) {
-          if (link.replacesSessionId === sessionId) return live.sessionId;
-          if (link.replacesSessionId === "" || link.createdAtMs < (ended.atMs ?? 0)) break;
-          link = await sessions.get(link.replacesSessionId);
-        }
-      }
-      pageToken = listed.nextPageToken;
+    let pageToken = "";
+    for (let page = 0; page < PAGES_MAX && (page === 0 || pageToken !== ""); page += 1) {
+      const listed = await sessions.list(old.subject, { pageSize: 100, pageToken });
+      const found = await descendantAmong(listed.sessions, old, sessions);
+      if (found !== undefined) return found;
+      pageToken = listed.nextPageToken ?? "";
+    }
+  }
+  return undefined;
+}
+
+async function descendantAmong(
+  live: readonly Session[],
+  old: Session,
+  sessions: Sessions,
+): Promise<string | undefined> {
+  for (const candidate of live) {
+    let link = candidate;
+    for (let logins = 0; logins < LOGINS_MAX && link.replacesSessionId !== ""; logins += 1) {
+      if (link.replacesSessionId === old.sessionId) return candidate.sessionId;
+      if (link.createdAtMs < (old.ended?.atMs ?? 0)) break;
+      link = await sessions.get(link.replacesSessionId);
     }
   }
   return undefined;

@@ -84,7 +84,9 @@ async function start(login: string, rules: Configuration = {}) {
     passport: new passport.Passport(),
   };
   const load = createRequire(import.meta.url);
-  const require = (name: string): unknown => modules[name] ?? load(name);
+  function require(name: string): unknown {
+    return modules[name] ?? load(name);
+  }
   if (login === EXPRESS) app.use(forExpress.coatcheck(sessions));
   for (const source of [login, block("// refresh.ts"), block("// logout.ts")]) {
     const code = source
@@ -103,10 +105,12 @@ async function start(login: string, rules: Configuration = {}) {
   }
   app.get("/", (req, res) => res.json(req.user ?? {}));
   const browser = new Browser();
-  const logIn = () => browser.logIn(`${url}/login`, "ada");
+  const logIn = browser.logIn.bind(browser, `${url}/login`, "ada");
   expect(await logIn()).toMatchObject({ status: 200, url: `${url}/` });
 
-  const live = async () => (await sessions.list("ada")).sessions;
+  async function live(): Promise<readonly client.Session[]> {
+    return (await sessions.list("ada")).sessions;
+  }
   async function current(): Promise<client.Session> {
     return (await live())[0] ?? expect.fail("The user has no session");
   }

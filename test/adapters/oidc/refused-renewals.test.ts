@@ -105,9 +105,11 @@ describe("while Redis is full", () => {
     });
     const holder = await hold(deployment.sdk(authority));
     const admin = new Redis(redis.url);
-    deployment.defer(() => admin.disconnect());
+    deployment.defer(admin.disconnect.bind(admin, false));
     await admin.config("SET", "maxmemory", 1);
-    const free = () => admin.config("SET", "maxmemory", 0);
+    async function free(): Promise<void> {
+      await admin.config("SET", "maxmemory", 0);
+    }
     return { ...holder, free, waiter: deployment.sdk(authority) };
   }
 
@@ -128,7 +130,7 @@ describe("while Redis is full", () => {
     const { id, step, respond, result, free, waiter } = await start();
     respond();
 
-    const waited = await wait(waiter, id, async (ms) => (ms === 1_900 ? free() : step()));
+    const waited = await wait(waiter, id, (ms) => (ms === 1_900 ? free() : step()));
 
     expect(waited).toEqual({ tokens: NEW, redemptions: 0 });
     expect(Object.fromEntries(await result)).toEqual(NEW);
@@ -137,7 +139,9 @@ describe("while Redis is full", () => {
   it("a dead holder is taken over afterwards", async () => {
     const { id, free, waiter } = await start();
 
-    const result = await wait(waiter, id, async (ms) => ms === 1_500 && (await free()));
+    const result = await wait(waiter, id, async (ms) => {
+      if (ms === 1_500) await free();
+    });
 
     expect(result).toEqual({ tokens: { refresh_token: "taken over" }, redemptions: 1 });
   });
