@@ -25,7 +25,7 @@ const SLOW = [
   ...within("store/redis/", "settling replication find-sessions ageing outage legacy-audit clock"),
   ...within(
     "store/redis/",
-    "backup migration expiry-feed metrics analytics sparing memory-pressure small-redis",
+    "backup migration expiry-feed metrics analytics sparing memory-pressure small-redis late-writes",
   ),
   ...within("store/redis/votes/", "failover voter"),
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
@@ -34,6 +34,7 @@ const SLOW = [
   ...within("api/rpc/", "connection-failure connection-age analytics"),
   ...within("api/", "cli/ console/ sdk/commonjs sdk/sdk-context edge/configuration edge/health"),
   ...within("adapters/", "web/tabs oidc/refresh-processes oidc/provider-logout rpc/recipes"),
+  ...within("adapters/oidc/", "manual refused-renewals"),
   ...within("unit/", "bench/report client/unexpected-input"),
   ...within("unit/server/", "overload/limits/rate-limits rpc/validation/rules-of"),
   ...within("unit/server/configuration/", "yaml-input live-file"),

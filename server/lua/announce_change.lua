@@ -15,7 +15,7 @@
 --   "REUSED"     the request id was used for something else
 
 -- luacheck: read globals head now text prefix index_key head_number require_head require_same_run
--- luacheck: read globals append_changed_subject audit recall remember record_order
+-- luacheck: read globals append_changed_subject audit recall remember record_order has_room ROOM_FOR_SESSIONS
 -- luacheck: globals head_changes
 
 -- @include lib/base.lua
@@ -25,6 +25,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/trail.lua
 -- @include lib/log.lua
 -- @include lib/audit.lua
+-- @include lib/room.lua
 -- @include lib/changed.lua
 -- @include lib/request.lua
 -- @include lib/change_order.lua
@@ -33,23 +34,26 @@ local command = cjson.decode(ARGV[3])
 local TRACKED_SESSIONS_MAX = 100
 
 -- True if a later session may have copied old values from one that the first attempt found.
-local function may_have_copies(ids)
-  for _, id in ipairs(ids) do
-    local ended = redis.call('HMGET', prefix .. 's:' .. id, 'end_reason', 'end_entity')
-    -- A recovery, which the system initiates, keeps the creation time.
-    if ended[1] == 'replaced' and ended[2] ~= 'system' then
+local function may_have_copies(found)
+  for _, id in ipairs(found) do
+    if redis.call('HGET', prefix .. 's:' .. id, 'end_reason') == 'replaced' then
       return true
     end
   end
-  return #ids == TRACKED_SESSIONS_MAX
+  return #found == TRACKED_SESSIONS_MAX
 end
 
 require_head({})
 require_same_run()
+local ids = redis.call('ZRANGE', index_key(command.subject), 0, TRACKED_SESSIONS_MAX - 1)
+-- As in revoke_scope.lua, a subject without sessions must not use the memory of revocations.
+local is_recorded = #ids > 0 or has_room(ROOM_FOR_SESSIONS)
 local completed = command.completed
 if completed then
-  record_order(command.subject, completed)
-  remember('subject', { 'completed', completed.revision, text(completed.updatedCount) })
+  if is_recorded then
+    record_order(command.subject, completed)
+    remember('subject', { 'completed', completed.revision, text(completed.updatedCount) })
+  end
   return { 'COMPLETED', completed.revision, head.lmax, text(completed.updatedCount) }
 end
 local known = recall('subject')
@@ -66,6 +70,7 @@ if known then
 end
 local order = math.max(now, (head_number('change_order') or 0) + 1)
 head_changes.change_order = order
-local ids = redis.call('ZRANGE', index_key(command.subject), 0, TRACKED_SESSIONS_MAX - 1)
-remember('subject', { text(order), text(now), unpack(ids) })
+if is_recorded then
+  remember('subject', { text(order), text(now), unpack(ids) })
+end
 return { 'ANNOUNCED', revision, head.lmax, text(order), text(now), 'new' }

@@ -16,8 +16,12 @@ const ATTEMPTS_MAX = 8;
 
 type Values = ReadonlyMap<string, string>;
 
-/** What is needed to read the session again. */
+const NO_VALUES: Values = new Map();
+const NO_KEYS: ReadonlySet<string> = new Set();
+
+/** The session to write, and what is needed to read it again. */
 interface Source {
+  readonly session: Session;
   readonly sessions: TenantSessions;
   readonly options: SubjectOption;
 }
@@ -27,17 +31,20 @@ interface Source {
  * session since, each key that has changed keeps its stored value in all writes of that data.
  */
 export class Baseline {
-  sessionId: string;
-  #version: number;
+  #sessionId = "";
+  #version = 0;
   /** The stored data at that version, with the changes that were written since. */
-  #values: Values;
+  #values = NO_VALUES;
   /** The keys that must not be written. */
-  #kept: ReadonlySet<string> | undefined;
+  #kept = NO_KEYS;
 
-  constructor({ sessionId, version }: Pick<Session, "sessionId" | "version">, values: Values) {
-    this.sessionId = sessionId;
+  /** Declares that the application has this data of a session. */
+  start({ sessionId, version }: Pick<Session, "sessionId" | "version">, values: Values): this {
+    this.#sessionId = sessionId;
     this.#version = version;
     this.#values = values;
+    this.#kept = NO_KEYS;
+    return this;
   }
 
   /** Writes the changes that are allowed. `write` must pass `baseVersion` on to the authority. */
@@ -66,28 +73,30 @@ export class Baseline {
     await this.#retry(source, async (kept) => {
       const merged = new Map([...values].filter(([key]) => !kept.has(key)));
       for (const [key, text] of this.#values) if (kept.has(key)) merged.set(key, text);
-      this.sessionId = (await create(merged, this.#version)).sessionId;
       // The response to a retry can show a later version.
-      [this.#version, this.#values] = [1, merged];
+      const { sessionId } = await create(merged, this.#version);
+      this.start({ sessionId, version: 1 }, merged).#kept = kept;
     });
   }
 
   async #retry<Result>(
-    source: Source,
+    { session, sessions, options }: Source,
     write: (kept: ReadonlySet<string>) => Promise<Result>,
   ): Promise<Result> {
+    // A handler may have started the session itself, through `req.coatcheck`.
+    if (session.sessionId !== this.#sessionId) this.start(session, textsOf(session, options));
     for (let attempt = 1; ; attempt += 1) {
       try {
-        return await write(this.#kept ?? new Set());
+        return await write(this.#kept);
       } catch (cause) {
         if (!(cause instanceof SessionAuthorityError && cause.metadata.has("base_version")))
           throw cause;
         if (attempt === ATTEMPTS_MAX) throw new SessionRefusal("unavailable", { cause });
       }
-      const latest = await orUnavailable(source.sessions.get(this.sessionId));
-      const values = textsOf(latest, source.options);
+      const latest = await orUnavailable(sessions.get(session.sessionId));
+      const values = textsOf(latest, options);
       const { set, remove } = difference(this.#values, values);
-      this.#kept = new Set([...(this.#kept ?? []), ...set.keys(), ...remove]);
+      this.#kept = new Set([...this.#kept, ...set.keys(), ...remove]);
       [this.#version, this.#values] = [latest.version, values];
     }
   }

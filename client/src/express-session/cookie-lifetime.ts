@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from "../base/clock.js";
+import type { Baseline } from "./baseline.js";
 
 export function msUntil(expires: Date, clock: Clock): number {
   return expires.getTime() - clock.wallMs();
@@ -19,11 +20,21 @@ export class CookieLifetime {
   /** The expiry, under the name that it has in express-session. */
   _expires: Date | null = null;
   readonly #clock: Clock;
+  #baseline: Baseline | undefined;
 
   constructor(clock: Clock, attributes: object, maxAge: number | null) {
     this.#clock = clock;
     Object.assign(this, attributes);
     this.maxAge = maxAge;
+  }
+
+  /** Records the origin of a session's data in its cookie, which every shallow copy shares. */
+  static link(cookie: CookieLifetime, baseline: Baseline): void {
+    cookie.#baseline = baseline;
+  }
+
+  static baselineOf(cookie: unknown): Baseline | undefined {
+    return cookie instanceof CookieLifetime && #baseline in cookie ? cookie.#baseline : undefined;
   }
 
   get expires(): Date | null {

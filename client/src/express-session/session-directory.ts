@@ -10,7 +10,6 @@ import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
 import type { SessionOptions, SessionStoreOptions } from "./options.js";
 import {
-  type Changes,
   decodeSettings,
   difference,
   encodeValues,
@@ -19,7 +18,6 @@ import {
   textsOf,
   valuesOf,
 } from "./session-data.js";
-import { SessionObject } from "./session-object.js";
 import { SubjectCheck } from "./subject-check.js";
 
 const RECENT_MAX = 10_000;
@@ -79,7 +77,10 @@ export class SessionDirectory {
     const cookie = new CookieLifetime(this.#clock, { path: "/", httpOnly: true }, maxAge).toJSON();
     const result = { ...values, cookie };
     this.#returnedValues.set(result, encodeValues(values));
-    this.#baselines.set(cookie, new Baseline(session, textsOf(session, this.options ?? {})));
+    this.#baselines.set(
+      cookie,
+      new Baseline().start(session, textsOf(session, this.options ?? {})),
+    );
     return result;
   }
 
@@ -105,8 +106,16 @@ export class SessionDirectory {
       await this.destroy(sessions, id);
       return;
     }
-    for (const each of live)
-      await this.#update(sessions, each, { values, changes: difference(before, after) });
+    const cookie = Object(values["cookie"]) as object;
+    const origin = CookieLifetime.baselineOf(cookie) ?? this.#baselines.get(cookie);
+    for (const each of live) {
+      const baseline = (each === session ? origin : undefined) ?? new Baseline();
+      await baseline.update(
+        difference(before, after),
+        { session: each, sessions, options },
+        (changes) => sessions.update(each.sessionId, { ...changes, invalidateCaches: true }),
+      );
+    }
     if (record === undefined) return;
     // Instances that still run express-session must see the removal of a credential too.
     if (oldStore?.set === undefined) throw new StoreError("Cannot set: oldStore has no set method");
@@ -134,23 +143,6 @@ export class SessionDirectory {
       return;
     }
     throw new StoreError(`Cannot be sure of the logout: ${LOOKUP_FAILED}`);
-  }
-
-  async #update(
-    sessions: TenantSessions,
-    session: Session,
-    { values, changes }: { readonly values: SessionValues; readonly changes: Changes },
-  ): Promise<void> {
-    const options = this.options ?? {};
-    const known =
-      SessionObject.baselineOf(values) ?? this.#baselines.get(Object(values["cookie"]) as object);
-    const baseline =
-      known?.sessionId === session.sessionId
-        ? known
-        : new Baseline(session, textsOf(session, options));
-    await baseline.update(changes, { sessions, options }, (allowed) =>
-      sessions.update(session.sessionId, { ...allowed, invalidateCaches: true }),
-    );
   }
 
   /** With `also`, expired sessions count as live, because a policy may allow their recovery. */

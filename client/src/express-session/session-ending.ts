@@ -15,8 +15,6 @@ type Loss = "replaced" | "revoked" | "other";
 export class SessionEnding {
   /** The user's session that this request has tried to end. */
   previous: Session | undefined;
-  /** The token of `previous`, if this request has replaced that session and not logged out since. */
-  replacedToken: string | undefined;
   /** The latest state of the session that this request has replaced. */
   latest: Session | undefined;
   /** Set if `previous` had already ended. Its data must then not log anybody in. */
@@ -30,6 +28,8 @@ export class SessionEnding {
   readonly #oldSessions: OldSessions;
   /** The request's token, if it failed the binding check. It can still end its session. */
   #mismatchedToken: string | undefined;
+  /** The token of `previous`, if this request has replaced that session and not logged out since. */
+  #replacedToken: string | undefined;
 
   constructor(state: VisitState<Request>, old: OldSessions) {
     this.#state = state;
@@ -56,7 +56,7 @@ export class SessionEnding {
     const wasHidden = isLogout && (await this.endHidden());
     if (session !== undefined) await this.#endLoaded(session, reason);
     else if (hadLogin) this.loss ??= "other";
-    if (isLogout) this.replacedToken = undefined;
+    if (isLogout) this.#replacedToken = undefined;
     const successor = isLogout ? await this.findSuccessor(this.previous?.subject) : undefined;
     if (successor !== undefined) await orUnavailable(sessions.revoke(successor, cause));
     if (token !== undefined || wasHidden || successor !== undefined) state.forget();
@@ -65,6 +65,14 @@ export class SessionEnding {
       this.#oldSessions.idOf(session),
       endsOldCookie ? state.readOldCookie() : undefined,
     );
+  }
+
+  /** Returns the session of `subject` that this request has replaced, if there is one. */
+  predecessorOf(
+    subject: string,
+  ): { readonly session: Session; readonly token: string } | undefined {
+    const [session, token] = [this.previous, this.#replacedToken];
+    return session?.subject === subject && token !== undefined ? { session, token } : undefined;
   }
 
   /** Ends a moved session whose new cookie the browser has withheld. False if there is none. */
@@ -96,7 +104,7 @@ export class SessionEnding {
     const loss = await this.#revoke(session, token, reason);
     if (session.subject !== "") {
       this.previous = session;
-      this.replacedToken = loss === undefined ? token : undefined;
+      this.#replacedToken = loss === undefined ? token : undefined;
       this.loss ??= loss;
     } else if (reason === "replaced") this.anonymousLoss ??= loss;
     // If a concurrent request has replaced the session, the browser may have its cookie already.

@@ -1,7 +1,6 @@
 import { inspect } from "node:util";
 
 import { systemClock } from "../base/clock.js";
-import type { Baseline } from "./baseline.js";
 import { CookieLifetime } from "./cookie-lifetime.js";
 import { RequestValues, SharedValues } from "./request-values.js";
 import { type Draft, encodeValues, toDraft } from "./session-data.js";
@@ -31,7 +30,6 @@ export function callBack<Values extends unknown[]>(
 
 /** The operations behind a session's methods. */
 export interface Operations {
-  readonly baseline?: Baseline | undefined;
   save(session: SessionObject, done?: Done): void;
   reload(done?: Done): void;
   regenerate(done?: Done): void;
@@ -81,11 +79,6 @@ export class SessionObject {
     const cookie = #cookie in session ? session.#cookie : new CookieLifetime(systemClock, {}, null);
     if (assigned) cookie.maxAge = Number(assigned.originalMaxAge ?? Number.NaN);
     return cookie;
-  }
-
-  /** Returns the origin of a request's data, if `values` is its `req.session`. */
-  static baselineOf(values: object): Baseline | undefined {
-    return #operations in values ? values.#operations.baseline : undefined;
   }
 
   /** Makes `console.log` show values instead of getters. */

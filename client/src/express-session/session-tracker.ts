@@ -8,7 +8,7 @@ import { reachBySite } from "../web/cookie-reach.js";
 import { SessionRefusal } from "../web/refusal.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
-import type { Baseline } from "./baseline.js";
+import { Baseline } from "./baseline.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
@@ -69,16 +69,12 @@ export class SessionTracker implements Operations {
     if (!this.#savesUninitialized()) this.#uninitialized = SessionObject.draftOf(created);
   }
 
-  get baseline(): Baseline | undefined {
-    return this.#stored.baseline;
-  }
-
   save(session: SessionObject, done?: Done): void {
     this.#run(done, async () => {
       if (session.id !== this.#id) {
         throw new Error("Cannot save a session that has been destroyed or regenerated");
       }
-      await this.#write(SessionObject.draftOf(session));
+      await this.#write(SessionObject.draftOf(session), CookieLifetime.baselineOf(session.cookie));
       this.#uninitialized = undefined;
     });
   }
@@ -86,7 +82,10 @@ export class SessionTracker implements Operations {
   reload(done?: Done): void {
     this.#run(done, async () => {
       if (!this.#stored.exists) throw new Error("failed to load session");
-      this.#load(await this.#stored.read());
+      const latest = await this.#stored.read();
+      // The handler may still save the previous object, which keeps its baseline.
+      this.#stored.baseline = new Baseline();
+      this.#load(latest);
     });
   }
 
@@ -198,11 +197,11 @@ export class SessionTracker implements Operations {
     }
   }
 
-  async #write(draft: Draft): Promise<void> {
+  async #write(draft: Draft, baseline?: Baseline): Promise<void> {
     const isExpired = draft.maxAge === 0;
     // An expired cookie of a new session must not end a session that this request could not use.
     if (isExpired && this.#state.session === undefined) return;
-    await (isExpired ? this.#stored.end("user-logout") : this.#stored.save(draft));
+    await (isExpired ? this.#stored.end("user-logout") : this.#stored.save(draft, baseline));
     const { session } = this.#state;
     if (session !== undefined) this.#recent.set(draft.id, session.sessionId);
   }
@@ -278,6 +277,7 @@ export class SessionTracker implements Operations {
     const { domain, secure, sameSite, partitioned } = options.cookie ?? {};
     const attributes = { path: "/", httpOnly: true, domain, secure, sameSite, partitioned };
     const cookie = new CookieLifetime(clock, attributes, maxAge);
+    CookieLifetime.link(cookie, this.#stored.baseline);
     this.#id = this.#request.sessionID = this.#state.label = id;
     return (this.#request.session = new SessionObject(this, { id, cookie }, values));
   }

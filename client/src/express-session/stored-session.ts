@@ -1,29 +1,18 @@
 import type { Request } from "express";
 
 import type { Session } from "../base/session.js";
-import type { Predecessor, UpdateOptions } from "../mutations/mutation-options.js";
+import type { Predecessor } from "../mutations/mutation-options.js";
 import type { UpdatedSession } from "../mutations/mutation-results.js";
 import { SessionRefusal } from "../web/refusal.js";
-import type { Authentication, SessionActions } from "../web/session-actions.js";
+import type { SessionActions } from "../web/session-actions.js";
 import { orUnavailable, type VisitState } from "../web/visit-state.js";
-import { authenticationOf, reportsAuthentication, wasReported } from "./authentication.js";
 import { Baseline } from "./baseline.js";
-import {
-  deadlineOf,
-  idleMsOf,
-  inherit,
-  inheritsPolicy,
-  limitsIn,
-  limitsOf,
-  type LoginLimits,
-  maxIdleMsOf,
-} from "./login-limits.js";
+import { deadlineOf, idleMsOf, limitsOf, maxIdleMsOf } from "./login-limits.js";
+import { authenticationOf, loginTerms, type LoginTerms, wasReported } from "./login-terms.js";
 import type { OldSessions } from "./old-store.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
 import {
-  type Changes,
   decodeSettings,
-  decodeValues,
   difference,
   type Draft,
   idleTimeoutOf,
@@ -40,15 +29,6 @@ import { type EndReason, SessionEnding } from "./session-ending.js";
 import type { LoadedRequest } from "./session-loader.js";
 import { lineageOf } from "./successor.js";
 
-/** What a new session is created with, and what it records of its login. */
-interface LoginTerms {
-  readonly details: LoginDetails;
-  readonly limits?: LoginLimits;
-  /** Set if the login is no new authentication. */
-  readonly authentication?: Authentication | undefined;
-  readonly isReported?: boolean;
-}
-
 /**
  * The session at the authority, for one request. It turns a draft of `req.session` into an update,
  * a login or a logout. Its asynchronous methods must not overlap.
@@ -56,8 +36,8 @@ interface LoginTerms {
 export class StoredSession {
   /** True once this request has written to the session. */
   hasChanged = false;
-  /** The origin of the data in `req.session`, if that is a user's. */
-  baseline: Baseline | undefined;
+  /** The origin of the data in `req.session`. */
+  baseline = new Baseline();
   readonly #state: VisitState<Request>;
   readonly #actions: SessionActions<Request>;
   readonly #options: SessionOptions;
@@ -89,9 +69,8 @@ export class StoredSession {
   /** Records what was read from the authority, so that only changes are written. */
   markSaved(draft: Draft, session: Session): void {
     this.#saved = draft;
-    if (session.subject === "") return;
-    this.#loaded = { subject: session.subject, values: draft.values };
-    this.baseline = new Baseline(session, draft.values);
+    this.baseline.start(session, draft.values);
+    if (session.subject !== "") this.#loaded = { subject: session.subject, values: draft.values };
   }
 
   /** True if the authority already has this draft. */
@@ -117,7 +96,7 @@ export class StoredSession {
    * Writes a draft. If that logs the user out, it only ends the session, because Passport goes on
    * to discard the remaining data. Saving again creates an anonymous session.
    */
-  async save(draft: Draft): Promise<void> {
+  async save(draft: Draft, baseline = this.baseline): Promise<void> {
     if (this.has(draft)) return;
     const { session } = this.#state;
     // A handler may have started the session itself, through `req.coatcheck`.
@@ -132,7 +111,7 @@ export class StoredSession {
     }
     if (saved?.id !== draft.id || subject !== previousSubject)
       await this.#start(draft, this.#subjectFor(subject ?? ""));
-    else if (!this.#isRedundant) await this.#update(draft, saved);
+    else if (!this.#isRedundant) await this.#update(draft, saved, baseline);
     this.#saved = draft;
     this.hasChanged = true;
   }
@@ -154,21 +133,27 @@ export class StoredSession {
     return subjectIfKnown(loaded.values, this.#options) === user ? loaded.subject : user;
   }
 
-  async #update(draft: Draft, saved: Draft): Promise<void> {
-    const { session } = this.#state;
+  async #update(draft: Draft, saved: Draft, baseline: Baseline): Promise<void> {
+    const { session, sessions } = this.#state;
     const changes = difference(saved.values, draft.values);
+    const write = (more?: { readonly idleTimeoutMs: number }): Promise<UpdatedSession> =>
+      session === undefined
+        ? this.#actions.updateWithResult(changes)
+        : baseline.update(changes, { session, sessions, options: this.#options }, (allowed) =>
+            this.#actions.updateWithResult({ ...allowed, ...more }),
+          );
     const isOnlyLifetime = changes.set.size + changes.remove.length === 0;
     if (this.#saved === undefined) changes.set.set("id", draft.id);
     const settings = decodeSettings(session?.attributes);
     if (session === undefined || settings === undefined || draft.maxAge === saved.maxAge) {
-      await this.#write(changes);
+      await write();
       return;
     }
     const maxIdleMs = maxIdleMsOf(session);
     const idleTimeoutMs = Math.min(idleTimeoutOf(draft.maxAge), maxIdleMs);
     changes.set.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge, maxIdleMs }));
     try {
-      const updated = await this.#write(changes, { idleTimeoutMs });
+      const updated = await write({ idleTimeoutMs });
       // An older SDK gives a session its first timeout as the ceiling, and records no login limits.
       const isFixed =
         updated.idleTimeoutMs === undefined ||
@@ -184,21 +169,6 @@ export class StoredSession {
         (await this.#ending.lossOf(this.#state.token)) === "replaced";
       if (!this.#isRedundant) throw error;
     }
-  }
-
-  #write(changes: Changes, more?: Pick<UpdateOptions, "idleTimeoutMs">): Promise<UpdatedSession> {
-    const { session, sessions } = this.#state;
-    const write = (allowed: Changes): Promise<UpdatedSession> =>
-      this.#actions.updateWithResult({ ...allowed, ...more });
-    if (session === undefined || session.subject === "") return write(changes);
-    return this.#baselineOf(session).update(changes, { sessions, options: this.#options }, write);
-  }
-
-  /** A handler may have started the session itself, through `req.coatcheck`. */
-  #baselineOf(session: Session): Baseline {
-    if (this.baseline?.sessionId !== session.sessionId)
-      this.baseline = new Baseline(session, textsOf(session, this.#options));
-    return this.baseline;
   }
 
   /**
@@ -242,7 +212,7 @@ export class StoredSession {
       subject !== "" &&
       session?.subject === "" &&
       saved !== undefined &&
-      !this.#predecessorOf(subject);
+      !this.#ending.predecessorOf(subject);
     const draft = saved === undefined || isBinding ? input : await this.#merge(input, saved);
     if (subject === "") {
       if (session !== undefined) await this.end("replaced");
@@ -253,7 +223,11 @@ export class StoredSession {
         await this.#actions.marker(subject);
       await this.#ending.endHidden();
       if (!isBinding) await this.end("replaced");
-      const terms = await this.#termsOf(draft, subject);
+      const terms = await loginTerms(draft, subject, {
+        state: this.#state,
+        options: this.#options,
+        ending: this.#ending,
+      });
       this.#login = terms.details;
       await this.#create(draft, subject, terms);
     }
@@ -282,46 +256,6 @@ export class StoredSession {
     for (const [key, text] of set) if (values.get(key) === known.get(key)) values.set(key, text);
     for (const key of remove) if (values.get(key) === known.get(key)) values.delete(key);
     return { ...draft, values };
-  }
-
-  /** Returns the session of `subject` that this request has replaced, if there is one. */
-  #predecessorOf(
-    subject: string,
-  ): { readonly session: Session; readonly token: string } | undefined {
-    const { previous: session, replacedToken: token } = this.#ending;
-    return session?.subject === subject && token !== undefined ? { session, token } : undefined;
-  }
-
-  async #termsOf(draft: Draft, subject: string): Promise<LoginTerms> {
-    const options = this.#options;
-    const given = await this.#detailsOf(draft);
-    const { previous } = this.#ending;
-    const isSameUser = previous?.subject === subject;
-    // A regenerated session must escape neither its login's limits nor a logout at the provider.
-    const details = isSameUser ? inherit(given, previous, options) : given;
-    const terms = { details, limits: limitsIn(details, options, this.#state.context.clock) };
-    if (!isSameUser || this.#isAuthentication(given, previous))
-      return { ...terms, isReported: reportsAuthentication(given) };
-    const isReported = wasReported(previous, options);
-    return { ...terms, authentication: authenticationOf(previous), isReported };
-  }
-
-  /** True if logging the user of `previous` in again counts as a new authentication. */
-  #isAuthentication(given: LoginDetails, previous: Session): boolean {
-    const isSuccessor = this.#predecessorOf(previous.subject) !== undefined;
-    // Only the marker that a replacement takes by itself is limited to one subject.
-    if (isSuccessor && this.#state.login?.onlyFor !== undefined) return false;
-    if (reportsAuthentication(given)) return true;
-    if (isSuccessor && wasReported(previous, this.#options)) return false;
-    return !inheritsPolicy(given, previous, this.#options);
-  }
-
-  async #detailsOf(draft: Draft): Promise<LoginDetails> {
-    const { login } = this.#options;
-    const input = await login?.(decodeValues(draft.values), this.#state.request.native);
-    const { policy, provider, ...rest } = input ?? {};
-    // An explicit `undefined` must not replace the configured value.
-    return { ...rest, ...(policy !== undefined && { policy }), ...(provider && { provider }) };
   }
 
   async #create(draft: Draft, subject: string, login: LoginTerms): Promise<void> {
@@ -354,14 +288,13 @@ export class StoredSession {
       return (await this.#actions.login(options, carried)).session;
     };
     const { values } = this.#withLateChanges(draft, subject);
-    const replaced = this.#predecessorOf(subject);
+    const replaced = this.#ending.predecessorOf(subject);
     if (replaced === undefined) {
-      const { sessionId } = await create(values);
-      this.baseline = new Baseline({ sessionId, version: 1 }, values);
+      this.baseline.start({ sessionId: (await create(values)).sessionId, version: 1 }, values);
       return;
     }
-    const source = { sessions: this.#state.sessions, options: this.#options };
-    await this.#baselineOf(replaced.session).succeed(values, source, (merged, baseVersion) =>
+    const source = { ...replaced, sessions: this.#state.sessions, options: this.#options };
+    await this.baseline.succeed(values, source, (merged, baseVersion) =>
       create(merged, { token: replaced.token, baseVersion }),
     );
   }

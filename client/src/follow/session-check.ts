@@ -69,8 +69,8 @@ export class SessionCheck {
     // Only the holder of a valid token gets the session data.
     if (listener?.isOutdated === true && !listener.isTokenRetired) {
       const withData = await this.#queries.fromAuthority(follower);
-      if (withData.validation.kind === "valid") return withData;
-      listener.isTokenRetired = withData.validation.kind === "invalid";
+      if (withData.validation.kind !== "invalid") return withData;
+      listener.isTokenRetired = true;
     }
     const result = await this.#queries.validateFollowed({ session, tokenFamily }, minRevision);
     if (!isFamilyUnknown(result.validation)) return { ...result, isByFamily: true };

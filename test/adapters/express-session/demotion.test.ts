@@ -128,6 +128,18 @@ const HANDLERS: Record<string, Handler> = {
     visit(request);
     await (request.sessionStore as unknown as SessionStore).set(request.sessionID, request.session);
   },
+  "passes a copy of req.session to the store": async (request, demote) => {
+    await demote();
+    const copy = { ...Object.fromEntries(Object.entries(request.session)), cart: "full" };
+    await (request.sessionStore as unknown as SessionStore).set(request.sessionID, copy);
+  },
+  "saves the object that it had before a reload": async (request, demote) => {
+    const { session } = request;
+    await demote();
+    await call(request, "reload");
+    session.cart = request.session.cart = "full";
+    await call({ session } as Request, "save");
+  },
   "writes back a copy of what the store returned": async (request, demote) => {
     const store = request.sessionStore as unknown as SessionStore;
     const values = await store.get(request.sessionID);

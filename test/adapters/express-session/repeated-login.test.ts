@@ -117,6 +117,45 @@ describe("the authentication of a user who is logged in again", () => {
     expect(session).toMatchObject({ aal: 0, amr: [] });
   });
 
+  it("stays unknown if login has returned an undefined time", async () => {
+    const { again } = await start({ authenticatedAtMs: undefined });
+
+    const session = await again("/profile", { authenticatedAtMs: undefined });
+
+    expect(session.authenticatedAtMs).toBeUndefined();
+  });
+
+  it("is renewed under an inherited policy only with a marker", async () => {
+    const { again, sensitive } = await start({ policy: "secrets" }, GUARDED);
+
+    await again("/profile");
+    expect(await sensitive()).toBe(403);
+    await again(LOGIN);
+    expect(await sensitive()).toBe(302);
+  });
+
+  it("may be older than the max_auth_age of the policy that has accepted it", async () => {
+    const { before, again, sensitive } = await start({ policy: "recent" }, GUARDED);
+
+    const { policy, authenticatedAtMs } = await again("/profile", { policy: "recent" });
+
+    expect([policy, authenticatedAtMs]).toEqual(["recent", before.authenticatedAtMs]);
+    expect(await sensitive()).toBe(403);
+  });
+
+  it("cannot enter a policy for which it is too old", async () => {
+    const { visitor, clock, sessions } = await openShop(
+      { ...GUARDED, login: (_, { path }) => (path === "/login" ? {} : { policy: "recent" }) },
+      ROUTES,
+    );
+    await visitor.logIn(7);
+    clock.shiftMs += HOUR_MS;
+
+    expect(await visitor.read("/profile")).toMatch(/^500 .*authenticated_at/);
+
+    expect((await sessions.list(7)).sessions).toEqual([]);
+  });
+
   it("does not survive a logout", async () => {
     const { again } = await start({ aal: 2 });
 
@@ -174,6 +213,16 @@ describe("the private attributes of a user who is logged in again", () => {
     const { secretsAfter } = await refreshed();
 
     expect(await secretsAfter("/profile", { ...FIRST, at: "1" })).toEqual({ ...NEWEST, at: "1" });
+  });
+
+  it("stay if login returns a refreshed value again after the next refresh", async () => {
+    const { secretsAfter, sessions, stored } = await refreshed();
+    await secretsAfter("/profile", { refresh_token: "r2" });
+    await sessions.update((await stored()).sessionId, { setPrivate: { refresh_token: "r3" } });
+
+    const secrets = await secretsAfter("/profile", { refresh_token: "r2" });
+
+    expect(secrets).toEqual({ ...NEWEST, refresh_token: "r3" });
   });
 
   it("are replaced by those of a new login", async () => {

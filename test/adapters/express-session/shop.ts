@@ -20,6 +20,7 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
     policies: {
       bound: { binding: { deviceId: "enforce" } },
       strong: { minAal: 2 },
+      recent: { maxAuthAgeMs: 300_000, idleTimeoutMs: 7_200_000 },
       secrets: { maxPrivateAttributeBytes: 1_024, idleTimeoutMs: 7_200_000 },
     },
   });

@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { formatToken, randomSecret } from "#server/session/token.js";
 import type { CreateOptions } from "@coatcheck/client";
@@ -121,6 +122,25 @@ describe("a creation with a predecessor (P-143)", () => {
     await expect(creation).rejects.toMatchObject(CONFLICT);
     expect((await sessions.get(id)).attributes.get("role")).toBe("guest");
     expect((await sessions.list("ada")).sessions).toEqual([]);
+  });
+
+  it("is changed if it follows each announcement of an updateSubject", async () => {
+    const { sessions, intercept, created } = await start();
+    let current = created;
+    intercept.before = async (method) => {
+      if (method !== "list" || current.session.attributes.get("role") !== "admin") return;
+      const { token, session } = current;
+      const { attributes, version: baseVersion } = await sessions.get(session.sessionId);
+      await sessions.revoke(current, REPLACED);
+      // A later creation time than the announcement's.
+      await sleep(3);
+      const predecessor = { token, baseVersion };
+      current = await sessions.create({ subject: "ada", attributes, predecessor });
+    };
+
+    await sessions.updateSubject("ada", DEMOTE);
+
+    expect((await sessions.get(current.session.sessionId)).attributes.get("role")).toBe("guest");
   });
 
   it("is changed by the retry of an updateSubject that missed its predecessor", async () => {

@@ -89,6 +89,16 @@ describe("updateSubject", () => {
     expect(await sessions.updateSubject(42, DEMOTE)).toMatchObject({ updatedCount: 0 });
   });
 
+  it("finishes although the subject logs in during every pass", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    intercept.before = async (method) => {
+      if (method === "announceChange") await sessions.create(ADMIN);
+    };
+
+    expect(await sessions.updateSubject("ada", DEMOTE)).toMatchObject({ updatedCount: 2 });
+  });
+
   it("invalidates its own cache at once, and other caches through changed events", async () => {
     const { sessions, other } = await start();
     const token = (await sessions.create(ADMIN)).token.reveal();
@@ -206,12 +216,15 @@ describe("updateSubject", () => {
   it("refuses a login that copies a session which was created during the call", async () => {
     const intercept: Intercept = {};
     const { sessions } = await start(intercept);
-    let [lists, loginMarker] = [0, ""];
-    intercept.before = async (method) => {
+    let [late, loginMarker]: [CreatedSession | undefined, string] = [undefined, ""];
+    intercept.after = async (method) => {
       if (method !== "list") return;
-      lists += 1;
-      if (lists === 1) await sleep(2).then(() => sessions.create(ADMIN));
-      if (lists === 2) loginMarker = await sessions.beginLogin();
+      if (late === undefined) late = await sessions.create(ADMIN);
+      else if (loginMarker === "") {
+        // The second pass has found the session, and has not changed it yet.
+        loginMarker = await sessions.beginLogin();
+        await sessions.revoke(late, { reason: "replaced" });
+      }
     };
 
     await sessions.updateSubject("ada", DEMOTE);

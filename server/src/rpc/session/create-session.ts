@@ -56,14 +56,14 @@ export async function createSession(
   refuseWhileStopped(context);
   const withPolicy = { ...request, policy: policyNameOf(request.policy) };
   const { tenantId, subject, retrySecret } = request;
-  const policy = effectivePolicy(context, withPolicy);
+  const inherited = request.predecessor && (await inheritance(context, withPolicy));
+  const policy = effectivePolicy(context, withPolicy, inherited?.isAdmitted);
   checkAttributes(context, withPolicy);
   const hasPrivate = request.privateAttributes.size > 0;
   await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });
   const sessionId = mintSessionId(partitionFor(withPolicy));
   const nonce = randomBytes(32);
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
-  const inherited = request.predecessor && (await inheritance(context, withPolicy));
   const session: NewSession = {
     data: sessionDataOf(sessionId, withPolicy, inherited?.succeeds?.sessionId),
     label: request.label,

@@ -39,10 +39,11 @@ type PolicyRequest = Pick<
 export function effectivePolicy(
   context: SessionContext,
   requested: PolicyRequest,
+  ignoresAge = false,
 ): EffectivePolicy {
   const policy = policyFor(context, { tenantId: requested.tenantId, name: requested.policy });
   const nowMs = context.clock.wallMs();
-  refuseWeakAuthentication(policy, requested, nowMs);
+  refuseWeakAuthentication(ignoresAge ? { ...policy, maxAuthAgeMs: 0 } : policy, requested, nowMs);
   return requested.lifetime === undefined ? policy : shorten(policy, requested.lifetime, nowMs);
 }
 

@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from "node:util";
+
 import { type CreateSessionRequest, Session } from "@coatcheck/proto";
 
 import { privateAttributesOf } from "../../session/codec/session-codec.js";
@@ -18,11 +20,16 @@ import type { SessionContext } from "./session-context.js";
  * store creates the successor only if the version is still the one that was read here.
  */
 
+interface Inheritance extends Pick<NewSession, "privateAttributes" | "succeeds"> {
+  /** True if the policy has accepted this authentication before, so that its age no longer counts. */
+  readonly isAdmitted: boolean;
+}
+
 /** Returns what the request's predecessor passes on, or undefined if it names no such session. */
 export async function inheritance(
   context: SessionContext,
   request: CreateSessionRequest,
-): Promise<Pick<NewSession, "privateAttributes" | "succeeds"> | undefined> {
+): Promise<Inheritance | undefined> {
   const { predecessor = { token: "" }, tenantId, subject, policy } = request;
   const sessionId = parseToken(predecessor.token)?.sessionId;
   if (sessionId === undefined || subject === "") return undefined;
@@ -35,11 +42,16 @@ export async function inheritance(
   const before = privateAttributesOf(record);
   const given = [...request.privateAttributes];
   const current = given.filter(([key, value]) => !wasReplaced(before, key, value));
-  const set = new Map(current.filter(([key, value]) => before.get(key) !== value));
+  const set = new Map(current);
   // The tokens of a new login must not be mixed with those of the previous one.
-  const isNewLogin = set.size > 0 && current.length === given.length;
-  const isOutdated = missesSubjectUpdate(predecessor, Session.decode(record.data));
+  const isNewLogin =
+    set.size === given.length && current.some(([key, value]) => before.get(key) !== value);
+  const session = Session.decode(record.data);
+  const isOutdated = missesSubjectUpdate(predecessor, session);
   return {
+    isAdmitted:
+      session.policy === policy &&
+      isDeepStrictEqual(session.authenticatedAt, request.authenticatedAt),
     privateAttributes: isNewLogin
       ? request.privateAttributes
       : changePrivateAttributes(context, { policy, field: "private_attributes", before, set }),

@@ -11,6 +11,7 @@ import { sortedAttributes } from "../../session/codec/session-codec.js";
 import { awaitsSuccessor } from "../../session/outcome.js";
 import { keyDigest } from "../../session/partition.js";
 import type { ListCursor } from "../../store/commands/read-sessions.js";
+import type { SessionRecord } from "../../store/commands/session-record.js";
 import type {
   AnnounceCommand,
   Announcement,
@@ -30,13 +31,15 @@ import { changeSession } from "./update-session.js";
  *
  * 1. A `changed` event for the subject refuses the logins with an earlier marker. Every other login
  *    with a marker has either created its session already, or reads the application's new values.
- * 2. The sessions that exist at that event are updated one by one, except for the keys that a later
- *    call has changed.
+ * 2. The sessions are updated one by one, except for the keys that a later call has changed.
  * 3. Before its update, a session can be recovered, or replaced by a login that copies its values,
- *    as a regeneration does. Both steps therefore repeat until a repetition finds no further session,
- *    which refuses that login or finds its session. A recovery fails if its data is outdated.
+ *    as a regeneration does. Both steps therefore repeat, which refuses that login or finds its
+ *    session, until no session has ended before its update. A copy of outdated data is refused.
  * 4. The store records the result, which later retries return.
  */
+
+/** How long a replaced session is still changed for its successor, whatever its retention. */
+const SUCCESSOR_WAIT_MS = 600_000;
 
 type Target = Pick<AnnounceCommand, "tenantId" | "subject" | "request">;
 
@@ -46,6 +49,8 @@ interface SubjectUpdate {
   readonly call: AdmittedCall;
   readonly order: number;
   createdUntilMs: number;
+  /** True if a session had ended before its update in this pass, so that a copy of it may exist. */
+  mayHaveCopies: boolean;
   readonly foundIds: Set<string>;
   /** The failures of single sessions, which do not stop the others from changing. */
   readonly failures: unknown[];
@@ -105,17 +110,17 @@ async function updateAll(
   { request, call }: Pick<SubjectUpdate, "request" | "call">,
 ): Promise<CompletedChange> {
   const update: SubjectUpdate = {
-    ...{ request, call, order, createdUntilMs },
-    ...{ foundIds: new Set(), failures: [], updatedCount: 0 },
+    // A first attempt covers every session that is created while it runs.
+    ...{ request, call, order, createdUntilMs: isRetry ? createdUntilMs : Infinity },
+    ...{ mayHaveCopies: false, foundIds: new Set(), failures: [], updatedCount: 0 },
   };
   const target = targetOf(request);
   try {
     await updateNewlyFound(context, update);
     for (let pass = 0; pass < CONFLICT_ATTEMPTS_MAX; pass += 1) {
-      // A first attempt covers every session that is created while it runs.
-      const again = await announce(context, isRetry ? target : { ...target, request: undefined });
+      const again = await announce(context, target);
       if (again.kind === "completed") return again;
-      update.createdUntilMs = again.createdUntilMs;
+      update.createdUntilMs = Math.max(update.createdUntilMs, again.createdUntilMs);
       if (await updateNewlyFound(context, update)) continue;
       if (update.failures.length > 0) throw update.failures[0];
       const result = { revision: again.revision, updatedCount: update.updatedCount };
@@ -133,21 +138,18 @@ function keyDigestsOf({ subject, set, remove }: UpdateSubjectSessionsRequest): r
   return [...set.keys(), ...remove].map((key) => keyDigest(subject, key));
 }
 
-/** Runs step 2 once. Returns true if it found a session that no earlier pass did. */
+/** Runs step 2 once. Returns true if it must run again. */
 async function updateNewlyFound(context: SessionContext, update: SubjectUpdate): Promise<boolean> {
   const { request, foundIds, call } = update;
   const { tenantId, subject } = request;
-  const foundBefore = foundIds.size;
+  update.mayHaveCopies = false;
   let after: ListCursor | undefined;
   do {
     if (!call.isAwaited()) throw unfinished();
     const query = { tenantId, subject, after, limit: SESSIONS_PER_STEP, includesEnded: true };
     const page = await context.store.list(query);
     const ids = page.records
-      .filter(
-        ({ state, end, createdAtMs }) =>
-          (state !== "revoked" || awaitsSuccessor(end)) && createdAtMs <= update.createdUntilMs,
-      )
+      .filter((record) => mayBeUsed(record) && record.createdAtMs <= update.createdUntilMs)
       .map(({ sessionId }) => sessionId)
       .filter((sessionId) => !foundIds.has(sessionId));
     for (const sessionId of ids) foundIds.add(sessionId);
@@ -156,7 +158,12 @@ async function updateNewlyFound(context: SessionContext, update: SubjectUpdate):
     );
     after = page.next;
   } while (after !== undefined);
-  return foundIds.size > foundBefore;
+  return update.mayHaveCopies;
+}
+
+function mayBeUsed({ state, end, nowMs }: SessionRecord): boolean {
+  const endedForMs = nowMs - (end?.atMs ?? nowMs);
+  return state !== "revoked" || (awaitsSuccessor(end) && endedForMs < SUCCESSOR_WAIT_MS);
 }
 
 async function updateOne(
@@ -178,7 +185,8 @@ async function updateOne(
       origin,
       check: () => undefined,
     });
-    if (session?.state !== SessionState.REVOKED) update.updatedCount += 1;
+    if (session?.state === SessionState.REVOKED) update.mayHaveCopies = true;
+    else update.updatedCount += 1;
   } catch (error) {
     const { reason, details } = toRpcError(error);
     const superseded = details.metadata?.["superseded"]?.split(" ");
@@ -190,8 +198,8 @@ async function updateOne(
       // Each repetition has fewer keys. The request id stands only for the original ones.
       const rest = { ...change, requestId: "", set, remove: change.remove.filter(isKept) };
       if (set.size + rest.remove.length > 0) await updateOne(context, update, rest);
-    } else if (reason !== "SESSION_NOT_LIVE" && reason !== "SESSION_NOT_FOUND")
-      update.failures.push(error);
+    } else if (reason === "SESSION_NOT_LIVE") update.mayHaveCopies = true;
+    else if (reason !== "SESSION_NOT_FOUND") update.failures.push(error);
   }
 }
 

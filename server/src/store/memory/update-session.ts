@@ -150,10 +150,7 @@ export function announceChange(
   if (known !== undefined) {
     const mayHaveCopies =
       known.sessionIds.length === TRACKED_SESSIONS_MAX ||
-      known.sessionIds.some((id) => {
-        const end = partition.records.get(id)?.ended?.end;
-        return end?.reason === "replaced" && end.initiatingEntity !== "system";
-      });
+      known.sessionIds.some((id) => partition.records.get(id)?.ended?.end.reason === "replaced");
     return { ...shared, order: known.order, createdUntilMs: mayHaveCopies ? atMs : known.atMs };
   }
   const order = partition.nextNumber();

@@ -1,0 +1,76 @@
+import type { Request } from "express";
+
+import type { Session } from "../base/session.js";
+import type { Authentication } from "../web/session-actions.js";
+import type { VisitState } from "../web/visit-state.js";
+import { inherit, inheritsPolicy, limitsIn, type LoginLimits } from "./login-limits.js";
+import type { LoginDetails, SessionOptions } from "./options.js";
+import { decodeSettings, decodeValues, type Draft } from "./session-data.js";
+import type { SessionEnding } from "./session-ending.js";
+
+/** An authentication that is this much older than its session had its time reported. */
+const CLOCK_SKEW_MS = 60_000;
+
+/** What a new session is created with, and what it records of its login. */
+export interface LoginTerms {
+  readonly details: LoginDetails;
+  readonly limits?: LoginLimits;
+  /** Set if the login is no new authentication. */
+  readonly authentication?: Authentication;
+  readonly isReported?: boolean;
+}
+
+interface LoginRequest {
+  readonly state: VisitState<Request>;
+  readonly options: SessionOptions;
+  readonly ending: SessionEnding;
+}
+
+/** Calls the `login` option, and adds what the same user's previous session passes on. */
+export async function loginTerms(
+  draft: Draft,
+  subject: string,
+  request: LoginRequest,
+): Promise<LoginTerms> {
+  const { state, options, ending } = request;
+  const input = await options.login?.(decodeValues(draft.values), state.request.native);
+  const { policy, provider, ...rest } = input ?? {};
+  // An explicit `undefined` must not replace the configured value.
+  const given = { ...rest, ...(policy !== undefined && { policy }), ...(provider && { provider }) };
+  const previous = ending.previous?.subject === subject ? ending.previous : undefined;
+  // A regenerated session must escape neither its login's limits nor a logout at the provider.
+  const details = previous ? inherit(given, previous, options) : given;
+  const terms = { details, limits: limitsIn(details, options, state.context.clock) };
+  // A time of `undefined` at a first login stores an unknown time, which must stay unknown.
+  if (previous === undefined || isAuthentication(given, previous, request))
+    return { ...terms, isReported: "authenticatedAtMs" in details || given.aal !== undefined };
+  const isReported = wasReported(previous, options);
+  return { ...terms, authentication: authenticationOf(previous), isReported };
+}
+
+/** Logging the same user in again is also how Passport refreshes a profile, which proves nothing. */
+function isAuthentication(
+  given: LoginDetails,
+  previous: Session,
+  { state: { login }, options, ending }: LoginRequest,
+): boolean {
+  const isSuccessor = ending.predecessorOf(previous.subject) !== undefined;
+  // Only the marker that a replacement takes by itself is limited to one subject.
+  if (isSuccessor && login?.onlyFor !== undefined) return false;
+  if (given.authenticatedAtMs !== undefined || given.aal !== undefined) return true;
+  if (isSuccessor && wasReported(previous, options)) return false;
+  return (isSuccessor && login !== undefined) || !inheritsPolicy(given, previous, options);
+}
+
+/** True if `login` reported the authentication that a session has. */
+export function wasReported(session: Session, { login }: SessionOptions): boolean {
+  const settings = decodeSettings(session.attributes);
+  if (login === undefined || settings === undefined) return false;
+  // An older SDK keeps no record.
+  const { aal, createdAtMs, authenticatedAtMs = createdAtMs } = session;
+  return settings.isReported ?? (aal > 0 || authenticatedAtMs < createdAtMs - CLOCK_SKEW_MS);
+}
+
+export function authenticationOf({ authenticatedAtMs, aal, amr }: Session): Authentication {
+  return { authenticatedAtMs, aal, amr };
+}
