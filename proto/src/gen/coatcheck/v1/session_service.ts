@@ -263,7 +263,7 @@ export interface Predecessor {
     | undefined;
   /**
    * The version from which `attributes` were copied, as in UpdateSessionRequest.
-   * UpdateSubjectSessions changes such a session until its successor exists.
+   * UpdateSubjectSessions changes such a session until its successor exists, for up to ten minutes.
    */
   baseVersion?: bigint | undefined;
 }
