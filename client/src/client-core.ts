@@ -16,7 +16,7 @@ import {
 } from "./options/client-options.js";
 import type { CacheSynchronizer } from "./sync/cache-synchronizer.js";
 import { readStatus, type ClientStatus } from "./telemetry/client-status.js";
-import { Listeners } from "./telemetry/listeners.js";
+import { guardListener, Listeners } from "./telemetry/listeners.js";
 import { registerMetrics } from "./telemetry/register-metrics.js";
 import { RevocationListeners } from "./telemetry/revocation-listeners.js";
 import { GuardedSynchronizer } from "./test-time/fake-timers.js";
@@ -140,12 +140,7 @@ export class ClientCore {
 
   /** Wraps an `onAttributes` callback, so that its errors are logged. */
   attributeListener(callback: NonNullable<FollowOptions["onAttributes"]>): AttributeListener {
-    const listeners = new Listeners<Parameters<typeof callback>[0]>(
-      "onAttributes",
-      this.#options.logger,
-    );
-    listeners.add(callback);
-    return new AttributeListener(listeners.notify.bind(listeners));
+    return new AttributeListener(guardListener("onAttributes", callback, this.#options.logger));
   }
 
   count(counter: AdapterCounter): void {

@@ -109,12 +109,7 @@ function merge(existing: Cutoff | undefined, event: RevocationEvent): Cutoff {
       ? exemptionsOf(event, existing)
       : applyToExemptions(existing?.except ?? new Map(), event, bound),
     latest: laterRevision(existing?.latest, event.revision),
-    sessionEnd: {
-      reason: event.reason,
-      atMs: event.revokedAtMs,
-      initiatingEntity: event.initiatingEntity,
-      reasonUser: "",
-    },
+    sessionEnd: sessionEndOf(event),
   };
 }
 
@@ -191,4 +186,14 @@ function scopeOf(event: RevocationEvent): string | undefined {
  */
 function scopeKey(partition: number, kind: string, ...names: readonly string[]): string {
   return `${partition}:${kind}${names.map((name) => `:${name.length}:${name}`).join("")}`;
+}
+
+/** Returns when and why an event ended its sessions. */
+export function sessionEndOf(event: RevocationEvent): SessionEnd {
+  return {
+    reason: event.reason,
+    atMs: event.revokedAtMs,
+    initiatingEntity: event.initiatingEntity,
+    reasonUser: "",
+  };
 }

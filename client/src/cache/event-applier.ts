@@ -1,6 +1,6 @@
 import type { RevocationEvent } from "../base/event.js";
 import { compareRevisions, type Revision } from "../base/revision.js";
-import type { SessionEnd } from "../base/session.js";
+import { sessionEndOf } from "./cutoffs.js";
 import type { CacheEntry, EntryTable } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
 
@@ -92,14 +92,4 @@ export class EventApplier {
       maxMsAfterRevocation: Math.max(maxMsAfterRevocation, msAfterRevocation),
     };
   }
-}
-
-/** Returns when and why an event ended its sessions. */
-export function sessionEndOf(event: RevocationEvent): SessionEnd {
-  return {
-    reason: event.reason,
-    atMs: event.revokedAtMs,
-    initiatingEntity: event.initiatingEntity,
-    reasonUser: "",
-  };
 }

@@ -15,21 +15,14 @@ import { StreamLoop } from "./stream-loop.js";
 import type { SyncContext, SyncCounters, LogSource } from "./sync-context.js";
 import { SyncLoop, type StaleAcceptReport } from "./sync-loop.js";
 
-/** How this client identifies itself to the authority. */
-interface WatchIdentity {
-  readonly tenantIds: readonly string[];
-  readonly clientName: string;
-  readonly instanceId: string;
-  readonly sdkVersion: string;
-}
-
 interface CacheSynchronizerOptions {
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger | undefined;
-  readonly identity: WatchIdentity;
+  /** How this client identifies itself to the authority. */
+  readonly identity: Pick<WatchCall, "tenantIds" | "clientName" | "instanceId" | "sdkVersion">;
   /** The longest staleness bound that is accepted from the authority, in ms. */
   readonly maxStalenessMs: number;
   /** The staleness bound to assume until the authority reports its own, in ms. */

@@ -4,19 +4,36 @@ import { callService } from "./tracing/background.js";
 
 type Listener<Event> = (event: Event) => unknown;
 
-/**
- * The listeners registered with one method. A failing listener cannot stop the cache from applying
- * events.
- */
+/** Wraps a listener so that its failures are logged, and cannot stop the cache from applying events. */
+export function guardListener<Event>(
+  method: string,
+  listener: Listener<Event>,
+  logger: Logger | undefined,
+): (event: Event) => void {
+  function onFailed(thrown: unknown): void {
+    logger?.warn(
+      `an ${method} listener threw or rejected; the error is ignored and other listeners still run`,
+      { error: errorClassOf(thrown) },
+    );
+  }
+  return (event) => {
+    try {
+      const returned = callService(() => listener(event));
+      // An async listener fails by rejecting instead of throwing.
+      if (returned !== undefined) Promise.resolve(returned).catch(onFailed);
+    } catch (thrown) {
+      onFailed(thrown);
+    }
+  };
+}
+
+/** The listeners registered with one method. */
 export class Listeners<Event> {
   readonly #method: string;
-  readonly #listeners = new Set<{ readonly listener: Listener<Event> }>();
+  readonly #listeners = new Set<(event: Event) => void>();
   readonly #logger: Logger | undefined;
 
-  constructor(
-    method: "onRevoked" | "onGap" | "onEnded" | "onAttributes",
-    logger: Logger | undefined,
-  ) {
+  constructor(method: "onRevoked" | "onGap" | "onEnded", logger: Logger | undefined) {
     this.#method = method;
     this.#logger = logger;
   }
@@ -27,34 +44,19 @@ export class Listeners<Event> {
 
   /** Adds a listener and returns the function that removes it. */
   add(listener: Listener<Event>): () => void {
-    // Wrap the function, so that adding it twice creates two independent subscriptions.
-    const subscription = { listener };
-    this.#listeners.add(subscription);
+    // Each wrapper is new, so adding a function twice creates two independent subscriptions.
+    const guarded = guardListener(this.#method, listener, this.#logger);
+    this.#listeners.add(guarded);
     return () => {
-      this.#listeners.delete(subscription);
+      this.#listeners.delete(guarded);
     };
   }
 
   notify(event: Event): void {
-    for (const { listener } of this.#listeners) {
-      try {
-        const returned = callService(() => listener(event));
-        // An async listener fails by rejecting instead of throwing.
-        if (returned !== undefined) Promise.resolve(returned).catch(this.#onFailed);
-      } catch (thrown) {
-        this.#onFailed(thrown);
-      }
-    }
+    for (const listener of this.#listeners) listener(event);
   }
 
   clear(): void {
     this.#listeners.clear();
   }
-
-  readonly #onFailed = (thrown: unknown): void => {
-    this.#logger?.warn(
-      `an ${this.#method} listener threw or rejected; the error is ignored and other listeners still run`,
-      { error: errorClassOf(thrown) },
-    );
-  };
 }
