@@ -57,6 +57,15 @@ export function partitionOf(sessionId: string): number {
   return Number.parseInt(sessionId.slice(0, 2), 16);
 }
 
+/** Returns a partition's item from a list that has one for each partition. */
+export function partitionAt<Item>(items: readonly Item[], partition: number): Item {
+  const item = items[partition];
+  if (item === undefined) {
+    throw new RangeError(`Cannot use partition ${partition}: it must be below ${PARTITION_COUNT}`);
+  }
+  return item;
+}
+
 /**
  * Returns each partition's share of a tenant's session limit.
  *

@@ -2,7 +2,12 @@ import { randomInt } from "node:crypto";
 
 import type { Clock, Timer } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
-import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
+import {
+  PARTITION_COUNT,
+  partitionAt,
+  partitionOf,
+  subjectPartition,
+} from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import {
@@ -341,13 +346,7 @@ class InProcessStore implements MemoryStore {
   }
 
   #byIndex(partition: number): MemoryPartition {
-    const found = this.#partitions[partition];
-    if (found === undefined) {
-      throw new RangeError(
-        `Cannot use partition ${partition}: it must be below ${PARTITION_COUNT}`,
-      );
-    }
-    return found;
+    return partitionAt(this.#partitions, partition);
   }
 
   async #respond<T>(work: () => T): Promise<T> {

@@ -176,23 +176,13 @@ function decodeResult(sessionId: string, packedResult: Buffer): ValidateReply {
   }
   const outcome = decodeOutcome(code);
   const flags = reader.byte();
-  const asOfRevision = {
-    partition: partitionOf(sessionId),
-    generation: reader.number(),
-    sequence: reader.number(),
-  };
+  const asOfRevision = reader.revision(partitionOf(sessionId));
   const authenticatedAtMs = (flags & FLAG_HAS_AUTH_TIME) === 0 ? undefined : reader.number();
   const graceLeftMs = (flags & FLAG_IN_GRACE_PERIOD) === 0 ? undefined : reader.number();
   const sessionEnd = (flags & FLAG_SESSION_END) === 0 ? undefined : readEnd(reader);
   const recoverableForMs = (flags & FLAG_RECOVERABLE) === 0 ? undefined : reader.number();
   const tokenFamily =
-    (flags & FLAG_TOKEN_FAMILY) === 0
-      ? undefined
-      : {
-          partition: asOfRevision.partition,
-          generation: reader.number(),
-          sequence: reader.number(),
-        };
+    (flags & FLAG_TOKEN_FAMILY) === 0 ? undefined : reader.revision(asOfRevision.partition);
   return {
     outcome,
     asOf: asOfRevision,

@@ -134,11 +134,7 @@ export function readRecord(sessionId: string, reader: PackedReader): SessionReco
   const absoluteDeadlineMs = reader.number();
   const updatedAtMs = reader.number();
   const version = reader.number();
-  const issued = {
-    partition: partitionOf(sessionId),
-    generation: reader.number(),
-    sequence: reader.number(),
-  };
+  const issued = reader.revision(partitionOf(sessionId));
   const nowMs = reader.number();
   const recordedUses = reader.number();
   const end = state === "active" ? undefined : readEnd(reader);

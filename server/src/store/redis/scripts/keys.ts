@@ -1,4 +1,4 @@
-import { keyDigest, PARTITION_COUNT } from "../../../session/partition.js";
+import { keyDigest, partitionAt } from "../../../session/partition.js";
 
 /** The version of the data schema that this release writes. It must match `lua/lib/log.lua`. */
 export const SCHEMA = 1;
@@ -55,13 +55,7 @@ export function createKeySpace(namespace: string): KeySpace {
   }
   const prefixes = HASH_TAGS.map((tag) => `${namespace}{${tag}}:`);
   function prefix(partition: number): string {
-    const found = prefixes[partition];
-    if (found === undefined) {
-      throw new RangeError(
-        `Cannot use partition ${partition}: it must be below ${PARTITION_COUNT}`,
-      );
-    }
-    return found;
+    return partitionAt(prefixes, partition);
   }
   return {
     namespace,

@@ -25,6 +25,10 @@ export class PackedReader {
     return value;
   }
 
+  revision(partition: number): Revision {
+    return { partition, generation: this.number(), sequence: this.number() };
+  }
+
   /** Reads a length-prefixed UTF-8 string. */
   text(): string {
     const start = this.#offset + 2;

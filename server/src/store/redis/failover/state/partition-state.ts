@@ -1,6 +1,6 @@
 import type { Clock } from "../../../../base/clock.js";
 import type { RevocationEvent } from "../../../../session/event.js";
-import { PARTITION_COUNT } from "../../../../session/partition.js";
+import { PARTITION_COUNT, partitionAt } from "../../../../session/partition.js";
 import { TimeFloor } from "../../../time-floor.js";
 import { decodeEvents } from "../../scripts/decode-event.js";
 import { type Reply, ReplyList } from "../../scripts/reply.js";
@@ -266,13 +266,7 @@ export class PartitionState {
   }
 
   #partitionAt(partition: number): ObservedPartition {
-    const observedPartition = this.#partitions[partition];
-    if (observedPartition === undefined) {
-      throw new RangeError(
-        `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
-      );
-    }
-    return observedPartition;
+    return partitionAt(this.#partitions, partition);
   }
 }
 

@@ -1,6 +1,6 @@
 import type { Clock } from "../../../../base/clock.js";
 import type { RevocationEvent } from "../../../../session/event.js";
-import { PARTITION_COUNT } from "../../../../session/partition.js";
+import { PARTITION_COUNT, partitionAt } from "../../../../session/partition.js";
 import { compareRevisions, type Revision } from "../../../../session/revision.js";
 
 /*
@@ -74,7 +74,7 @@ export class RecentEvents {
    * True if the revision's generation is known to contain every remembered event of the partition.
    */
   generationHasAllEvents({ partition, generation }: Revision): boolean {
-    return this.#partitionAt(partition).generationWithAllEvents === generation;
+    return partitionAt(this.#partitions, partition).generationWithAllEvents === generation;
   }
 
   /**
@@ -84,7 +84,7 @@ export class RecentEvents {
   remember(event: RevocationEvent, ageMs = 0): boolean {
     if (!revokesAccess(event)) return true;
     const { partition } = event.revision;
-    const { events } = this.#partitionAt(partition);
+    const { events } = partitionAt(this.#partitions, partition);
     const nowMs = this.#clock.monotonicMs();
     const expiresAtMs = nowMs + this.#retentionMs - ageMs;
     if (expiresAtMs <= nowMs || (ageMs > 0 && events.size >= this.#capacity)) return false;
@@ -100,13 +100,13 @@ export class RecentEvents {
 
   /** Records that an event arrived from an outdated generation, so the current one may lack it. */
   recordLateArrival(partition: number): void {
-    const partitionEvents = this.#partitionAt(partition);
+    const partitionEvents = partitionAt(this.#partitions, partition);
     partitionEvents.generationWithAllEvents = undefined;
     partitionEvents.lateArrivalCount += 1;
   }
 
   lateArrivalCount(partition: number): number {
-    return this.#partitionAt(partition).lateArrivalCount;
+    return partitionAt(this.#partitions, partition).lateArrivalCount;
   }
 
   /**
@@ -115,7 +115,7 @@ export class RecentEvents {
    */
   listNewestFirst(partition: number): readonly RememberedEvent[] {
     const nowMs = this.#clock.monotonicMs();
-    return [...this.#partitionAt(partition).events.values()]
+    return [...partitionAt(this.#partitions, partition).events.values()]
       .filter(({ expiresAtMs }) => expiresAtMs > nowMs)
       .sort((one, other) => {
         const order = compareRevisions(other.effectRevision, one.effectRevision);
@@ -133,7 +133,7 @@ export class RecentEvents {
     replayedEvents: readonly RememberedEvent[],
     lateArrivalCount: number,
   ): void {
-    const partitionEvents = this.#partitionAt(effectRevision.partition);
+    const partitionEvents = partitionAt(this.#partitions, effectRevision.partition);
     if (partitionEvents.lateArrivalCount === lateArrivalCount)
       partitionEvents.generationWithAllEvents = effectRevision.generation;
     for (const { event, expiresAtMs } of replayedEvents) {
@@ -146,15 +146,5 @@ export class RecentEvents {
         expiresAtMs: Math.max(expiresAtMs, existingExpiryMs),
       });
     }
-  }
-
-  #partitionAt(partition: number): PartitionEvents {
-    const partitionEvents = this.#partitions[partition];
-    if (partitionEvents === undefined) {
-      throw new RangeError(
-        `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
-      );
-    }
-    return partitionEvents;
   }
 }
