@@ -43,11 +43,12 @@ export class Counters<Outcome extends string> {
   }
 
   /**
-   * Counts the sessions that a call ended, under their revocation reason.
+   * Counts the sessions that a call ended, under their revocation reason, and its log events.
    *
    * @public Called through the `SessionCounters` interface.
    */
-  countEnded(reason: string, sessions: number): void {
+  countRevoked(reason: string, sessions: number, events = sessions): void {
+    this.countEvents(events);
     if (sessions > 0) {
       this.ended.set(reason, (this.ended.get(reason) ?? 0) + sessions);
     }

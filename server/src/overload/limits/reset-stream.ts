@@ -1,7 +1,7 @@
 import { constants } from "node:http2";
 
 import type { Clock } from "../../base/clock.js";
-import { http2StreamOf } from "../../transport/internals/grpc-call.js";
+import { type CallStream, http2StreamOf } from "../../transport/internals/grpc-call.js";
 import { destroyConnection } from "./connections.js";
 
 // A client that is reading receives the status within one round trip.
@@ -23,15 +23,6 @@ export function resetIfStuck(call: object, clock: Clock): void {
   });
 }
 
-/** The members of an HTTP/2 stream that a reset needs. */
-interface ResettableStream {
-  readonly closed: boolean;
-  readonly destroyed: boolean;
-  readonly session?: object | undefined;
-  close(code: number): void;
-  once(event: "close", listener: () => void): unknown;
-}
-
 /** The time allowed for sending a reset, in ms. Only a blocked connection can delay it. */
 const RESET_MS = 1000;
 
@@ -40,7 +31,7 @@ const RESET_MS = 1000;
  * cannot be sent, the peer is not reading at all, and the connection is destroyed. Otherwise Node
  * would hold the memory until its pending socket writes completed.
  */
-export function resetStream(stream: ResettableStream, clock: Clock): void {
+export function resetStream(stream: CallStream, clock: Clock): void {
   const { session } = stream;
   if (stream.destroyed || session === undefined) return;
   const timer = clock.setTimer(RESET_MS, () => {

@@ -39,7 +39,7 @@ import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-op
 const GROUP_EVENTS_MS = 660_000;
 
 /** The dependencies that a tail receives from its hub. */
-interface TailContext {
+export interface TailContext {
   readonly log: RevocationLog;
   readonly clock: Clock;
   readonly codec: WatchCodec;

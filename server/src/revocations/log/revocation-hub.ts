@@ -1,10 +1,7 @@
 import type { Clock, Timer } from "../../base/clock.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import type { RevocationLog } from "../../store/revocation-log.js";
-import { PartitionTail, type TailCounters } from "./partition-tail.js";
-import type { WatchCodec } from "./watch-codec.js";
-import type { WatchOptions } from "./watch-options.js";
+import { PartitionTail, type TailContext, type TailCounters } from "./partition-tail.js";
 
 /*
  * Follows the revocation log for all watchers of an authority instance. However many watchers there
@@ -22,12 +19,7 @@ import type { WatchOptions } from "./watch-options.js";
  * each of them writes.
  */
 
-interface HubContext {
-  readonly log: RevocationLog;
-  readonly clock: Clock;
-  readonly codec: WatchCodec;
-  readonly options: WatchOptions;
-}
+type HubContext = Pick<TailContext, "log" | "clock" | "codec" | "options">;
 
 /** The heads that a pull of all partitions has read in time, by partition. */
 export type Heads = ReadonlyMap<number, Revision>;

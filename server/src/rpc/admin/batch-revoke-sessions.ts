@@ -72,8 +72,7 @@ export async function batchRevokeSessions(
   const all = await inEveryPartition("revoke sessions", revokeInPartition, partitions);
   const revoked = all.reduce((sum, one) => sum + one.revoked, 0);
   const alreadyRevoked = all.reduce((sum, one) => sum + one.alreadyRevoked, 0);
-  counters.countEvents(revoked);
-  counters.countEnded(cause.reason, revoked);
+  counters.countRevoked(cause.reason, revoked);
   const revisions = all.flatMap(({ revision }) => revision ?? []);
   const leaseMaxMs = Math.max(0, ...all.map((one) => one.leaseMaxMs));
   return {

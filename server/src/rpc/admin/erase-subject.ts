@@ -18,7 +18,7 @@ import { afterFirstWrite } from "../../store/steps.js";
 import { refuseReusedId, requestRecord } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { indexesOfLogin } from "../provider/provider-index.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { enforceRules, invalidField, invalidPageToken } from "../validation/field-rules.js";
 import { ERASE_SUBJECT_RULES } from "../validation/privacy-rules.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { anonymousPredecessors } from "./anonymous-predecessors.js";
@@ -85,8 +85,7 @@ export async function eraseSubject(
   // Another cutoff can mean that a failover lost the first, and the earlier pages' deletions too.
   const from = resumed?.cutoff === cutoff ? resumed : START;
   if (from === START) {
-    context.counters.countEvents(1);
-    context.counters.countEnded("admin", countEstimate);
+    context.counters.countRevoked("admin", countEstimate, 1);
   }
   const tally = { erased: 0, newer: new Set<string>() };
   const erasure = { ...context, request, call, revision, tally };
@@ -108,7 +107,7 @@ function parsePageToken(text: string): (Cursor & { readonly cutoff: string }) | 
   if (text === "") return undefined;
   const [, cutoff, scan, after, position = "0"] = PAGE_TOKEN.exec(text) ?? [];
   if (cutoff === undefined || BigInt(position) >= 2n ** 64n) {
-    throw invalidField("page_token", "empty or the next_page_token of the previous response");
+    throw invalidPageToken();
   }
   return { cutoff, scan: scan === "archive" ? scan : "sessions", after };
 }

@@ -14,7 +14,7 @@ import { parseSessionId } from "../../session/token.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { Store } from "../../store/store.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { enforceRules, invalidPageToken } from "../validation/field-rules.js";
 import { EXPORT_SUBJECT_RULES } from "../validation/privacy-rules.js";
 import { anonymousPredecessors } from "./anonymous-predecessors.js";
 import { listAuditEvents } from "./list-audit-events.js";
@@ -146,7 +146,7 @@ function parsePageToken(text: string): ScanCursor {
   const isValid =
     BigInt(cursor) < 2n ** 64n && pending.every((id) => parseSessionId(id) !== undefined);
   if (after === undefined || !isValid) {
-    throw invalidField("page_token", "empty or the next_page_token of the previous response");
+    throw invalidPageToken();
   }
   return { pending, after: after === "end" ? undefined : after };
 }

@@ -16,7 +16,7 @@ import type { SessionStore } from "../../store/session-store.js";
 import { SESSIONS_PER_STEP } from "../../store/steps.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { FIND_RULES } from "../validation/admin-rules.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.js";
 
 /*
  * FindSessions scans all sessions, one partition at a time. An index would slow every login for a
@@ -112,8 +112,6 @@ function partitionsOf({ tenantId, subject }: FindSessionsRequest): { first: numb
   return { first, end: first + 1 };
 }
 
-/** The maximum length of a page token, which holds a partition, a generation and a cursor. */
-const PAGE_TOKEN_CHARS_MAX = 64;
 const PAGE_TOKEN = /^(\d{1,2})\.((?:\d{1,16}-(\d{1,20}))?)$/;
 const CURSORS = 2n ** 64n;
 
@@ -127,15 +125,13 @@ export function parsePageToken(text: string): SearchCursor {
   if (text === "") {
     return { partition: 0, after: undefined };
   }
-  const plain =
-    text.length > PAGE_TOKEN_CHARS_MAX ? "" : Buffer.from(text, "base64url").toString("latin1");
-  const [, partition, after, cursor = "0"] = PAGE_TOKEN.exec(plain) ?? [];
+  const [, partition, after, cursor = "0"] = PAGE_TOKEN.exec(decodePageToken(text)) ?? [];
   if (
     partition === undefined ||
     Number(partition) >= PARTITION_COUNT ||
     BigInt(cursor) >= CURSORS
   ) {
-    throw invalidField("page_token", "empty or the next_page_token of the previous response");
+    throw invalidPageToken();
   }
   return { partition: Number(partition), after: after === "" ? undefined : after };
 }

@@ -19,7 +19,7 @@ import {
 } from "../../store/audit-trail.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { LIST_AUDIT_RULES } from "../validation/admin-rules.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.js";
 
 /*
  * ListAuditEvents merges the audit streams of each of the 16 partitions, newest first.
@@ -199,8 +199,6 @@ function newestFirst(a: Cursor, b: Cursor): number {
   return a.source === b.source ? b.order - a.order : a.source - b.source;
 }
 
-/** The maximum length of a page token, which holds a timestamp, an offset and a stream. */
-const PAGE_TOKEN_CHARS_MAX = 64;
 const PAGE_TOKEN = /^(\d{1,15})\.(\d{1,15})\.(\d{1,2})$/;
 
 function formatPageToken({ atMs, order, source }: Cursor): string {
@@ -212,11 +210,9 @@ function parsePageToken(text: string): Cursor | undefined {
   if (text === "") {
     return undefined;
   }
-  const plain =
-    text.length > PAGE_TOKEN_CHARS_MAX ? "" : Buffer.from(text, "base64url").toString("latin1");
-  const [, atMs, order, source] = PAGE_TOKEN.exec(plain) ?? [];
+  const [, atMs, order, source] = PAGE_TOKEN.exec(decodePageToken(text)) ?? [];
   if (atMs === undefined || Number(source) >= SOURCES.length) {
-    throw invalidField("page_token", "empty or the next_page_token of the previous response");
+    throw invalidPageToken();
   }
   return { atMs: Number(atMs), order: Number(order), source: Number(source) };
 }

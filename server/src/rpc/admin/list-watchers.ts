@@ -9,7 +9,7 @@ import type {
 } from "../../revocations/sync/sync-client-registry.js";
 import { millisToDuration, toWireRevision } from "../../session/codec/convert.js";
 import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../validation/admin-rules.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { enforceRules, invalidPageToken } from "../validation/field-rules.js";
 
 export interface WatchersContext {
   readonly watchers: WatcherRegistry;
@@ -103,7 +103,7 @@ function formatPageToken(sortKey: string): string {
 function parsePageToken(text: string): string {
   const sortKey = Buffer.from(text.slice(0, PAGE_TOKEN_CHARS_MAX), "base64url").toString();
   if (text !== "" && (text.length > PAGE_TOKEN_CHARS_MAX || !/^[12] ./.test(sortKey))) {
-    throw invalidField("page_token", "empty or the next_page_token of the previous response");
+    throw invalidPageToken();
   }
   return sortKey;
 }

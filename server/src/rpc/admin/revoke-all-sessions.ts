@@ -5,21 +5,17 @@ import {
 } from "@coatcheck/proto";
 
 import { toWireRevision } from "../../session/codec/convert.js";
-import type { RevocationReason } from "../../session/outcome.js";
 import type { SessionStore } from "../../store/session-store.js";
 import { revokeInEveryPartition } from "../common/every-partition.js";
 import type { PropagationWaiter } from "../common/propagation.js";
-import { causeEffect, causeOf } from "../common/revocation.js";
+import { causeEffect, causeOf, type RevocationCounters } from "../common/revocation.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { REVOKE_ALL_RULES } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
 
 export interface RevokeContext {
   readonly store: SessionStore;
-  readonly counters: {
-    countEvents(events: number): void;
-    countEnded(reason: RevocationReason, sessions: number): void;
-  };
+  readonly counters: RevocationCounters;
   readonly propagation: PropagationWaiter;
 }
 

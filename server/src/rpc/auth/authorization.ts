@@ -85,7 +85,7 @@ function tenantIdsIn(request: unknown): readonly string[] {
   return Array.isArray(value) ? value.map((id) => (typeof id === "string" ? id : "")) : [""];
 }
 
-function fieldOf(request: unknown, name: string): unknown {
+export function fieldOf(request: unknown, name: string): unknown {
   return typeof request === "object" && request !== null ? Reflect.get(request, name) : undefined;
 }
 

@@ -9,6 +9,7 @@ import { type AuditTrail, DENIED_BATCH_MAX, type DeniedCall } from "../../store/
 import type { AuditOrigin } from "../../store/commands/common.js";
 import type { RpcError } from "../wire/status.js";
 import type { Authentication, IncomingCall } from "./authentication.js";
+import { fieldOf } from "./authorization.js";
 
 /** The size of the queue of pending audit entries. Entries beyond it are counted and dropped. */
 interface Capacity {
@@ -207,10 +208,6 @@ function sessionIn(request: unknown): string {
   if (kind === "sessionId" || kind === "ownedSessionId") return toText(fieldOf(target, "value"));
   const sessionId = toText(fieldOf(request, "sessionId"));
   return sessionId === "" ? toText(fieldOf(request, "ownedSessionId")) : sessionId;
-}
-
-function fieldOf(request: unknown, field: string): unknown {
-  return typeof request === "object" && request !== null ? Reflect.get(request, field) : undefined;
 }
 
 function toText(value: unknown): string {

@@ -1,5 +1,15 @@
 import { fromWireEntity, fromWireReason, toWireReason } from "../../session/codec/convert.js";
+import type { RevocationReason } from "../../session/outcome.js";
 import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
+
+export interface RevocationCounters {
+  countEvents(events: number): void;
+  /**
+   * Counts revoked sessions and their events, by default one each. For a bulk revocation, the number
+   * of sessions is the store's estimate.
+   */
+  countRevoked(reason: RevocationReason, sessions: number, events?: number): void;
+}
 
 /** The fields that every revoking request has for its cause. */
 interface CauseFields {

@@ -2,10 +2,10 @@ import type { ProviderLogin } from "@coatcheck/proto";
 
 import type { RateLimits } from "../../overload/limits/rate-limits.js";
 import { floorMillis } from "../../session/codec/convert.js";
-import type { RevocationReason } from "../../session/outcome.js";
 import { hashParts, keyDigest, PARTITION_COUNT } from "../../session/partition.js";
 import type { ProviderIndex } from "../../store/commands/external-ids.js";
 import type { SessionStore } from "../../store/session-store.js";
+import type { RevocationCounters } from "../common/revocation.js";
 
 /*
  * Maps the claims of OpenID Connect logins and logouts to provider indexes.
@@ -38,10 +38,7 @@ export interface LogoutIndex extends ProviderIndex {
 export interface ProviderContext {
   readonly store: SessionStore;
   readonly rateLimits: RateLimits;
-  readonly counters: {
-    countEvents(events: number): void;
-    countEnded(reason: RevocationReason, sessions: number): void;
-  };
+  readonly counters: RevocationCounters;
 }
 
 /** Returns the indexes that a login's session belongs in. */

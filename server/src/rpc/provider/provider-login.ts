@@ -130,8 +130,7 @@ export async function indexSession(
     }),
   );
   if (result.kind === "revoked") {
-    counters.countEvents(1);
-    counters.countEnded(LOGGED_OUT.reason, 1);
+    counters.countRevoked(LOGGED_OUT.reason, 1);
   }
   return false;
 }

@@ -117,8 +117,8 @@ async function revoke(
     eventId: randomBase62(22),
     audit: call.origin,
   });
-  if (result.kind === "revoked" || result.kind === "caches-notified") counters.countEvents(1);
-  if (result.kind === "revoked") counters.countEnded(cause.reason, 1);
+  if (result.kind === "caches-notified") counters.countEvents(1);
+  if (result.kind === "revoked") counters.countRevoked(cause.reason, 1);
   if (result.kind !== "revoked" && result.kind !== "already-revoked") return false;
   revoked.set(result.recoveredAs ?? sessionId, result.revision);
   return true;

@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { type RotateSessionResponse, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
-import { privateAttributesOf, sessionOf } from "../../session/codec/session-codec.js";
+import { toWireRevision } from "../../session/codec/convert.js";
+import { privateAttributesOf } from "../../session/codec/session-codec.js";
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
 import type { AuditOrigin, IdempotentRequest } from "../../store/commands/common.js";
@@ -24,7 +24,6 @@ import {
   storeNewSession,
 } from "./new-session.js";
 import {
-  allowsRecovery,
   deriveSuccessor,
   encodeLoginData,
   steppedUpData,
@@ -32,7 +31,7 @@ import {
   type RequestedRotation,
   rotationRecord,
 } from "./requested-rotation.js";
-import { rotateInPlace } from "./rotate-in-place.js";
+import { rotatedResponse, rotateInPlace } from "./rotate-in-place.js";
 import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.js";
 
 /*
@@ -183,9 +182,14 @@ async function logIn(context: SessionContext, login: Login): Promise<RotateSessi
   countCreation(context, created);
   const replaced = await afterFirstWrite(replace(context, login, created.sessionId));
   if (replaced.kind === "replaced") {
-    context.counters.countEvents(1);
-    context.counters.countEnded("replaced", 1);
-    return toResponse(context, login, { created, replaced });
+    context.counters.countRevoked("replaced", 1);
+    const { privateAttributes, loginMarker } = login.rotation.request;
+    return {
+      ...rotatedResponse(context, login.rotation, { ...created, previousValidForMs: 0 }),
+      replacedRevision: toWireRevision(replaced.revision),
+      privateApplied: privateAttributes.size > 0,
+      loginMarkerChecked: loginMarker !== "",
+    };
   }
   return await afterFirstWrite(undo(context, login, { created, refusal: replaced }));
 }
@@ -227,36 +231,9 @@ async function undo(
     audit: origin,
   });
   if (result.kind === "revoked") {
-    context.counters.countEvents(1);
-    context.counters.countEnded(end?.reason ?? "replaced", 1);
+    context.counters.countRevoked(end?.reason ?? "replaced", 1);
   }
   return refuse(refusal.outcome, end);
-}
-
-function toResponse(
-  context: SessionContext,
-  login: Login,
-  outcome: {
-    readonly created: Created;
-    readonly replaced: Extract<ReplaceResult, { kind: "replaced" }>;
-  },
-): RotateSessionResponse {
-  const { created, replaced } = outcome;
-  const nonce = Buffer.from(created.nonce, "hex");
-  const successor = deriveSuccessor(login.rotation, created.sessionId, nonce);
-  const session = sessionOf(created.record);
-  return {
-    outcome: toWireOutcome("valid"),
-    session,
-    token: successor.token,
-    recoveryToken: allowsRecovery(context, session.policy) ? successor.recoveryToken : "",
-    previousValidFor: millisToDuration(0),
-    revision: toWireRevision(created.revision),
-    replacedRevision: toWireRevision(replaced.revision),
-    ended: undefined,
-    privateApplied: login.rotation.request.privateAttributes.size > 0,
-    loginMarkerChecked: login.rotation.request.loginMarker !== "",
-  };
 }
 
 function successorOf(context: SessionContext, login: Login): NewSession {

@@ -4,15 +4,13 @@ import { PAGE_SIZE_DEFAULT } from "../../overload/shedding/weights.js";
 import { sessionOf } from "../../session/codec/session-codec.js";
 import { parseSessionId } from "../../session/token.js";
 import type { ListCursor, ListPage } from "../../store/commands/read-sessions.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.js";
 import { LIST_RULES } from "../validation/session-rules.js";
 import type { SessionContext } from "./session-context.js";
 
 // gRPC clients accept 4 MB by default. A session adds under 300 bytes to its stored data.
 const PAGE_BYTES_MAX = 3_500_000;
 const RECORD_BYTES = 300;
-/** The maximum length of a page token, which holds a timestamp and a session id. */
-const PAGE_TOKEN_CHARS_MAX = 64;
 const PAGE_TOKEN = /^(\d{1,16})\.([0-9A-Za-z]{24})$/;
 
 /** Reads a page of a subject's live sessions. */
@@ -60,15 +58,13 @@ function parsePageToken(text: string): ListCursor | undefined {
   if (text === "") {
     return undefined;
   }
-  const plain =
-    text.length > PAGE_TOKEN_CHARS_MAX ? "" : Buffer.from(text, "base64url").toString("latin1");
-  const [, createdAtMs, sessionId] = PAGE_TOKEN.exec(plain) ?? [];
+  const [, createdAtMs, sessionId] = PAGE_TOKEN.exec(decodePageToken(text)) ?? [];
   if (
     createdAtMs === undefined ||
     sessionId === undefined ||
     parseSessionId(sessionId) === undefined
   ) {
-    throw invalidField("page_token", "empty or the next_page_token of the previous response");
+    throw invalidPageToken();
   }
   return { createdAtMs: Number(createdAtMs), sessionId };
 }

@@ -130,8 +130,7 @@ export function countCreation(
 ): void {
   if (repeated) return;
   counters.countCreated();
-  counters.countEvents(surplus + evicted.length);
-  counters.countEnded("limit-exceeded", surplus + evicted.length);
+  counters.countRevoked("limit-exceeded", surplus + evicted.length);
 }
 
 /** Returns the result if this or an earlier attempt created the session, and throws otherwise. */

@@ -97,8 +97,7 @@ export async function recoverSession(
   if (result.kind === "unrecoverable") {
     // A rejection has a revision only if a reused recovery token caused a revocation.
     if (result.revision !== undefined) {
-      context.counters.countEvents(1);
-      context.counters.countEnded("token-reuse", 1);
+      context.counters.countRevoked("token-reuse", 1);
     }
     return refuse(context, result.outcome, result.end);
   }
@@ -166,8 +165,7 @@ function toResponse(
   const { counters } = context;
   countCreation(context, created);
   if (!created.repeated) {
-    counters.countEvents(1);
-    counters.countEnded("replaced", 1);
+    counters.countRevoked("replaced", 1);
   }
   counters.countRecovery("valid");
   const nonce = Buffer.from(created.nonce, "hex");

@@ -53,8 +53,7 @@ export async function revokeSession(
     result = refuseReusedId(await notifyCaches(context, command, call.callerKey));
   }
   if (result.kind === "revoked") {
-    context.counters.countEvents(1);
-    context.counters.countEnded(causeOf(request).reason, 1);
+    context.counters.countRevoked(causeOf(request).reason, 1);
   }
   if (result.kind === "not-found" || result.kind === "no-record") {
     return NOT_FOUND_RESPONSE;

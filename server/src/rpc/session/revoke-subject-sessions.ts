@@ -71,8 +71,7 @@ async function revokeAll(
   }
   switch (result.kind) {
     case "revoked":
-      context.counters.countEvents(1);
-      context.counters.countEnded(causeOf(request).reason, result.countEstimate);
+      context.counters.countRevoked(causeOf(request).reason, result.countEstimate, 1);
       return { ...result, count: result.countEstimate };
     case "except-not-live":
       throw new RpcError(
@@ -109,8 +108,7 @@ async function revokeDevice(
       audit: call.origin,
     });
     const result = refuseReusedId(counted === 0 ? await step : await afterFirstWrite(step));
-    context.counters.countEvents(result.progress.revokedCount - counted);
-    context.counters.countEnded(causeOf(request).reason, result.progress.revokedCount - counted);
+    context.counters.countRevoked(causeOf(request).reason, result.progress.revokedCount - counted);
     counted = result.progress.revokedCount;
     progress = result.progress;
     if (result.finished && counted === 0 && ifAny) {

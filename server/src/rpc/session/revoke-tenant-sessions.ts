@@ -51,8 +51,11 @@ export async function revokeTenantSessions(
     },
     audit: call.origin,
   });
-  context.counters.countEvents(cutoff.revisions.length);
-  context.counters.countEnded(causeOf(request).reason, cutoff.countEstimate);
+  context.counters.countRevoked(
+    causeOf(request).reason,
+    cutoff.countEstimate,
+    cutoff.revisions.length,
+  );
   return {
     matchedEstimate: BigInt(cutoff.countEstimate),
     revisions: cutoff.revisions.map(toWireRevision),

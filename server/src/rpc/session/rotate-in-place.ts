@@ -132,12 +132,11 @@ function respond(
   switch (result.kind) {
     case "rotated":
       if (result.nonce === nonce) context.counters.countEvents(1);
-      return toResponse(context, rotation, result);
+      return rotatedResponse(context, rotation, result);
     case "refused":
       // A rejection has a revision only if token reuse caused the session to be revoked.
       if (result.revision !== undefined) {
-        context.counters.countEvents(1);
-        context.counters.countEnded("token-reuse", 1);
+        context.counters.countRevoked("token-reuse", 1);
       }
       return refuse(result.outcome, result.end, result.revision);
     case "superseded":
@@ -145,10 +144,14 @@ function respond(
   }
 }
 
-function toResponse(
+/** Builds the response with the new tokens. */
+export function rotatedResponse(
   context: SessionContext,
   rotation: RequestedRotation,
-  result: Extract<RotateResult, { kind: "rotated" }>,
+  result: Pick<
+    Extract<RotateResult, { kind: "rotated" }>,
+    "record" | "nonce" | "revision" | "previousValidForMs"
+  >,
 ): RotateSessionResponse {
   const { record } = result;
   const nonce = Buffer.from(result.nonce, "hex");

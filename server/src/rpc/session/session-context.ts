@@ -5,24 +5,22 @@ import type { RateLimits } from "../../overload/limits/rate-limits.js";
 import type { IncidentTracker } from "../../revocations/log/incident-tracker.js";
 import type { Keyring } from "../../session/cipher.js";
 import type { DeniedNames } from "../../session/denied-names.js";
-import type { RevocationReason, ValidationOutcome } from "../../session/outcome.js";
+import type { ValidationOutcome } from "../../session/outcome.js";
 import { DEFAULT_POLICY_NAME, type SessionPolicy, type TenantRules } from "../../session/policy.js";
 import type { AuditOrigin } from "../../store/commands/common.js";
 import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import type { SessionStore } from "../../store/session-store.js";
 import type { PropagationWaiter } from "../common/propagation.js";
+import type { RevocationCounters } from "../common/revocation.js";
 import { RpcError } from "../wire/status.js";
 import type { LoginMarkers } from "./login-markers.js";
 
-interface SessionCounters {
+interface SessionCounters extends RevocationCounters {
   /** Counts the outcome of a ValidateSession call or of one batch item. */
   countOutcome(outcome: ValidationOutcome): void;
   /** Counts validations that SDKs rejected from their caches and then reported. */
   countCacheRefusals(outcome: ValidationOutcome, refusals: number): void;
   countCreated(): void;
-  countEvents(events: number): void;
-  /** Counts revoked sessions. For a bulk revocation, the number is the store's estimate. */
-  countEnded(reason: RevocationReason, sessions: number): void;
   countRecovery(outcome: ValidationOutcome): void;
 }
 

@@ -143,6 +143,19 @@ export function invalidField(field: string, constraint: string, detail?: string)
   return new RpcError("INVALID_FIELD", message, { metadata: { field, bound: constraint } });
 }
 
+/** The maximum length of a page token that holds only numbers and a session id. */
+const PAGE_TOKEN_CHARS_MAX = 64;
+
+/** Decodes a short base64url page token. Returns an empty string if it is too long. */
+export function decodePageToken(text: string): string {
+  if (text.length > PAGE_TOKEN_CHARS_MAX) return "";
+  return Buffer.from(text, "base64url").toString("latin1");
+}
+
+export function invalidPageToken(): RpcError {
+  return invalidField("page_token", "empty or the next_page_token of the previous response");
+}
+
 /** Returns a copy of a rule whose error also reports what was found. */
 export function withDetail<Message>(
   rule: FieldRule<Message>,
@@ -169,7 +182,7 @@ export function identifier<Message>(
   read: (message: Message) => string,
   bounds: TextBounds,
 ): FieldRule<Message> {
-  const size = textRule(field, read, bounds);
+  const size = freeText(field, read, bounds);
   return {
     ...size,
     constraint: `${size.constraint} of UTF-8 without control characters`,
@@ -181,18 +194,9 @@ export function identifier<Message>(
   };
 }
 
-/** Requires a string within the size limits, with any content. */
-export function freeText<Message>(
-  field: string,
-  read: (message: Message) => string,
-  bounds: TextBounds,
-): FieldRule<Message> {
-  return textRule(field, read, bounds);
-}
-
 /** Requires an idempotency key of at most 64 printable ASCII characters. It may be empty. */
 export function requestId<Message>(read: (message: Message) => string): FieldRule<Message> {
-  const size = textRule("request_id", read, { bytesMax: 64 });
+  const size = freeText("request_id", read, { bytesMax: 64 });
   return {
     ...size,
     constraint: "at most 64 printable ASCII characters",
@@ -366,7 +370,8 @@ export function utf8Bytes(text: string): number {
   return Buffer.byteLength(text, "utf8");
 }
 
-function textRule<Message>(
+/** Requires a string within the size limits, with any content. */
+export function freeText<Message>(
   field: string,
   read: (message: Message) => string,
   { bytesMax, bytesMin = 0 }: TextBounds,
