@@ -107,7 +107,7 @@ const TABLE = {
     "test-time": "base telemetry/tracing transport options sync",
     ".": "base transport cache options sync validation follow mutations telemetry watch test-time",
     web: "base options validation follow mutations .",
-    "express-session": "base options validation . web",
+    "express-session": "base options validation mutations . web",
     oidc: "base options .",
     adapters: "base options . web express-session oidc",
   },
