@@ -3,68 +3,94 @@
 import { isDeepStrictEqual } from "node:util";
 
 import { DIFFERENCES } from "./differences.js";
+import type { Exchange } from "./exchange.js";
+import { showsSession } from "./follower.js";
 import type { Program, Step } from "./program.js";
 import type { Entry } from "./run.js";
 
-interface Comparison {
-  /** The number of requests that had the same outcome. */
-  equal: number;
-  /** The allowed difference that ended the comparison. */
-  allowed?: string;
-  violation?: readonly [kind: string, detail: string];
+/** A program and the logs of its two runs. */
+export interface Runs {
+  readonly program: Program;
+  readonly originals: readonly Entry[];
+  readonly replacements: readonly Entry[];
+}
+
+export type Field = keyof ReturnType<typeof outcomeOf>;
+
+interface Mismatch {
+  readonly index: number;
+  readonly field: Field;
+  readonly expected: unknown;
+  readonly actual: unknown;
+  /** The rule that allows it. */
+  readonly rule: string | undefined;
 }
 
 /** Everything that the handler and the browser saw of one request. */
-function outcomeOf(log: readonly Entry[], index: number): Record<string, unknown> {
-  const { first, last, reply, results } = log[index]?.exchange ?? {};
+function outcomeOf({ exchange, found, cookieLeftMs = 0 }: Entry) {
+  const { first, last, reply, results } = exchange ?? {};
   const { location, "content-type": type, "x-own": own } = reply?.headers ?? {};
-  const ids = log.slice(0, index).map((entry) => entry.exchange?.last?.sessionID);
   return {
-    data: first?.data,
-    maxAge: first?.maxAge,
-    // The ids are random, so compare which requests share one.
-    "session id": [ids.indexOf(first?.sessionID), first?.sessionID === last?.sessionID],
-    status: reply?.status,
+    "stored session": found?.id,
+    "stored data": found?.data,
+    "stored maxAge": found?.maxAge,
+    // Both handlers start from the replacement's stored session.
+    "first data": [first?.sessionID, first?.data, first?.maxAge],
     results,
-    "final data": [last?.data, last?.maxAge],
+    "final data": [last?.sessionID, last?.data, last?.maxAge],
+    status: reply?.status,
     body: reply?.body,
     headers: [location, type, own, reply?.cookies.filter((cookie) => cookie.startsWith("own="))],
-    "cookie lifetime":
-      Object.keys(last?.data ?? {}).length > 0 && Math.max(log[index]?.cookieLeftMs ?? 0, 0),
+    "cookie lifetime": Math.max(cookieLeftMs, 0),
   };
 }
 
-export function compare(
-  program: Program,
-  originals: readonly Entry[],
-  replacements: readonly Entry[],
-): Comparison {
-  let [equal, since] = [0, [] as Step[]];
-  let sessionDifference: string | undefined;
-  let cookieDifference: string | undefined;
-  for (const [index, { step, exchange: replaced, cookieLeftMs = 1 }] of replacements.entries()) {
-    const { exchange: original, cookieLeftMs: originalLeftMs = 1 } = originals[index] ?? {};
-    if (cookieLeftMs > 0 !== originalLeftMs > 0) sessionDifference ??= cookieDifference;
-    if (original === undefined || replaced === undefined) {
-      since.push(step);
+function mismatchesOf(original: Entry, replacement: Entry) {
+  const [expected, actual] = [outcomeOf(original), outcomeOf(replacement)];
+  const ignored: Field[] = [];
+  if (original.found?.id !== replacement.found?.id) ignored.push("stored data", "stored maxAge");
+  return (Object.keys(expected) as Field[])
+    .filter(
+      (field) => !ignored.includes(field) && !isDeepStrictEqual(expected[field], actual[field]),
+    )
+    .map((field) => ({ field, expected: expected[field], actual: actual[field] }));
+}
+
+/** A rule may allow that a cookie is cleared, left alone or renewed, but no other lifetime. */
+function lifetimesOf({ options, first, performed }: Exchange, before: Entry | undefined): number[] {
+  const chosen = performed.flatMap((each) => (each.do === "max-age" ? [each.ms] : []));
+  const renewed = [options.maxAge, first?.maxAge, ...chosen].map((ms) => ms ?? Infinity);
+  return [0, before?.cookieLeftMs ?? 0, ...renewed];
+}
+
+/** Returns each field of each request in which the two runs differ. */
+export function compare({ program, originals, replacements }: Runs): Mismatch[] {
+  const mismatches: Mismatch[] = [];
+  let since: Step[] = [];
+  /** The fields in which the next request may differ, with their rules. */
+  let pending = new Map<Field, string>();
+  for (const [index, replacement] of replacements.entries()) {
+    const entry = originals[index];
+    const [original, replaced] = [entry?.exchange, replacement.exchange];
+    if (replaced === undefined) {
+      since.push(replacement.step);
       continue;
     }
-    for (const [name, { applies, isCookieOnly }] of Object.entries(DIFFERENCES)) {
-      if (!applies({ program, original, replaced, since })) continue;
-      if (isCookieOnly) cookieDifference = name;
-      else sessionDifference = name;
+    if (entry === undefined || original === undefined) throw new Error("A run lacks a request");
+    const found = { original: entry.found, replaced: replacement.found };
+    const pair = { program, original, replaced, found, since, isStored: entry.isStored === true };
+    const allowed = new Map(pending);
+    if (showsSession(replaced.step)) [since, pending] = [[], new Map<Field, string>()];
+    for (const [name, { applies, request = [], next = [] }] of Object.entries(DIFFERENCES)) {
+      if (!applies(pair)) continue;
+      for (const field of request) allowed.set(field, name);
+      for (const field of next) pending.set(field, name);
     }
-    const [expected, actual] = [outcomeOf(originals, index), outcomeOf(replacements, index)];
-    const field = Object.keys(expected).find(
-      (name) => !isDeepStrictEqual(expected[name], actual[name]),
-    );
-    if (field === undefined && cookieLeftMs === originalLeftMs) cookieDifference = undefined;
-    if (field !== undefined && (field !== "cookie lifetime" || cookieDifference === undefined)) {
-      if (sessionDifference !== undefined) return { equal, allowed: sessionDifference };
-      const detail = `at entry ${index}, ${JSON.stringify(expected[field])} became ${JSON.stringify(actual[field])}`;
-      return { equal, violation: [`differs from express-session in ${field}`, detail] };
-    }
-    [equal, since] = [equal + 1, []];
+    const leftMs = Math.max(replacement.cookieLeftMs ?? 0, 0);
+    if (!lifetimesOf(replaced, replacements[index - 1]).includes(leftMs))
+      allowed.delete("cookie lifetime");
+    for (const mismatch of mismatchesOf(entry, replacement))
+      mismatches.push({ index, ...mismatch, rule: allowed.get(mismatch.field) });
   }
-  return { equal };
+  return mismatches;
 }

@@ -1,4 +1,4 @@
-// The parts that all programs share: a clock, an authority, two clients and an HTTP server.
+// The parts that all programs share: a clock, an authority, its clients and an HTTP server.
 
 import { once } from "node:events";
 import { Agent, createServer, type RequestListener } from "node:http";
@@ -6,12 +6,17 @@ import type { AddressInfo } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { systemRandomness } from "#client/base/random.js";
-import { type Clock, type SessionClient, systemClock } from "@coatcheck/client";
-import { startTestAuthority } from "@coatcheck/server/testing";
+import {
+  type Clock,
+  type SessionClient,
+  type SessionClientOptions,
+  systemClock,
+} from "@coatcheck/client";
 import { createClient } from "redis";
-import { inject, onTestFinished, vi } from "vitest";
+import { inject, vi } from "vitest";
 
-import { DAY, MINUTE } from "./program.js";
+import { startTcpProxy } from "../../../kit/network/tcp-proxy.js";
+import { DAY, type Gate, MINUTE } from "./program.js";
 import { loadSdk } from "./sdk.js";
 
 /** Only the SDK's timers that report touches and refusals have this delay. */
@@ -19,13 +24,15 @@ const TOUCH_FLUSH_MS = 4_321;
 
 const LONG = { idleTimeoutMs: 400 * DAY, absoluteTimeoutMs: 400 * DAY, maxSessionsPerSubject: 0 };
 
+const REAL_CLOCK: Clock = { ...systemClock };
+
 /** Moves only in `advance`. express-session has no clock option, so this clock also controls `Date`. */
 class SteppedClock implements Clock {
   readonly touchReports = new Set<() => void>();
   readonly monotonicMs = (): number => Date.now();
   readonly wallMs = (): number => Date.now();
   readonly setTimer: Clock["setTimer"] = (delayMs, run, keepsAlive) => {
-    if (delayMs !== TOUCH_FLUSH_MS) return systemClock.setTimer(delayMs, run, keepsAlive);
+    if (delayMs !== TOUCH_FLUSH_MS) return REAL_CLOCK.setTimer(delayMs, run, keepsAlive);
     this.touchReports.add(run);
     return { cancel: () => void this.touchReports.delete(run) };
   };
@@ -35,18 +42,44 @@ class SteppedClock implements Clock {
   }
 }
 
+/** Holds up the calls of the one request that is running. */
+class Stalls {
+  running: { pause(gate: Gate): Promise<void> | undefined } | undefined;
+
+  at(gate: Gate): Promise<void> | undefined {
+    return this.running?.pause(gate);
+  }
+
+  /** A stalled connection would also stop the instance's other requests, so this stalls one call. */
+  install(client: SessionClient): SessionClient {
+    const [validate, update] = [client.validate.bind(client), client.update.bind(client)];
+    client.validate = async (...args) => {
+      const result = await validate(...args);
+      await this.at("validation-result");
+      return result;
+    };
+    client.update = async (...args) => {
+      await this.at("update-call");
+      return await update(...args);
+    };
+    return client;
+  }
+}
+
 export type SharedContext = Awaited<ReturnType<typeof openSharedContext>>;
 
 export async function openSharedContext() {
   const sdk = await loadSdk();
   vi.useFakeTimers({ toFake: ["Date"], now: Math.floor(Date.now() / 1_000) * 1_000 });
-  const warnings = vi.spyOn(process, "emitWarning").mockReturnValue();
+  const spies = [vi.spyOn(process, "emitWarning").mockReturnValue(), skipPauses(sdk.systemClock)];
   const clock = new SteppedClock();
-  const authority = await startTestAuthority({
-    clock,
+  const stalls = new Stalls();
+  const authority = await sdk.startTestAuthority({
+    // Only its date moves. After a jump of its monotonic clock, it would report a lost store.
+    clock: { ...REAL_CLOCK, monotonicMs: () => 0 },
     maxStalenessMs: MINUTE,
     noAudit: true,
-    watch: { watchAgeMaxMs: Number.MAX_SAFE_INTEGER, pullIntervalMs: 2_000 },
+    watch: { watchAgeMaxMs: Number.MAX_SAFE_INTEGER, pullIntervalMs: 2_000, syncPullSpacingMs: 0 },
     limits: { eventLoopDelayMaxMs: 0, queueDelayTargetMs: 0, createsPerSubjectMax: 0 },
     policies: {
       long: LONG,
@@ -54,7 +87,7 @@ export async function openSharedContext() {
       private: { ...LONG, maxPrivateAttributeBytes: 256 },
     },
   });
-  function connect(): SessionClient {
+  function connect(options: Partial<SessionClientOptions> = {}): SessionClient {
     return sdk.createSessionClient({
       target: authority.address,
       credentials: "plaintext",
@@ -64,9 +97,12 @@ export async function openSharedContext() {
       deadlineMs: MINUTE,
       touchFlushMs: TOUCH_FLUSH_MS,
       randomness: { ...systemRandomness, fraction: () => 0.5 },
+      ...options,
     });
   }
-  const clients = [connect(), connect()] as const;
+  const clients = [stalls.install(connect()), stalls.install(connect())] as const;
+  const proxy = await startTcpProxy({ targetPort: authority.port });
+  const job = { proxy, client: connect({ target: proxy.address, clock: REAL_CLOCK }) };
   const redis = await createClient({ url: inject("redisUrl") }).connect();
   /** The listener for each request in flight, by its path. */
   const routes = new Map<string, RequestListener>();
@@ -74,13 +110,13 @@ export async function openSharedContext() {
     routes.get(request.url ?? "")?.(request, response);
   }).listen(0, "127.0.0.1");
   const agent = new Agent({ keepAlive: true });
-  onTestFinished(async () => {
+  async function close(): Promise<void> {
     server.close().closeAllConnections();
-    await Promise.all([...clients.map((client) => client.close()), redis.close()]);
-    await authority.close();
-    warnings.mockRestore();
+    await Promise.all([...clients, job.client, redis].map((client) => client.close()));
+    await Promise.all([proxy.close(), authority.close()]);
+    for (const spy of spies) spy.mockRestore();
     vi.useRealTimers();
-  });
+  }
   await Promise.all([once(server, "listening"), ...clients.map((client) => client.ready())]);
 
   /** Waits until both caches have every event, so that staleness excuses nothing. */
@@ -114,7 +150,16 @@ export async function openSharedContext() {
   }
 
   const { port } = server.address() as AddressInfo;
-  return { sdk, clock, clients, redis, routes, http: { agent, port }, propagate, advance };
+  const http = { agent, port };
+  return { sdk, clock, clients, job, stalls, redis, routes, http, propagate, advance, close };
+}
+
+/** The SDK pauses in real time for a concurrent login to finish, but no other request is running. */
+function skipPauses(clock: Clock) {
+  return vi.spyOn(clock, "setTimer").mockImplementation((delayMs, run, keepsAlive) => {
+    if (keepsAlive === undefined) return REAL_CLOCK.setTimer(delayMs, run);
+    return { cancel: clearImmediate.bind(undefined, setImmediate(run)) };
+  });
 }
 
 /** Polls in every turn of the event loop, because a timer would take longer than a step. */

@@ -1,31 +1,32 @@
 // Turns a program's options into the two instances of an application.
 
-import type { RequestListener } from "node:http";
-
 import type { SessionClient } from "@coatcheck/client";
 import type { RequestSession } from "@coatcheck/client/express";
 import type { LoginDetails } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 
 import type { SharedContext } from "./context.js";
-import type { Exchange, User, View } from "./exchange.js";
+import type { Exchange, Listener, User, View } from "./exchange.js";
 import type { OldStore } from "./old-store.js";
 import { servePlain } from "./plain-application.js";
 import { MINUTE, type Options, type Program } from "./program.js";
-import { serveSession, userIn } from "./session-application.js";
+import { checksCredential, serveSession, userIn } from "./session-application.js";
 
-const SECRET = "a secret of the application";
+export const SECRET = "a secret of the application";
 
 export interface RunContext {
   readonly shared: SharedContext;
   readonly program: Program;
   readonly oldStore: OldStore;
+  /** Chooses the ids of express-session. */
+  readonly genid?: () => string;
+  /** Returns what the application reports about a user's login. */
   readonly termsOf: (user: User | undefined) => LoginDetails | undefined;
 }
 
 /** One instance, as the browser and the operator use it. */
 export interface AppInstance {
-  listener(exchange: Exchange): Promise<RequestListener> | RequestListener;
+  listener(exchange: Exchange): Promise<Listener> | Listener;
   /** Calls `destroy` on the store that the application passes to its middleware. */
   readonly destroy?: (sessionID: string) => Promise<unknown>;
 }
@@ -36,7 +37,8 @@ function sharedOptions({ adapter, name }: Program, { rolling, saveUninitialized,
 }
 
 /** express-session. Before a move, its cookie has express-session's default attributes. */
-export function deployOriginal({ program, oldStore }: RunContext, options: Options): AppInstance {
+export function deployOriginal(context: RunContext, options: Options): AppInstance {
+  const { program, oldStore, genid } = context;
   const { sameSite, userKey } = program;
   const cookie = {
     ...(options.maxAge !== null && { maxAge: options.maxAge }),
@@ -46,6 +48,7 @@ export function deployOriginal({ program, oldStore }: RunContext, options: Optio
     ...sharedOptions(program, options),
     cookie,
     store: oldStore,
+    ...(genid && { genid }),
   });
   return {
     listener: (exchange) => serveSession(exchange, { middleware, userKey, inspect: () => ({}) }),
@@ -89,6 +92,7 @@ export function deployCoatcheck(
     store,
     cookie: { maxAge: options.maxAge, secure: true, sameSite },
     login: (values) => termsOf(userIn(values, userKey)),
+    ...(options.guardsLogin && { guardLogin: checksCredential }),
     ...(options.hasSubject && { subject: (values: object) => userIn(values, userKey)?.id }),
   });
   return {

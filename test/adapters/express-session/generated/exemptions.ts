@@ -20,6 +20,8 @@ interface Overwrite {
   readonly isOvertaken: boolean;
   /** True if the response's token is new and belongs to no user. */
   readonly isAnonymous: boolean;
+  /** True if the request had no usable cookie when it arrived. */
+  readonly lacksSession: boolean;
   /** True if the request carried the old store's cookie of a session that has moved. */
   readonly hasMovedCookie: boolean;
   /** True if the browser got its token only after it had sent this request. */
@@ -41,11 +43,16 @@ export const OVERWRITES: Readonly<Record<string, (overwrite: Overwrite) => boole
   }) =>
     isSentBeforeLogin && exchange.step.gates.includes("arrival") && exchange.reply?.status === 401,
 
-  "a request without a usable cookie stores data": ({ exchange, isAnonymous, hasMovedCookie }) =>
+  "a request without a usable cookie stores data": ({
+    exchange,
+    isAnonymous,
+    hasMovedCookie,
+    lacksSession,
+  }) =>
     isAnonymous &&
     !hasMovedCookie &&
-    exchange.first?.session === undefined &&
-    (exchange.did("write", "push", "delete", "save", "copy", "max-age") ||
+    lacksSession &&
+    (exchange.did("write", "push", "delete", "count-visit", "grant", "save", "copy", "max-age") ||
       exchange.step.afterwards === "write"),
 
   "a request regenerates or rotates an anonymous session while another logs in": ({
@@ -63,9 +70,6 @@ export const OVERWRITES: Readonly<Record<string, (overwrite: Overwrite) => boole
     exchange,
     isAnonymous,
     isSentBeforeLogin,
-  }) =>
-    isAnonymous &&
-    isSentBeforeLogin &&
-    exchange.options.saveUninitialized &&
-    exchange.first?.session === undefined,
+    lacksSession,
+  }) => isAnonymous && isSentBeforeLogin && exchange.options.saveUninitialized && lacksSession,
 };

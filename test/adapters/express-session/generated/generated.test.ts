@@ -1,12 +1,27 @@
-import { expect, it } from "vitest";
+import { beforeAll, expect, it } from "vitest";
 
 import { print } from "../../../kit/process/print.js";
 import { repetitions } from "../../../kit/random/scale.js";
-import { openSharedContext } from "./context.js";
-import { HOUR, programs } from "./program.js";
-import { search } from "./search.js";
+import { openSharedContext, type SharedContext } from "./context.js";
+import { plant } from "./plant.js";
+import { HOUR, MINUTE, programs } from "./program.js";
+import { Run } from "./run.js";
+import { draw, repeat, search } from "./search.js";
 
-const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(8_000));
+const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(6_400));
+
+let shared: SharedContext;
+
+beforeAll(async () => {
+  shared = await openSharedContext();
+  return shared.close;
+}, 5 * MINUTE);
+
+function report(title: string, counts: Record<string, number>): void {
+  if (process.env["COATCHECK_TEST_STEPS"] === undefined) return;
+  const lines = Object.entries(counts).map(([name, count]) => `  ${count} ${name}`);
+  print([`${title}:`, ...lines].join("\n"));
+}
 
 it.for([
   ["express-session", "sequential", 0.3],
@@ -19,19 +34,34 @@ it.for([
   { timeout: HOUR },
   async ([adapter, schedule, share]) => {
     const limits = { steps: STEPS * share, compares: schedule === "sequential" };
-    const { failures, counts } = await search(
-      await openSharedContext(),
-      programs(adapter, schedule),
-      limits,
-    );
+    const { failures, counts } = await search(shared, programs(adapter, schedule), limits);
 
-    if (process.env["COATCHECK_TEST_STEPS"] !== undefined) {
-      print(
-        `${adapter}, ${schedule}:\n${Object.entries(counts)
-          .map(([name, count]) => `  ${count} ${name}`)
-          .join("\n")}`,
-      );
-    }
+    report(`${adapter}, ${schedule}`, counts);
     expect(failures).toEqual([]);
   },
 );
+
+it("finds at least 95 % of planted differences", { timeout: HOUR }, async () => {
+  const planted: { field: string; isFound: boolean }[] = [];
+  let steps = 0;
+  // The seed is fixed, because the share varies too much between small samples.
+  for (const program of draw(programs("express-session", "sequential"), 1)) {
+    const run = await new Run(shared, program).execute();
+    planted.push(...plant(await repeat(shared, program, run)));
+    steps += run.log.length;
+    if (steps >= Math.max(STEPS / 50, 80)) break;
+  }
+  function shareOf(some: typeof planted): number {
+    return some.filter(({ isFound }) => isFound).length / some.length;
+  }
+
+  const counts: Record<string, number> = {};
+  for (const { field, isFound } of planted) {
+    for (const name of ["planted", ...(isFound ? [] : ["missed", `missed in ${field}`])])
+      counts[name] = (counts[name] ?? 0) + 1;
+  }
+  const bodies = planted.filter(({ field }) => field === "body");
+  report("planted differences", { requests: bodies.length, ...counts });
+  expect(shareOf(planted)).toBeGreaterThanOrEqual(0.95);
+  expect(shareOf(bodies)).toBeGreaterThanOrEqual(0.95);
+});

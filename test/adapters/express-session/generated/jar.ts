@@ -32,11 +32,20 @@ export class Jar {
 
   /** When the cookie that holds the session expires, even if that is in the past. */
   get expiresAtMs(): number | undefined {
+    return this.#held?.expiresAtMs;
+  }
+
+  expireIn(ms: number): void {
+    const held = this.#held;
+    if (held !== undefined) held.expiresAtMs = Date.now() + ms;
+  }
+
+  get #held() {
     const all = [...this.#cookies.values()];
     const held = ["cc1_", "s%3A"].map((start) =>
       all.find(({ cookie }) => cookie.value.startsWith(start)),
     );
-    return (held[0] ?? held[1])?.expiresAtMs;
+    return held[0] ?? held[1];
   }
 
   headers(context: Context): { cookie: string } {

@@ -3,7 +3,8 @@
 import type { LoginDetails } from "@coatcheck/client/express-session";
 
 import type { User } from "./exchange.js";
-import { DAY, MINUTE, type Options } from "./program.js";
+import { Authentication, Privileges } from "./privileges.js";
+import { DAY, HOUR, MINUTE, type Options } from "./program.js";
 
 /** The policy's `rotation_grace`. */
 export const GRACE_MS = 30_000;
@@ -13,7 +14,15 @@ const IDLE_PRECISION_MS = MINUTE;
 export class Login {
   readonly user: User;
   /** What the `login` option returned for it. */
+  reported: LoginDetails | undefined;
+  /** `reported`, and the limits that it keeps from the same user's previous login. */
   terms: LoginDetails | undefined;
+  authentication = new Authentication();
+  /** These two are shared with the logins that continue this one. */
+  privileges = new Privileges();
+  refreshToken: { newest: string } | undefined;
+  /** The source of each `updateSubject` that may have reached it. */
+  readonly updates = new Set<string>();
   isElsewhere = false;
   /** False if the application had no `subject` option, so that the session is anonymous. */
   hasSubject = true;
@@ -106,12 +115,18 @@ export class Ledger {
   }
 }
 
-export function termsFor({ login }: Options): LoginDetails | undefined {
+export function termsFor({ login }: Options, user: User): LoginDetails | undefined {
   return {
     none: undefined,
     deadline: { notAfterMs: Date.now() + 15 * MINUTE, aal: 2 },
     bound: { policy: "bound" },
     idle: { idleTimeoutMs: 8 * MINUTE },
-    private: { policy: "private", privateAttributes: { refresh: "r" } },
+    provider: {
+      policy: "private",
+      privateAttributes: { refresh: `login ${user.login}` },
+      authenticatedAtMs: Date.now() - HOUR,
+      aal: 2,
+      amr: ["otp"],
+    },
   }[login];
 }

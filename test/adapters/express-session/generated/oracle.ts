@@ -1,10 +1,12 @@
-// Checks the three invariants: an ended session is never accepted, no operation extends a deadline
-// or weakens a policy, and only a logout, a revocation or an expiry logs a user out.
+// Checks the invariants that docs/internals/testing.md lists. A violation starts with its number.
 
-import type { Exchange, Observer, User, View } from "./exchange.js";
+import pick from "lodash/pick.js";
+
+import { type Exchange, type Observer, profileIn, type User, type View } from "./exchange.js";
 import { isNewTokenMissing, isPastGrace, OVERWRITES } from "./exemptions.js";
 import { type Jar, tokenIn } from "./jar.js";
 import { Ledger, type Login, termsFor } from "./ledger.js";
+import { Authentication, type Update } from "./privileges.js";
 import type { Operation, Options, Program } from "./program.js";
 
 /** The operations that end the request's session before they call back. */
@@ -21,6 +23,8 @@ const LOGOUTS: readonly Operation["do"][] = [
 const HARMLESS: readonly Operation["do"][] = [
   "write",
   "push",
+  "count-visit",
+  "grant",
   "delete",
   "save",
   "touch",
@@ -35,6 +39,10 @@ interface RequestState {
   /** The logins that the request has presented or made. */
   readonly held: Set<Login>;
   made?: Login;
+  /** The number of `updateSubject` calls that preceded the request's read of its session. */
+  updatesSeen?: number;
+  /** The logins that had not ended when the request stalled before its handler. */
+  liveAtStall?: ReadonlySet<Login>;
   /** The token that this request should fetch again, because its first response is missing. */
   refetches?: string | undefined;
   tokensAtResponse?: number;
@@ -51,6 +59,10 @@ export class Oracle implements Observer {
   readonly #requests = new Map<Exchange, RequestState>();
   /** For each token, the first token of the chain of requests that led to it. */
   readonly #origins = new Map<string | undefined, string>();
+  /** The sources of the profiles that requests have loaded, and of those in anonymous sessions. */
+  readonly #loadedSources = new Set<string | undefined>();
+  readonly #anonymousSources = new Set<string | undefined>();
+  #updateCount = 0;
   #isOriginal = false;
   #hasSubject = true;
   /** The login that the browser should have, and the response that has since changed its token. */
@@ -91,6 +103,26 @@ export class Oracle implements Observer {
     }
   }
 
+  updatedSubject({ id, profile }: Update): void {
+    this.#updateCount += 1;
+    for (const login of this.ledger.all.filter(({ user }) => user.id === id)) {
+      if (profile !== undefined) login.updates.add(profile.source);
+      if (login.isPending || !login.hasSubject) continue;
+      login.privileges.updated(this.#updateCount, profile, this.#loadedSources);
+    }
+  }
+
+  /** Checks that a socket has noticed the end of its session, and closes it. */
+  closeSockets(): void {
+    for (const { follow, first, step } of this.#requests.keys()) {
+      const cause = this.ledger.find(first?.user)?.endedBy;
+      // A new `subject` option ends a session only at its next request.
+      if (follow?.signal.aborted === false && cause?.includes("subject option") === false)
+        this.report(`1: a socket outlives its session (${step.transport})`);
+      follow?.close();
+    }
+  }
+
   destroyedInStore({ user, sessionID }: View, hasSucceeded: boolean): void {
     const login = this.ledger.find(user);
     if (hasSucceeded) login?.end("store.destroy");
@@ -114,6 +146,14 @@ export class Oracle implements Observer {
     });
   }
 
+  stalled(exchange: Exchange): void {
+    const state = this.#stateOf(exchange);
+    state.updatesSeen ??= this.#updateCount;
+    state.liveAtStall ??= new Set(
+      this.ledger.all.filter((login) => endOf(login, exchange) === undefined),
+    );
+  }
+
   entered(exchange: Exchange, view: View): void {
     const state = this.#stateOf(exchange);
     const login = this.ledger.find(view.user);
@@ -123,6 +163,9 @@ export class Oracle implements Observer {
       state.held.add(presented);
     if (!state.isReplay) this.#checkStillLoggedIn(exchange, view);
     this.ledger.sawToken(view.token, login, true);
+    this.#checkPrivileges(exchange, view);
+    if (exchange.step.transport !== "http" && (view.token ?? exchange.token) !== exchange.token)
+      this.report(`3: a socket's handshake replaces the token (${exchange.step.transport})`);
     if (login === undefined) return;
     if (login.isPending && view.session !== undefined) {
       login.isPending = false;
@@ -143,7 +186,8 @@ export class Oracle implements Observer {
   starting(exchange: Exchange, operation: Operation, view: View): User | undefined {
     const state = this.#stateOf(exchange);
     const current = this.ledger.find(view.user);
-    const id = "user" in operation ? this.ledger.users[operation.user] : undefined;
+    const ids = { ...this.ledger.users, same: current?.user.id };
+    const id = "user" in operation ? ids[operation.user] : undefined;
     if (operation.do === "assign-user" && !this.#isPlain && current?.user.id === id)
       return view.user;
     if (isLogout(operation) || id !== undefined || operation.do === "copy") {
@@ -158,8 +202,11 @@ export class Oracle implements Observer {
     made.predecessors = [...state.held].flatMap((held) => [held, ...held.predecessors]);
     made.hasSubject = this.#hasSubject;
     made.isElsewhere = exchange.step.isElsewhere;
-    if (this.#hasSubject && !this.#isOriginal)
-      made.terms = copied ? copied.terms : termsFor(exchange.options);
+    if (this.#hasSubject && !this.#isOriginal) {
+      const hasCredential = "user" in operation && operation.user !== "same";
+      made.reported = hasCredential ? termsFor(exchange.options, made.user) : copied?.reported;
+      this.#continueLogin(exchange, made, view);
+    }
     if (copied?.hasSubject === true && !copied.isPending) {
       const isRetired = copied.validTokens?.has(view.token) === false;
       const cause = copied.endedBy ?? (isRetired ? "a rotation" : undefined);
@@ -176,6 +223,10 @@ export class Oracle implements Observer {
       for (const earlier of held) {
         // On a plain adapter, only a logout acts on a token that the request could not use.
         if (this.#isPlain && isLogin && isMismatch(earlier, exchange)) continue;
+        // A retired token cannot regenerate an anonymous session, and its response must then fail.
+        const { user, token } = exchange.first ?? {};
+        const isRetired = earlier === this.ledger.find(user) && earlier.token !== token;
+        if (!earlier.hasSubject && isRetired && !exchange.did("destroy", "rotate")) continue;
         if (isLogin && earlier.endedBy === undefined) earlier.replacedBy = made;
         earlier.end(
           isMismatch(earlier, exchange) ? `${operation.do} from another address` : operation.do,
@@ -183,6 +234,7 @@ export class Oracle implements Observer {
       }
     }
     this.#logOutSuccessors(exchange);
+    this.#recordProfile(exchange, operation, view);
     if (operation.do === "store-destroy" && exchange.first?.sessionID === view.sessionID) {
       this.ledger.find(exchange.first?.user)?.end("req.sessionStore.destroy");
     }
@@ -190,6 +242,7 @@ export class Oracle implements Observer {
       held.add(login);
       login.hadMaxAge(view.maxAge);
       if (isLogin && !this.#isOriginal) login.isPending = false;
+      if (isLogin) this.#checkTerms(login, view);
       if (operation.do === "rotate" && !login.isPending) {
         login.validTokens = new Set();
         login.usedAtMs = Date.now();
@@ -227,6 +280,8 @@ export class Oracle implements Observer {
       } else if (last.maxAge === 0) held.end("a maxAge of 0");
       else if (held !== login && held.hasSubject && !this.#isPlain)
         held.end("a change of the user");
+      else if (held === this.ledger.find(exchange.first?.user) && exchange.did(...ENDING))
+        held.end("a regenerate that succeeded");
     }
   }
 
@@ -260,12 +315,13 @@ export class Oracle implements Observer {
           after !== undefined &&
           after === exchange.token &&
           this.#origins.get(after) !== this.#origins.get(before),
+        lacksSession: exchange.first?.session === undefined && !this.#isOvertakenInStall(exchange),
         isSentBeforeLogin: state.jarToken !== before,
         hasMovedCookie:
           exchange.token === undefined &&
           exchange.headers.cookie.includes("=s%3A") &&
           this.#expected === this.ledger.all[0] &&
-          this.#program.firstUser !== undefined,
+          ![undefined, "visitor"].includes(this.#program.firstUser),
       };
       const [exemption] =
         Object.entries(OVERWRITES).find(([, applies]) => applies(overwrite)) ?? [];
@@ -299,6 +355,19 @@ export class Oracle implements Observer {
     }
   }
 
+  /** True if the browser's login has replaced the very session that a stalled request carried. */
+  #isOvertakenInStall(exchange: Exchange): boolean {
+    const { headers, address, step } = exchange;
+    const [login] = [...this.#requests].find(([, { made }]) => made === this.#expected) ?? [];
+    return (
+      step.gates.some((gate) => gate.startsWith("old-store")) &&
+      !step.gates.includes("arrival") &&
+      login?.first?.session !== undefined &&
+      login.headers.cookie === headers.cookie &&
+      login.address === address
+    );
+  }
+
   #expect(login: Login | undefined): void {
     if (login !== this.#expected) this.#overwrittenBy = "";
     this.#expected = login;
@@ -311,11 +380,67 @@ export class Oracle implements Observer {
   }
 
   #checkAccepted(login: Login, exchange: Exchange): void {
-    const isRetired = login.validTokens?.has(exchange.token) === false;
-    const cause = login.endedBy ?? login.expiredBy ?? (isRetired ? "a rotation" : undefined);
+    const cause =
+      this.#stateOf(exchange).liveAtStall?.has(login) === true ? undefined : endOf(login, exchange);
     if (cause !== undefined) this.report(`1: a session is accepted that was ended by ${cause}`);
     if (isMismatch(login, exchange))
       this.report("2: a bound session is accepted from another address");
+  }
+
+  /** Works out what a new login keeps of the same user's previous one. */
+  #continueLogin(exchange: Exchange, made: Login, view: View): void {
+    const { reported } = made;
+    const sameUser = [...this.#stateOf(exchange).held]
+      .filter(
+        (held) =>
+          !this.#isPlain && held.hasSubject && !held.isPending && !isMismatch(held, exchange),
+      )
+      .slice(-1)
+      .find((held) => held.user.id === made.user.id);
+    const limits = pick(sameUser?.terms, "policy", "notAfterMs", "idleTimeoutMs");
+    made.terms = (reported ?? sameUser?.terms) && { ...limits, ...reported };
+
+    const current = this.ledger.find(view.user);
+    const previous = current?.privileges === sameUser?.privileges ? current : undefined;
+    made.authentication = new Authentication({
+      reported,
+      previous: exchange.did("logout") ? undefined : sameUser?.authentication,
+      isDirect: previous === sameUser,
+      lacksMarker: exchange.options.guardsLogin && !exchange.checksCredential,
+    });
+    if (previous !== undefined) made.privileges = previous.privileges;
+    const refresh = refreshTokenIn(reported);
+    if (refresh !== undefined && refresh !== refreshTokenIn(previous?.reported))
+      made.refreshToken = { newest: refresh };
+    else if (made.terms?.policy === "private") made.refreshToken = previous?.refreshToken;
+  }
+
+  #checkPrivileges(exchange: Exchange, { user, data }: View): void {
+    const state = this.#stateOf(exchange);
+    const login = this.ledger.find(user);
+    const { source, role } = profileIn(data) ?? {};
+    if (source !== undefined) this.#loadedSources.add(source);
+    if (login === undefined || this.#isPlain || login.privileges.permits(source))
+      state.updatesSeen = this.#updateCount;
+    else if (login.privileges.isSeenAfter(state.updatesSeen ?? this.#updateCount))
+      this.report(
+        `5: an updateSubject is undone (${source === undefined ? "no" : "older"} profile)`,
+      );
+    if (login === undefined || role !== "admin" || source?.startsWith("update") !== true) return;
+    const isReached = [login, ...login.predecessors].some(({ updates }) => updates.has(source));
+    if (!isReached && !this.#anonymousSources.has(source))
+      this.report("4: a session has a role that neither a handler nor a new updateSubject gave it");
+  }
+
+  #recordProfile(exchange: Exchange, operation: Operation, view: View): void {
+    const state = this.#stateOf(exchange);
+    const { privileges } = this.ledger.find(view.user) ?? {};
+    const source = profileIn(view.data)?.source;
+    if (operation.do === "reload") state.updatesSeen = this.#updateCount;
+    // A logout with `keepSessionInfo` passes the profile on to a later login.
+    if (privileges === undefined || view.session?.subject === "")
+      this.#anonymousSources.add(source);
+    if (privileges?.isSeenAfter(state.updatesSeen ?? 0) === true) privileges.changed(source);
   }
 
   #checkTerms(login: Login, { session }: View): void {
@@ -326,6 +451,7 @@ export class Oracle implements Observer {
       policy = session.policy,
       aal = 0,
     } = login.terms ?? {};
+    for (const violation of login.authentication.check(session)) this.report(violation);
     login.sessionId = session.sessionId;
     login.absoluteExpiresAtMs ??= session.absoluteExpiresAtMs;
     const { absoluteExpiresAtMs, idleExpiresAtMs = Infinity } = session;
@@ -351,7 +477,10 @@ export class Oracle implements Observer {
     const isCurrent = state.expected === login && state.jarToken === this.#jar.token;
     const isWithheld = exchange.token === undefined && exchange.step.context !== "same-origin";
     if (!isCurrent || isWithheld || isMismatch(login, exchange)) return;
-    if (exchange.options.rotates && login.undelivered) state.refetches = login.token;
+    // A socket finds its session only after an HTTP request has moved it.
+    if (exchange.step.transport !== "http" && exchange.token === undefined) return;
+    if (exchange.options.rotates && login.undelivered && exchange.step.transport === "http")
+      state.refetches = login.token;
     if (view.user !== undefined) return;
     this.report(`3: a user is logged out (${outcomeOf(view)})${this.#overwrittenBy}`);
     this.#expect(undefined);
@@ -388,6 +517,16 @@ export class Oracle implements Observer {
 
 function isLogout(operation: Operation): boolean {
   return LOGOUTS.includes(operation.do) || (operation.do === "max-age" && operation.ms === 0);
+}
+
+/** Returns the reason why a login must not accept a request, if there is one. */
+function endOf(login: Login, { token }: Exchange): string | undefined {
+  const isRetired = login.validTokens?.has(token) === false;
+  return login.endedBy ?? login.expiredBy ?? (isRetired ? "a rotation" : undefined);
+}
+
+function refreshTokenIn(reported: Login["reported"]): string | undefined {
+  return (reported?.privateAttributes as { refresh?: string } | undefined)?.refresh;
 }
 
 function isMismatch({ terms, isElsewhere }: Login, { step }: Exchange): boolean {

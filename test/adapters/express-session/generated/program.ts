@@ -29,14 +29,27 @@ function kind<const Kind extends string, const Shape extends object>(
   return { weight, arbitrary: record<Shape>(shape).map((rest) => ({ do: name, ...rest })) };
 }
 
+const NESTED = { items: [{ id: 1, options: { sizes: ["12", null] } }], cookie: { id: {} } };
 const key = fc.constantFrom("cart", "theme");
 /** The second user's id is a number. */
 const user = weighted([3, "ada"], [1, "numeric"]);
 
+/** With the user "same", it is `req.login(req.user)`, which checks no credential. */
+const login = kind(9, "login", {
+  user: weighted([4, "ada"], [1, "numeric"], [3, "same"]),
+  keepsData: oneIn(3),
+});
+/** Regenerates the session and copies all its data. Every way but "data" also copies `cookie`. */
+const copy = kind(4, "copy", {
+  via: fc.constantFrom("data", "spread", "json", "structured-clone", "lodash"),
+});
+/** Increments a counter deep inside `profile`, which also holds the user's role. */
+const countVisit = kind(4, "count-visit", {});
+
 const operation = fc.oneof(
   kind(10, "write", {
     key,
-    value: fc.constantFrom<unknown>(1, "dark", "12", "", null, { items: [1] }, "\ud800", false),
+    value: fc.constantFrom<unknown>(1, "dark", "12", "", null, NESTED, "\ud800", false),
   }),
   kind(2, "push", {}),
   kind(2, "delete", { key }),
@@ -44,11 +57,13 @@ const operation = fc.oneof(
   kind(2, "reload", {}),
   kind(1, "touch", {}),
   kind(1, "regenerate", {}),
-  // Regenerates the session and copies all its data, including the user.
-  kind(2, "copy", {}),
+  copy,
+  countVisit,
+  // Replaces `profile` with one that has the admin role.
+  kind(2, "grant", {}),
   kind(2, "destroy", {}),
   kind(1, "unset", {}),
-  kind(6, "login", { user, keepsData: oneIn(3) }),
+  login,
   kind(2, "logout", { keepsData: oneIn(3) }),
   // These two change the user without `regenerate`.
   kind(2, "assign-user", { user }),
@@ -72,6 +87,8 @@ const request = {
     [1, "plain-http"],
   ),
   isElsewhere: oneIn(12),
+  /** All but "http" call the middleware without a `ServerResponse`, as these libraries do. */
+  transport: weighted([36, "http"], [1, "ws"], [1, "engine.io"], [1, "socket.io-session"]),
   operations: fc.array(operation, { maxLength: 2 }),
   respond: weighted(
     [6, "json"],
@@ -83,11 +100,16 @@ const request = {
   afterwards: weighted([12, "nothing"], [1, "throw"], [1, "end"], [1, "write"], [1, "header"]),
 };
 
+/** The first such call to the old store or the authority is late, or its result is. */
+export const STALLS = [
+  "old-store-call",
+  "old-store-result",
+  "validation-result",
+  "update-call",
+] as const;
 /** The places at which a request waits for a `resume` step. */
-const GATES = ["arrival", "handler", "response", "delivery"] as const;
-const gates = fc.subarray<Gate>([...GATES], {
-  maxLength: 2,
-});
+const GATES = ["arrival", "handler", "response", "delivery", ...STALLS] as const;
+const gates = fc.subarray<Gate>([...GATES], { maxLength: 2 });
 
 const options = record({
   rolling: oneIn(3),
@@ -96,8 +118,17 @@ const options = record({
   unset: fc.constantFrom("keep", "destroy"),
   hasSubject: fc.boolean(),
   rotates: oneIn(3),
-  login: weighted([6, "none"], [2, "deadline"], [2, "bound"], [1, "idle"], [1, "private"]),
+  guardsLogin: oneIn(4),
+  login: weighted([5, "none"], [2, "deadline"], [2, "bound"], [1, "idle"], [3, "provider"]),
 });
+
+/** Without a role, it removes `profile`. */
+const updateSubject = kind(2, "update-subject", {
+  user,
+  role: weighted([2, "admin"], [2, "guest"], [1, null]),
+});
+/** Replaces the refresh token in the private attributes. */
+const refresh = kind(1, "refresh", {});
 
 const sequentialSteps = [
   kind(20, "request", { ...request, gates: fc.constant<Gate[]>([]), isLost: fc.constant(false) }),
@@ -109,6 +140,10 @@ const sequentialSteps = [
   kind(1, "deploy", { options }),
   kind(1, "revoke-subject", { user }),
   kind(1, "store-destroy", { instance: request.instance }),
+  updateSubject,
+  // A queue delivers the first `updateSubject` of the last few minutes again.
+  kind(1, "redeliver", {}),
+  refresh,
 ] as const;
 
 const overlappingStep = fc.oneof(
@@ -116,8 +151,41 @@ const overlappingStep = fc.oneof(
   kind(14, "request", { ...request, gates, isLost: oneIn(8) }),
   // A page sends the same request several times, and all load the session before any changes it.
   kind(2, "burst", { operation, count: fc.integer({ min: 2, max: 4 }) }),
-  kind(12, "resume", { pick: fc.nat(3) }),
+  // A background job's write times out on a stalled connection, which then recovers.
+  kind(1, "late-write", {}),
+  // A `pick` of -1 is the request that stopped last.
+  kind(12, "resume", { pick: fc.integer({ min: -1, max: 3 }) }),
 );
+
+/** One request waits while the session changes. Independent steps rarely line up like that. */
+const race = record({
+  gate: fc.constantFrom(...GATES),
+  operations: fc.array(fc.oneof(countVisit, copy, login, { weight: 6, arbitrary: operation }), {
+    maxLength: 2,
+  }),
+  change: fc.oneof(updateSubject, refresh, {
+    weight: 2,
+    arbitrary: fc
+      .oneof(login, { weight: 6, arbitrary: operation })
+      .map((each) => visit({ instance: 1, operations: [each] })),
+  }),
+}).map(({ gate, operations, change }): Step[] => [
+  visit({ operations, gates: [gate] }),
+  change,
+  { do: "resume", pick: -1 },
+]);
+
+/** A visitor's first login overtakes another request, before or after the session has moved. */
+const firstLogin = record({
+  hasVisited: fc.boolean(),
+  gate: fc.oneof(fc.constantFrom(...GATES), fc.constantFrom(...STALLS.slice(0, 2))),
+  operations: fc.array(fc.oneof(countVisit.arbitrary, operation), { maxLength: 1 }),
+}).map(({ hasVisited, gate, operations }): Step[] => [
+  ...(hasVisited ? [visit()] : []),
+  visit({ operations, gates: [gate] }),
+  visit({ instance: 1, operations: [{ do: "login", user: "ada", keepsData: false }] }),
+  { do: "resume", pick: -1 },
+]);
 
 type Drawn<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never;
 export type Operation = Drawn<typeof operation>;
@@ -129,10 +197,12 @@ export type Adapter = "express-session" | "express" | "fastify" | "fetch";
 export type Program = Drawn<ReturnType<typeof programs>>;
 
 export function programs(adapter: Adapter, schedule: "sequential" | "overlapping") {
-  const step: fc.Arbitrary<Step> =
-    schedule === "sequential" ? fc.oneof(...sequentialSteps) : overlappingStep;
-  return record({
-    steps: fc.array(step, { maxLength: 16 }),
+  const steps: fc.Arbitrary<Step | Step[]> =
+    schedule === "sequential"
+      ? fc.oneof(...sequentialSteps)
+      : fc.oneof({ weight: 7, arbitrary: overlappingStep }, { weight: 1, arbitrary: race });
+  const program = record({
+    steps: fc.array(steps, { maxLength: 16, size: "max" }).map((each) => each.flat()),
     adapter: fc.constant(adapter),
     /** If there is an old store, the program starts on express-session, and deploys `options`. */
     oldStore: weighted(
@@ -147,8 +217,12 @@ export function programs(adapter: Adapter, schedule: "sequential" | "overlapping
     name: weighted([30, "connect.sid"], [9, "shop"], [1, "n".repeat(80)]),
     sameSite: weighted([4, "lax"], [1, "strict"], [1, "none"]),
     options,
-    /** The user who logs in before the steps, and before the move if there is one. */
-    firstUser: weighted([1, undefined], [4, "ada"], [1, "numeric"]),
+    /** The user who logs in before the steps and the move. A visitor only stores a cart. */
+    firstUser: weighted([1, undefined], [2, "visitor"], [7, "ada"], [2, "numeric"]),
+  });
+  return fc.tuple(program, firstLogin).map(([drawn, opening]) => {
+    const opens = schedule === "overlapping" && drawn.firstUser === "visitor";
+    return opens ? { ...drawn, steps: [...opening, ...drawn.steps] } : drawn;
   });
 }
 
@@ -159,6 +233,7 @@ export function visit(changes: Partial<RequestStep> = {}): RequestStep {
     instance: 0,
     context: "same-origin",
     isElsewhere: false,
+    transport: "http",
     operations: [],
     respond: "json",
     afterwards: "nothing",

@@ -9,8 +9,10 @@ import {
   type RunContext,
 } from "./deployment.js";
 import { Exchange } from "./exchange.js";
+import { Follower, type Found, foundBy } from "./follower.js";
 import { Jar } from "./jar.js";
 import { OldStore } from "./old-store.js";
+import { Operator } from "./operator.js";
 import { Oracle } from "./oracle.js";
 import {
   DAY,
@@ -18,15 +20,19 @@ import {
   type Options,
   type Program,
   type RequestStep,
+  STALLS,
   type Step,
   visit,
 } from "./program.js";
-import { userIn } from "./session-application.js";
 
 /** A step that was executed, for the comparison of two runs. */
 export interface Entry {
   readonly step: Step;
   readonly exchange?: Exchange;
+  /** The stored session that the request's cookie led to. */
+  readonly found?: Found | undefined;
+  /** On express-session, whether the browser has a stored session after the request. */
+  readonly isStored?: boolean;
   /** The time left until the browser's session cookie expires, after the step. */
   readonly cookieLeftMs: number | undefined;
 }
@@ -40,27 +46,28 @@ export class Run {
   requests = 0;
   readonly #context: RunContext;
   readonly #isOriginal: boolean;
+  readonly #follower: Follower | undefined;
+  readonly #operator: Operator;
   readonly #jar = new Jar();
   readonly #waiting: Exchange[] = [];
   #instances: readonly AppInstance[] = [];
   #options: Options;
 
-  /** Two runs with the same `number` have the same users. */
-  constructor(
-    shared: SharedContext,
-    program: Program,
-    { isOriginal = false, number = ++runs } = {},
-  ) {
-    this.number = number;
+  /** With a `leader`, which has run on the replacement, the program runs on express-session. */
+  constructor(shared: SharedContext, program: Program, leader?: Run) {
+    const number = (this.number = leader?.number ?? ++runs);
     this.oracle = new Oracle(program, this.#jar, { ada: `ada-${number}`, numeric: number });
-    const oldStore = new OldStore(shared.redis, program.oldStore);
+    const oldStore = new OldStore(shared, program.oldStore);
+    this.#follower = leader && new Follower(leader.log, { program, oldStore, jar: this.#jar });
     this.#context = {
       shared,
       program,
       oldStore,
-      termsOf: (user) => this.oracle.ledger.find(user)?.terms,
+      ...(this.#follower && { genid: this.#follower.genid }),
+      termsOf: (user) => this.oracle.ledger.find(user)?.reported,
     };
-    this.#isOriginal = isOriginal;
+    this.#isOriginal = leader !== undefined;
+    this.#operator = new Operator(this.#context, this.oracle, this.#isOriginal);
     this.#options = program.options;
   }
 
@@ -70,7 +77,9 @@ export class Run {
     const moves = program.oldStore !== "none";
     try {
       this.#deploy(options, moves || this.#isOriginal);
-      if (user !== undefined)
+      if (user === "visitor")
+        await this.#step(visit({ operations: [{ do: "write", key: "cart", value: 1 }] }));
+      else if (user !== undefined)
         await this.#step(visit({ operations: [{ do: "login", user, keepsData: false }] }));
       if (moves && program.adapter !== "express-session") await importSessions(this.#context);
       if (moves) this.#deploy(options);
@@ -82,6 +91,7 @@ export class Run {
       this.oracle.report(`a step throws: ${String(error).slice(0, 50)}`);
       await this.#drain();
     }
+    this.oracle.closeSockets();
     await oldStore.age(400 * DAY);
     return this;
   }
@@ -99,19 +109,30 @@ export class Run {
   }
 
   async #step(step: Step): Promise<void> {
-    const exchange = step.do === "request" ? await this.#send(step) : undefined;
-    if (step.do !== "request") await this.#control(step);
-    const expiresAtMs = this.#jar.expiresAtMs;
-    const cookieLeftMs = expiresAtMs === undefined ? undefined : expiresAtMs - Date.now();
-    this.log.push({ step, cookieLeftMs, ...(exchange && { exchange }) });
+    if (step.do !== "request") {
+      await this.#control(step);
+      this.log.push({ step, cookieLeftMs: this.#cookieLeftMs });
+      return;
+    }
+    const index = this.log.length;
+    const adopted = await this.#follower?.before(index);
+    const exchange = await this.#send(step, adopted?.withholds ? new Jar() : this.#jar);
+    const found = adopted ? adopted.found : foundBy(exchange, this.log);
+    const cookieLeftMs = this.#cookieLeftMs;
+    this.log.push({ step, exchange, found, cookieLeftMs, ...(await this.#follower?.after(index)) });
+  }
+
+  get #cookieLeftMs(): number | undefined {
+    const { expiresAtMs } = this.#jar;
+    return expiresAtMs === undefined ? undefined : expiresAtMs - Date.now();
   }
 
   async #control(step: Exclude<Step, RequestStep>): Promise<void> {
     const { shared, oldStore } = this.#context;
     switch (step.do) {
       case "wait":
-        // A handler or a response may be slow, but a request does not spend long in the network.
-        await this.#drain(({ gate }) => gate === "arrival");
+        // A handler or a response may be slow, but a request or a call does not spend long in the network.
+        await this.#drain(({ gate }) => gate === "arrival" || STALLS.some((each) => each === gate));
         await Promise.all([oldStore.age(step.ms), shared.advance(step.ms)]);
         return;
       case "browse":
@@ -134,14 +155,18 @@ export class Run {
         return;
       }
       case "resume":
-        await this.#resume(this.#waiting[step.pick % this.#waiting.length]);
+        await this.#resume(this.#waiting.at(step.pick % this.#waiting.length));
         return;
       case "deploy":
         await this.#drain(({ gate }) => gate !== "delivery");
         this.#deploy(step.options);
         return;
       case "revoke-subject":
-        await this.#revokeSubject(this.oracle.ledger.users[step.user]);
+      case "update-subject":
+      case "redeliver":
+      case "refresh":
+      case "late-write":
+        await this.#operator.act(step);
         break;
       case "store-destroy": {
         const { destroy } = this.#instances[step.instance] ?? {};
@@ -154,24 +179,15 @@ export class Run {
     await shared.propagate();
   }
 
-  async #revokeSubject(id: string | number): Promise<void> {
-    const { shared, program, oldStore } = this.#context;
-    if (this.#isOriginal) {
-      for (const [sessionID, record] of await oldStore.records()) {
-        if (userIn(record, program.userKey)?.id === id) await oldStore.destroy(sessionID);
-      }
-      return;
-    }
-    await shared.clients[0].revokeSubject(id);
-    this.oracle.revokedSubject(id);
-  }
-
-  async #send(step: RequestStep, jar = this.#jar): Promise<Exchange> {
-    const exchange = new Exchange(step, { options: this.#options, jar, observer: this.oracle });
+  async #send(requested: RequestStep, jar = this.#jar): Promise<Exchange> {
+    const { shared, program } = this.#context;
+    const step: RequestStep =
+      program.adapter === "express-session" ? requested : { ...requested, transport: "http" };
+    const origin = { number: ++this.requests, options: this.#options, jar, shared };
+    const exchange = new Exchange(step, { ...origin, observer: this.oracle });
     const listener = await this.#instances[step.instance]?.listener(exchange);
-    this.requests += 1;
     this.oracle.sent(exchange, jar === this.#jar);
-    if (listener !== undefined) await exchange.start(this.#context.shared, listener);
+    if (listener !== undefined) await exchange.start(listener);
     await this.#stopped(exchange);
     return exchange;
   }
@@ -201,10 +217,10 @@ export class Run {
   /** Checks the private attributes of live logins, and replays the cookies of ended ones. */
   async #audit(): Promise<void> {
     for (const login of this.oracle.ledger.all) {
-      if (login.terms?.privateAttributes && login.sessionId !== undefined && !login.mayHaveEnded) {
-        const privateAttributes = await this.#context.shared.clients[0].getPrivate(login.sessionId);
-        if (privateAttributes.size === 0)
-          this.oracle.report("a login's private attributes are lost");
+      if (login.refreshToken && login.sessionId !== undefined && !login.mayHaveEnded) {
+        const stored = await this.#context.shared.clients[0].getPrivate(login.sessionId);
+        if (stored.get("refresh") !== login.refreshToken.newest)
+          this.oracle.report(`2: the refresh token is ${stored.size > 0 ? "a spent one" : "lost"}`);
       }
       if (login.endedBy === undefined) continue;
       for (const cookie of login.cookies) {

@@ -5,33 +5,40 @@ import type * as Express from "@coatcheck/client/express";
 import type * as Replacement from "@coatcheck/client/express-session";
 import type * as Fastify from "@coatcheck/client/fastify";
 import type * as Fetch from "@coatcheck/client/fetch";
+import type * as Testing from "@coatcheck/server/testing";
 
+import { ROOT } from "../../../kit/process/child.js";
 import { createTemporaryFolder } from "../../../kit/process/compile.js";
 import { compileRelease } from "../../../kit/process/release.js";
 
-/** The commit whose SDK is tested instead of the working tree's. */
-const RELEASE = process.env["COATCHECK_TEST_RELEASE"];
+/** The commits whose SDK and authority are tested instead of the working tree's. */
+const RELEASES = {
+  client: process.env["COATCHECK_TEST_RELEASE"],
+  server: process.env["COATCHECK_TEST_AUTHORITY"],
+};
 
-let built: string | undefined;
+const compiled = new Map<string, string>();
 
-/** Loads the SDK under test. It is typed as the current one, of which a release has only a part. */
+async function load<Module>(workspace: keyof typeof RELEASES, path: string): Promise<Module> {
+  const commit = RELEASES[workspace];
+  if (commit === undefined)
+    return (await import(join(ROOT, `${workspace}/src/${path}.ts`))) as Module;
+  const root = compiled.get(commit) ?? createTemporaryFolder("generated");
+  if (!compiled.has(commit)) compileRelease(commit, root);
+  compiled.set(commit, root);
+  return (await import(join(root, `${workspace}/dist/${path}.js`))) as Module;
+}
+
+/** Loads the code under test. It is typed as the current one, of which a release has only a part. */
 export async function loadSdk() {
-  if (RELEASE !== undefined && built === undefined) {
-    built = createTemporaryFolder("generated");
-    compileRelease(RELEASE, built);
-  }
-  async function load<Module>(path: string): Promise<Module> {
-    const file =
-      built === undefined
-        ? join(import.meta.dirname, `../../../../client/src/${path}.ts`)
-        : join(built, `client/dist/${path}.js`);
-    return (await import(file)) as Module;
-  }
+  const { createSessionClient, systemClock } = await load<typeof Client>("client", "index");
   return {
-    createSessionClient: (await load<typeof Client>("index")).createSessionClient,
-    replacement: await load<typeof Replacement>("adapters/express-session"),
-    express: await load<typeof Express>("adapters/express"),
-    fastify: await load<typeof Fastify>("adapters/fastify"),
-    fetch: await load<typeof Fetch>("adapters/fetch"),
+    createSessionClient,
+    systemClock,
+    replacement: await load<typeof Replacement>("client", "adapters/express-session"),
+    express: await load<typeof Express>("client", "adapters/express"),
+    fastify: await load<typeof Fastify>("client", "adapters/fastify"),
+    fetch: await load<typeof Fetch>("client", "adapters/fetch"),
+    startTestAuthority: (await load<typeof Testing>("server", "testing")).startTestAuthority,
   };
 }

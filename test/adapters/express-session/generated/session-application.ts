@@ -1,6 +1,7 @@
 // The application that runs on express-session and on the replacement.
 
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { IncomingMessage, type ServerResponse } from "node:http";
+import { Socket } from "node:net";
 import { Readable } from "node:stream";
 
 import type { RequestSession } from "@coatcheck/client/express";
@@ -10,9 +11,10 @@ import express, {
   type RequestHandler,
   type Response,
 } from "express";
+import cloneDeep from "lodash/cloneDeep.js";
 import passports from "passport";
 
-import type { Exchange, Handle, User, View } from "./exchange.js";
+import type { Exchange, Handle, Listener, Profile, User, View } from "./exchange.js";
 import type { Operation, Program } from "./program.js";
 
 /** One instance's session middleware, and what its handlers need to know. */
@@ -23,6 +25,17 @@ interface Instance {
 }
 
 const PLANNED = new Error("planned");
+/** A socket cannot set a cookie, so its handler only changes the data of a logged-in user. */
+const SOCKET_OPERATIONS = ["write", "push", "delete", "count-visit", "grant", "reload"];
+
+const COPIES: Record<Extract<Operation, { do: "copy" }>["via"], (session: object) => unknown> = {
+  data: dataOf,
+  spread: (session) => ({ ...session }),
+  json: (session): unknown => JSON.parse(JSON.stringify(session)),
+  "structured-clone": (session) => structuredClone({ ...session }),
+  lodash: cloneDeep,
+};
+
 const served = new WeakMap<IncomingMessage, readonly [Exchange, Instance]>();
 
 const passport = new passports.Passport();
@@ -57,7 +70,19 @@ function showError(error: unknown, request: IncomingMessage, response: ServerRes
   response.end();
 }
 
-export function serveSession(exchange: Exchange, instance: Instance) {
+export function checksCredential(request: IncomingMessage): boolean {
+  return served.get(request)?.[0].checksCredential === true;
+}
+
+export function serveSession(exchange: Exchange, instance: Instance): Listener {
+  if (exchange.step.transport !== "http") {
+    return {
+      connect: () =>
+        serveSocket(exchange, instance).catch((error: unknown) => {
+          exchange.failure ??= error;
+        }),
+    };
+  }
   return (request: IncomingMessage, response: ServerResponse): void => {
     served.set(request, [exchange, instance]);
     // If the error page's own save fails, the error reaches Express's final handler.
@@ -67,12 +92,36 @@ export function serveSession(exchange: Exchange, instance: Instance) {
   };
 }
 
+/** Returns the request and the response that a WebSocket library passes to the middleware. */
+function handshakeOf({ step, headers: sent, address }: Exchange): readonly [object, object] {
+  const headers = { ...sent, host: "shop.example", upgrade: "websocket" };
+  function ignore(): void {
+    // The library writes the response itself.
+  }
+  if (step.transport === "socket.io-session")
+    return [{ headers, address, url: "/", secure: true }, { end: ignore }];
+  const socket = Object.defineProperty(new Socket(), "remoteAddress", { value: address });
+  const request = Object.assign(new IncomingMessage(socket), { method: "GET", url: "/", headers });
+  if (step.transport === "ws") return [request, {}];
+  const methods = ["setHeader", "getHeader", "removeHeader", "write", "writeHead", "end"];
+  const response = Object.fromEntries(methods.map((name) => [name, ignore]));
+  return [Object.assign(request, { _query: {} }), { ...response, req: request, socket }];
+}
+
+async function serveSocket(exchange: Exchange, instance: Instance): Promise<void> {
+  const [request, response] = handshakeOf(exchange) as readonly [Request, Response];
+  await call(instance, "middleware", request, response);
+  exchange.follow = (request as Partial<Request>).coatcheck?.follow();
+  await exchange.handle(handleOf(request, instance, exchange));
+  if (exchange.performed.length > 0) await call(request.session, "save");
+}
+
 export function userIn(data: object | undefined, userKey: Program["userKey"]): User | undefined {
   return (data as Partial<Record<string, { user?: User }>> | undefined)?.[userKey]?.user;
 }
 
 /** Copies a session's data in the form that a store would return. */
-function dataOf(session: object | null | undefined): Record<string, unknown> | undefined {
+export function dataOf(session: object | null | undefined): Record<string, unknown> | undefined {
   if (session === undefined || session === null) return undefined;
   const entries = Object.entries(session).filter(([key]) => key !== "cookie");
   return JSON.parse(JSON.stringify(Object.fromEntries(entries))) as Record<string, unknown>;
@@ -92,6 +141,10 @@ function handleOf(request: Request, { userKey, inspect }: Instance, exchange: Ex
       };
     },
     supports: (operation) => {
+      if (exchange.step.transport !== "http")
+        return SOCKET_OPERATIONS.includes(operation.do) && exchange.first?.user !== undefined;
+      if ("user" in operation && operation.user === "same" && !userIn(optional.session, userKey))
+        return false;
       // Two changes of the user before a save can cancel out, which would not be a new login.
       if (operation.do === "assign-user" && exchange.did("assign-user", "delete-user"))
         return false;
@@ -102,7 +155,7 @@ function handleOf(request: Request, { userKey, inspect }: Instance, exchange: Ex
       if (operation.do === "rotate" && !isKnown) return false;
       return Boolean(optional.session);
     },
-    apply: (operation, user) => apply(request, operation, { user, userKey }),
+    apply: (operation, user) => apply(request, operation, { user, userKey, exchange }),
   };
 }
 
@@ -120,7 +173,11 @@ async function call(target: object, method: string, ...args: unknown[]): Promise
 async function apply(
   request: Request,
   operation: Operation,
-  { user, userKey }: { user: User | undefined; userKey: Program["userKey"] },
+  {
+    user,
+    userKey,
+    exchange,
+  }: Pick<Instance, "userKey"> & { user: User | undefined; exchange: Exchange },
 ): Promise<unknown> {
   const { session } = request;
   const values = session as unknown as Record<string, unknown>;
@@ -128,7 +185,14 @@ async function apply(
     await call(session, "regenerate");
     return Object.assign(request.session, data) !== session;
   }
+  function profile(role: string): Profile {
+    return { role, source: `request ${exchange.number}`, activity: { visits: 0 } };
+  }
   switch (operation.do) {
+    case "grant":
+      return Reflect.set(values, "profile", profile("admin"));
+    case "count-visit":
+      return (((values["profile"] ??= profile("guest")) as Profile).activity.visits += 1);
     case "write":
       return Reflect.set(values, operation.key, structuredClone(operation.value));
     case "push":
@@ -147,7 +211,9 @@ async function apply(
       session.touch();
       return undefined;
     case "copy":
-      return await regenerate({ ...dataOf(session), ...(user && { [userKey]: { user } }) });
+      return await regenerate(
+        Object.assign(COPIES[operation.via](session) as object, user && { [userKey]: { user } }),
+      );
     case "unset":
       return Reflect.set(request, "session", null);
     case "login":

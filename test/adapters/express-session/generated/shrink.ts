@@ -16,6 +16,7 @@ const PLAIN_OPTIONS: Options = {
   unset: "keep",
   hasSubject: false,
   rotates: false,
+  guardsLogin: false,
   login: "none",
 };
 

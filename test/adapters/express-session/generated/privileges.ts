@@ -1,0 +1,85 @@
+// What a login may have: its authentication, and its profile after an `updateSubject`.
+
+import type { Session } from "@coatcheck/client";
+import type { LoginDetails } from "@coatcheck/client/express-session";
+
+import type { Profile, User } from "./exchange.js";
+
+/** One call of `updateSubject`. Without a profile, it removes that key. */
+export interface Update {
+  readonly id: User["id"];
+  readonly profile: Profile | undefined;
+}
+
+/** The profiles that a login may have. Each is identified by its `source`. */
+export class Privileges {
+  /** The number of the last `updateSubject` that reached the login. */
+  #update = 0;
+  #permitted = new Set<string | undefined>();
+  /** After a removal, any profile is permitted but those that were stored before it. */
+  #removed: ReadonlySet<string | undefined> | undefined = new Set();
+
+  updated(number: number, profile: Profile | undefined, stored: Set<string | undefined>): void {
+    this.#update = number;
+    this.#permitted = new Set([profile?.source]);
+    this.#removed = profile === undefined ? new Set(stored) : undefined;
+  }
+
+  /** True if a request has seen the last update, given the number of updates before its read. */
+  isSeenAfter(updates: number): boolean {
+    return updates >= this.#update;
+  }
+
+  /** Records the profile of a request that has seen the last update, and may therefore replace it. */
+  changed(source: string | undefined): void {
+    this.#permitted.add(source);
+  }
+
+  permits(source: string | undefined): boolean {
+    return this.#permitted.has(source) || this.#removed?.has(source) === false;
+  }
+}
+
+interface Circumstances {
+  readonly reported?: LoginDetails | undefined;
+  /** The same user's login that this one replaces, unless the request has logged out since. */
+  readonly previous?: Authentication | undefined;
+  /** True if the request has not dropped or replaced that user in between. */
+  readonly isDirect?: boolean;
+  /** True if `guardLogin` is set and does not select the request. */
+  readonly lacksMarker?: boolean;
+}
+
+/** The time, AAL and AMR that a login may have. */
+export class Authentication {
+  readonly #reported: LoginDetails;
+  /** The previous authentication, if this login proves nothing new. */
+  readonly #kept: Authentication | undefined;
+  readonly #isReported: boolean;
+  readonly #aalMax: number;
+  /** The values that the session had when a handler first saw it. */
+  #first: { readonly atMs: number; readonly aal: number; readonly amr: string } | undefined;
+
+  constructor({ reported = {}, previous, isDirect, lacksMarker }: Circumstances = {}) {
+    const reports = (reported.aal ?? reported.authenticatedAtMs) !== undefined;
+    const wasReported = previous !== undefined && previous.#isReported;
+    const keeps = isDirect === true && (lacksMarker === true || (wasReported && !reports));
+    this.#reported = reported;
+    this.#kept = keeps ? previous : undefined;
+    this.#isReported = keeps && previous !== undefined ? wasReported : reports;
+    this.#aalMax = Math.max(reported.aal ?? 0, previous === undefined ? 0 : previous.#aalMax);
+  }
+
+  /** Returns the violations. */
+  *check({ aal, amr, authenticatedAtMs: atMs = -Infinity }: Session) {
+    const kept = this.#kept && this.#kept.#first;
+    const first = (this.#first ??= { atMs, aal, amr: String(amr) });
+    if (aal > Math.min(first.aal, this.#aalMax)) yield "4: the AAL is raised";
+    if (atMs > Math.min(first.atMs, this.#reported.authenticatedAtMs ?? Infinity))
+      yield "4: the authentication time is raised";
+    if (kept === undefined) return;
+    if (atMs > kept.atMs) yield "4: a login that proves nothing new raises the authentication time";
+    if (aal < kept.aal || String(amr) !== kept.amr)
+      yield "2: a login that proves nothing new drops the AAL or AMR";
+  }
+}
