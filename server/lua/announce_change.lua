@@ -62,7 +62,7 @@ if known and known.reused then
 elseif known and known[1] == 'completed' then
   return { 'COMPLETED', known[2], head.lmax, known[3] }
 end
-local revision = append_changed_subject(command)
+local revision = append_changed_subject(command, 'subject_wide', '1')
 audit({ id = command.event, tenant = command.tenant_id, subject = command.subject_id, rev = revision })
 if known then
   local created_until = may_have_copies({ unpack(known, 3) }) and text(now) or known[2]

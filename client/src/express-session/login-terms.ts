@@ -44,6 +44,12 @@ export async function loginTerms(
   // A time of `undefined` at a first login stores an unknown time, which must stay unknown.
   if (previous === undefined || isAuthentication(given, previous, request))
     return { ...terms, isReported: "authenticatedAtMs" in details || given.aal !== undefined };
+  if ((given.aal ?? 0) > previous.aal) {
+    state.context.reporter.warnOnce(
+      "ignored a higher AAL from `login`, because the request has no login marker",
+      "make guardLogin select your step-up routes, or call coatcheck.beginLogin() before they check the credential",
+    );
+  }
   const isReported = wasReported(previous, options);
   return { ...terms, authentication: authenticationOf(previous), isReported };
 }

@@ -44,6 +44,8 @@ export class SessionTracker implements Operations {
   #id: string | undefined;
   /** The first draft of a new session that is saved only if it changes. */
   #uninitialized: Draft | undefined;
+  /** The latest `req.session`, whose lifetime a new cookie has even if the handler unsets it. */
+  #installed: SessionObject | undefined;
   #loadedMaxAge: number | null = null;
   #lastOperation: Promise<void> | undefined;
   /** Set once an operation has failed. The session is then no longer saved automatically. */
@@ -119,7 +121,8 @@ export class SessionTracker implements Operations {
   /** Renews the cookie if needed, and returns its expiry. Call it just before the headers are sent. */
   finishCookie(): Date | null {
     const { session } = this.#request;
-    if (!(session instanceof SessionObject)) return null;
+    if (!(session instanceof SessionObject))
+      return this.#installed ? SessionObject.cookieOf(this.#installed.touch()).expires : null;
     const cookie = SessionObject.cookieOf(session.touch());
     if (!this.#wantsRenewal()) return cookie.expires;
     const { cookies } = this.#state;
@@ -279,6 +282,7 @@ export class SessionTracker implements Operations {
     const cookie = new CookieLifetime(clock, attributes, maxAge);
     CookieLifetime.link(cookie, this.#stored.baseline);
     this.#id = this.#request.sessionID = this.#state.label = id;
-    return (this.#request.session = new SessionObject(this, { id, cookie }, values));
+    return (this.#request.session = this.#installed =
+      new SessionObject(this, { id, cookie }, values));
   }
 }

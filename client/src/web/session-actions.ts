@@ -329,7 +329,7 @@ export class SessionActions<Native> implements RequestSession {
       return { loginMarker: await login.marker };
     if (context.options.guardLogin === undefined) return {};
     throw new Error(
-      "Cannot log the user in: guardLogin does not select this request. Select the first step of every login, sign-up, provider callback and impersonation, or call coatcheck.continueLogin() with the marker of the login's first request",
+      "Cannot log the user in: guardLogin does not select this request. Select the first step of every login, sign-up, provider callback and impersonation, or call coatcheck.beginLogin() before you check the credential. A later step calls coatcheck.continueLogin() with the first step's marker",
     );
   }
 

@@ -9,9 +9,9 @@ local function append_changed(s, event_id, trigger, ...)
 end
 
 -- Appends the event after which caches ask anew about each session of a subject.
-local function append_changed_subject(c)
+local function append_changed_subject(c, ...)
   return append({
     'id', c.event, 'kind', 'changed', 'on', 'subject', 'subject', c.subject_id, 'except', '',
-    'tenant', c.tenant_id, 'reason', 'unspecified', 'entity', 'unspecified',
+    'tenant', c.tenant_id, 'reason', 'unspecified', 'entity', 'unspecified', ...
   })
 end

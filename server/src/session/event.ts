@@ -35,7 +35,7 @@ export interface RevocationEvent {
   readonly kind: "revoked" | "changed";
   /** The trigger of the rotation, if this is the `changed` event of a rotation. */
   readonly trigger: RotationTrigger | undefined;
-  /** Set if this is the `changed` event of one session in a change of all of its subject's. */
+  /** Set if this is a `changed` event of UpdateSubjectSessions, for the subject or for one session. */
   readonly isSubjectWide?: true;
   readonly target: EventTarget;
   /** For a cutoff by revision, the matching sessions issued before this revision are revoked. */

@@ -153,13 +153,14 @@ describe("updateSubject during a request", () => {
     expect(await run(handler)).toEqual({ user: GUEST, admin: undefined, cart: "full" });
   });
 
-  it("holds with guardLogin if the handler changes its copy", async () => {
-    const handler = HANDLERS["regenerates with a copy"] ?? expect.fail("no handler");
+  it.each(Object.entries(HANDLERS).filter(([name]) => name.includes("regenerate")))(
+    "holds with guardLogin, and logs nobody out, if the handler %s",
+    async (_, handler) => {
+      const stored = await run(handler, { guardLogin: ({ path }) => path === "/login" });
 
-    const stored = await run(handler, { guardLogin: ({ path }) => path === "/login" });
-
-    expect(stored).toEqual({ user: GUEST, admin: undefined, cart: "full" });
-  });
+      expect(stored).toEqual({ user: GUEST, admin: undefined, cart: "full" });
+    },
+  );
 
   it("allows a write after reload", async () => {
     const stored = await run(async (request, demote) => {

@@ -5,7 +5,7 @@ import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
 import type { Routes } from "./application.js";
-import { changing, openMigration, openShop, renew } from "./shop.js";
+import { changing, collectWarnings, openMigration, openShop, renew } from "./shop.js";
 
 const HOUR_MS = 3_600_000;
 const GUARDED = { guardLogin: ({ path }: Request) => path === "/login" };
@@ -81,10 +81,12 @@ describe("the authentication of a user who is logged in again", () => {
 
   it.each([undefined, { aal: 2 }])("stays on a route without a marker (%j)", async (details) => {
     const { before, again, sensitive } = await start(details, GUARDED);
+    const warnings = collectWarnings();
 
     const { authenticatedAtMs, aal } = await again("/profile", { aal: 3 });
 
     expect([authenticatedAtMs, aal]).toEqual([before.authenticatedAtMs, before.aal]);
+    expect(warnings).toEqual([expect.stringContaining("ignored a higher AAL")]);
     expect(await sensitive()).toBe(403);
   });
 
@@ -259,4 +261,21 @@ it("keeps the session if a login of another user without regenerate has no marke
   expect(await visitor.read("/impersonate")).toMatch(/^500 .*guardLogin/);
 
   expect((await visitor.open()).user).toEqual({ id: 7 });
+});
+
+it("gives a login's cookie its lifetime if the handler then unsets req.session", async () => {
+  const { visitor } = await openShop({ cookie: { maxAge: HOUR_MS } }, (app) => {
+    app.get(
+      "/unset",
+      changing(async (request) => {
+        await logIn(request);
+        Reflect.set(request, "session", null);
+      }),
+    );
+  });
+
+  await visitor.send("/unset");
+
+  expect(visitor.cookie("__Host-session")?.TTL()).toBeGreaterThan(HOUR_MS / 2);
+  expect(visitor.cookie("__Host-session")?.isPersistent()).toBe(true);
 });

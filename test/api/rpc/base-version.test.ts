@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { formatToken, randomSecret } from "#server/session/token.js";
-import type { CreateOptions } from "@coatcheck/client";
+import type { CreateOptions, SessionAuthorityError } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
@@ -122,6 +122,26 @@ describe("a creation with a predecessor (P-143)", () => {
     await expect(creation).rejects.toMatchObject(CONFLICT);
     expect((await sessions.get(id)).attributes.get("role")).toBe("guest");
     expect((await sessions.list("ada")).sessions).toEqual([]);
+  });
+
+  it.each([
+    ["passes a marker after updateSubject", {}, false, "active"],
+    ["is refused as a new authentication", { authenticatedAtMs: 1_000 }, false, "session-not-live"],
+    ["is refused if a device was revoked too", {}, true, "session-not-live"],
+  ])("%s", async (_, authentication, revokesDevice, expected) => {
+    const { sessions, created, token } = await start();
+    const loginMarker = await sessions.beginLogin();
+    await sessions.revoke(created, REPLACED);
+    await sessions.updateSubject("ada", DEMOTE);
+    if (revokesDevice) await sessions.revokeSubject("ada", { deviceId: "phone" });
+    const login = { subject: "ada", loginMarker, predecessor: { token, baseVersion: 2 } };
+
+    const result = await sessions.create({ ...login, ...authentication }).then(
+      ({ session }) => session.state,
+      (error: unknown) => (error as SessionAuthorityError).reason,
+    );
+
+    expect(result).toBe(expected);
   });
 
   it("is changed if it follows each announcement of an updateSubject", async () => {

@@ -57,7 +57,7 @@ export async function createSession(
   const withPolicy = { ...request, policy: policyNameOf(request.policy) };
   const { tenantId, subject, retrySecret } = request;
   const inherited = request.predecessor && (await inheritance(context, withPolicy));
-  const policy = effectivePolicy(context, withPolicy, inherited?.isAdmitted);
+  const policy = effectivePolicy(context, withPolicy, inherited?.isContinuation);
   checkAttributes(context, withPolicy);
   const hasPrivate = request.privateAttributes.size > 0;
   await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });
@@ -68,8 +68,8 @@ export async function createSession(
     data: sessionDataOf(sessionId, withPolicy, inherited?.succeeds?.sessionId),
     label: request.label,
     loginMarker: request.loginMarker,
-    privateAttributes: inherited?.privateAttributes ?? request.privateAttributes,
-    succeeds: inherited?.succeeds,
+    privateAttributes: request.privateAttributes,
+    ...inherited,
     policy,
     nonce,
     tokenDigest: tokenDigest(tokens.token),

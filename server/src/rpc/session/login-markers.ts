@@ -31,7 +31,10 @@ const HEADS_WAIT_MS = 1_000;
 /** The most attempts to create one login's session. */
 const ATTEMPTS_MAX = 16;
 
-type Login = Pick<CreateCommand, "sessionId" | "tenantId" | "subject" | "clientId">;
+type Login = Pick<CreateCommand, "sessionId" | "tenantId" | "subject" | "clientId"> & {
+  /** True if the login only continues a session, which passes UpdateSubjectSessions on (P-143). */
+  readonly isContinuation?: boolean | undefined;
+};
 
 const REFUSALS = {
   expired: ["SESSION_NOT_LIVE", "its marker is more than ten minutes old"],
@@ -83,7 +86,9 @@ export class LoginMarkers {
 }
 
 /** True if the event would apply to a session that was created when the login began. */
-function covers({ target, tenantId }: RevocationEvent, login: Login, start: LoginStart): boolean {
+function covers(event: RevocationEvent, login: Login, start: LoginStart): boolean {
+  const { target, tenantId, isSubjectWide } = event;
+  if (isSubjectWide === true && login.isContinuation === true) return false;
   switch (target.kind) {
     case "session":
       return false;

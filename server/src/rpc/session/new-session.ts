@@ -39,6 +39,8 @@ export interface NewSession extends Pick<
   readonly label?: string | undefined;
   /** The marker from BeginLogin. Empty or undefined for none. */
   readonly loginMarker?: string | undefined;
+  /** True if the session has the policy, the authentication and the data of its predecessor. */
+  readonly isContinuation?: boolean | undefined;
   readonly privateAttributes: ReadonlyMap<string, string>;
   readonly nonce: Buffer;
   /** Undefined if the session cannot be recovered. Only its digest is stored. */
@@ -95,7 +97,8 @@ export async function storeNewSession(
     audit: session.audit,
   };
   if (loginMarker === "") return await context.store.create(command, () => call.isAwaited());
-  return await context.loginMarkers.admit(loginMarker, command, (checkedThrough) =>
+  const login = { ...command, isContinuation: session.isContinuation };
+  return await context.loginMarkers.admit(loginMarker, login, (checkedThrough) =>
     context.store.create({ ...command, checkedThrough }, () => call.isAwaited()),
   );
 }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { type CreateSessionRequest, Session } from "@coatcheck/proto";
+import { type CreateSessionRequest, Predecessor, Session } from "@coatcheck/proto";
 
 import { privateAttributesOf } from "../../session/codec/session-codec.js";
 import { awaitsSuccessor } from "../../session/outcome.js";
@@ -20,17 +20,14 @@ import type { SessionContext } from "./session-context.js";
  * store creates the successor only if the version is still the one that was read here.
  */
 
-interface Inheritance extends Pick<NewSession, "privateAttributes" | "succeeds"> {
-  /** True if the policy has accepted this authentication before, so that its age no longer counts. */
-  readonly isAdmitted: boolean;
-}
+type Inheritance = Pick<NewSession, "privateAttributes" | "succeeds" | "isContinuation">;
 
 /** Returns what the request's predecessor passes on, or undefined if it names no such session. */
 export async function inheritance(
   context: SessionContext,
   request: CreateSessionRequest,
 ): Promise<Inheritance | undefined> {
-  const { predecessor = { token: "" }, tenantId, subject, policy } = request;
+  const { predecessor = Predecessor.create(), tenantId, subject, policy } = request;
   const sessionId = parseToken(predecessor.token)?.sessionId;
   if (sessionId === undefined || subject === "") return undefined;
   const [record, presented] = await Promise.all([
@@ -49,7 +46,8 @@ export async function inheritance(
   const session = Session.decode(record.data);
   const isOutdated = missesSubjectUpdate(predecessor, session);
   return {
-    isAdmitted:
+    isContinuation:
+      predecessor.baseVersion !== undefined &&
       session.policy === policy &&
       isDeepStrictEqual(session.authenticatedAt, request.authenticatedAt),
     privateAttributes: isNewLogin

@@ -144,7 +144,7 @@ export function announceChange(
   const known = partition.requests.find(request, atMs);
   if (known?.kind === "completed") return { ...known, leaseMaxMs };
   if (known !== undefined && known.kind !== "announced") return REQUEST_ID_REUSED;
-  const revision = partition.appendChangedSubject(command, atMs);
+  const revision = partition.appendChangedSubject(command, atMs, { isSubjectWide: true });
   partition.appendAudit(audit, { eventId, tenantId, subject, revision }, atMs);
   const shared = { kind: "announced", revision, leaseMaxMs, isRetry: known !== undefined } as const;
   if (known !== undefined) {

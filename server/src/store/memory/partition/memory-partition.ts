@@ -204,8 +204,13 @@ export class MemoryPartition {
   }
 
   /** Appends a `changed` event, which makes caches revalidate all sessions of the subject. */
-  appendChangedSubject({ tenantId, subject, eventId }: AnnounceCommand, atMs: number): Revision {
+  appendChangedSubject(
+    { tenantId, subject, eventId }: AnnounceCommand,
+    atMs: number,
+    more?: Pick<NewEvent, "isSubjectWide">,
+  ): Revision {
     return this.append({
+      ...more,
       eventId,
       kind: "changed",
       trigger: undefined,

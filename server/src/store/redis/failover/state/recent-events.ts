@@ -43,8 +43,8 @@ interface PartitionEvents {
 }
 
 /** True if losing the event would bring back a session, a token or a subject's old attributes. */
-function revokesAccess({ kind, trigger, isSubjectWide }: RevocationEvent): boolean {
-  if (isSubjectWide === true) return true;
+function revokesAccess({ kind, trigger, target, isSubjectWide }: RevocationEvent): boolean {
+  if (isSubjectWide === true) return target.kind === "session";
   return kind === "revoked" || (trigger !== undefined && trigger !== "periodic");
 }
 
