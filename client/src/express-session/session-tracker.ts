@@ -171,13 +171,13 @@ export class SessionTracker implements Operations {
     }
     const draft = SessionObject.draftOf(session);
     if (this.#stored.has(draft) || isSameDraft(draft, this.#uninitialized)) return undefined;
-    return this.#saveForResponse(draft);
+    return this.#saveForResponse(draft, CookieLifetime.baselineOf(session.cookie));
   }
 
-  async #saveForResponse(draft: Draft): Promise<void> {
+  async #saveForResponse(draft: Draft, baseline: Baseline | undefined): Promise<void> {
     // As in express-session, a visitor's first data is lost if the cookie can no longer be set.
     const { hasResponded, cookies } = this.#state;
-    if (this.#stored.exists) await this.#write(draft);
+    if (this.#stored.exists) await this.#write(draft, baseline);
     if (this.#stored.exists) return;
     const isTooLate = hasResponded || cookies?.hasHiddenSession === true;
     if (isTooLate && subjectOf(draft.values, this.#options) === "") return;

@@ -137,8 +137,8 @@ export class StoredSession {
     const { session, sessions } = this.#state;
     const changes = difference(saved.values, draft.values);
     const write = (more?: { readonly idleTimeoutMs: number }): Promise<UpdatedSession> =>
-      session === undefined
-        ? this.#actions.updateWithResult(changes)
+      session === undefined || session.subject === ""
+        ? this.#actions.updateWithResult({ ...changes, ...more })
         : baseline.update(changes, { session, sessions, options: this.#options }, (allowed) =>
             this.#actions.updateWithResult({ ...allowed, ...more }),
           );
@@ -294,8 +294,10 @@ export class StoredSession {
       return;
     }
     const source = { ...replaced, sessions: this.#state.sessions, options: this.#options };
+    // Any other marker may guard data that the handler read before this request's version.
+    const continuesLogin = this.#state.login?.onlyFor !== undefined;
     await this.baseline.succeed(values, source, (merged, baseVersion) =>
-      create(merged, { token: replaced.token, baseVersion }),
+      create(merged, { token: replaced.token, baseVersion, continuesLogin }),
     );
   }
 }

@@ -95,6 +95,11 @@ export interface CreateOptions extends GivenOwner, CreateDetails, GuardedLogin {
 export interface Predecessor extends Pick<UpdateOptions, "baseVersion"> {
   /** A token of that session. */
   readonly token: TokenLike;
+  /**
+   * Set this to `true` if the new session's data comes only from `baseVersion`, and no credential was
+   * checked. `updateSubject` then does not refuse the `loginMarker`.
+   */
+  readonly continuesLogin?: boolean | undefined;
 }
 
 /** Keys and values, as a plain object or as a map such as `session.attributes`. */

@@ -148,7 +148,11 @@ export const CREATE: Schema<OwnerCondition & Omit<CreateOptions, keyof OwnerCond
   ...SESSION_DATA,
   ...IMPORT,
   loginMarker,
-  predecessor: withRequired<Predecessor>(["token"], { token, baseVersion: version }),
+  predecessor: withRequired<Predecessor>(["token"], {
+    token,
+    baseVersion: version,
+    continuesLogin: flag,
+  }),
 };
 
 /** The validators for the options of `get`, `getPrivate` and `history`. */

@@ -163,7 +163,7 @@ export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
     retrySecret: call.retrySecret,
     lifetime: toLifetime(call),
     predecessor: call.predecessor && {
-      token: call.predecessor.token,
+      ...call.predecessor,
       baseVersion: toVersion(call.predecessor.baseVersion),
     },
   };

@@ -89,6 +89,13 @@ interface LoginReply extends PrivateReply {
   readonly loginMarkerChecked?: boolean;
 }
 
+/** The session that a new one continues. */
+interface PredecessorCall {
+  readonly token: string;
+  readonly baseVersion?: number | undefined;
+  readonly continuesLogin?: boolean | undefined;
+}
+
 /** A session to create. */
 export interface CreateCall extends LifetimeCall, SessionDataCall {
   readonly tenantId: string;
@@ -104,8 +111,7 @@ export interface CreateCall extends LifetimeCall, SessionDataCall {
   readonly actor: string;
   readonly requestId: string;
   readonly retrySecret: Buffer;
-  readonly predecessor?:
-    { readonly token: string; readonly baseVersion?: number | undefined } | undefined;
+  readonly predecessor?: PredecessorCall | undefined;
 }
 
 /** The reply to a creation. */

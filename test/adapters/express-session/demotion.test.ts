@@ -116,6 +116,21 @@ const HANDLERS: Record<string, Handler> = {
     Object.assign(request.session, copy);
     visit(request);
   },
+  "changes an anonymous session before it restores its copy": async (request, demote) => {
+    const copy = Object.fromEntries(Object.entries(request.session));
+    await demote();
+    for (const [theme, method] of (["save", "regenerate", "save", "save"] as const).entries()) {
+      request.session.theme = theme;
+      await call(request, method);
+    }
+    Object.assign(request.session, copy, { cart: "full" });
+  },
+  "restores a copy from before a reload": async (request, demote) => {
+    const copy = Object.fromEntries(Object.entries(request.session));
+    await demote();
+    await call(request, "reload");
+    Object.assign(request.session, copy, { cart: "full" });
+  },
   "logs in again with keepSessionInfo": async (request, demote) => {
     await demote();
     visit(request);
@@ -188,6 +203,28 @@ describe("updateSubject during a request", () => {
 
     expect(stored).toEqual({ user: null, admin: undefined, cart: undefined });
   });
+});
+
+it("refuses the second step of a login whose first came before updateSubject", async () => {
+  let marker = "";
+  const { visitor, sessions } = await openShop(
+    { guardLogin: ({ path }) => path === "/login", login: () => ({ authenticatedAtMs: 1_000 }) },
+    (app) => {
+      app.get(
+        "/code",
+        changing(async (request) => {
+          request.coatcheck.continueLogin(marker);
+          await call(request, "reload");
+          await renew(request);
+        }),
+      );
+    },
+  );
+  await visitor.logIn(7);
+  marker = await sessions.beginLogin();
+  await sessions.updateSubject(7, { set: { theme: "guest" } });
+
+  expect(await visitor.read("/code")).toMatch(/^401 /);
 });
 
 it("lets the last write win if another caller has updated only that session", async () => {

@@ -217,6 +217,14 @@ describe("the private attributes of a user who is logged in again", () => {
     expect(await secretsAfter("/profile", { ...FIRST, at: "1" })).toEqual({ ...NEWEST, at: "1" });
   });
 
+  it("get a new value that comes with a current one", async () => {
+    const { secretsAfter } = await refreshed();
+
+    const secrets = await secretsAfter("/profile", { id_token: "i0", at: "1" });
+
+    expect(secrets).toEqual({ ...NEWEST, at: "1" });
+  });
+
   it("stay if login returns a refreshed value again after the next refresh", async () => {
     const { secretsAfter, sessions, stored } = await refreshed();
     await secretsAfter("/profile", { refresh_token: "r2" });

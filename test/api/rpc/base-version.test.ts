@@ -125,18 +125,18 @@ describe("a creation with a predecessor (P-143)", () => {
   });
 
   it.each([
-    ["passes a marker after updateSubject", {}, false, "active"],
-    ["is refused as a new authentication", { authenticatedAtMs: 1_000 }, false, "session-not-live"],
-    ["is refused if a device was revoked too", {}, true, "session-not-live"],
-  ])("%s", async (_, authentication, revokesDevice, expected) => {
+    ["passes a marker after updateSubject", true, false, "active"],
+    ["is refused unless it continues the login", false, false, "session-not-live"],
+    ["is refused if a device was revoked too", true, true, "session-not-live"],
+  ])("%s", async (_, continuesLogin, revokesDevice, expected) => {
     const { sessions, created, token } = await start();
     const loginMarker = await sessions.beginLogin();
     await sessions.revoke(created, REPLACED);
     await sessions.updateSubject("ada", DEMOTE);
     if (revokesDevice) await sessions.revokeSubject("ada", { deviceId: "phone" });
-    const login = { subject: "ada", loginMarker, predecessor: { token, baseVersion: 2 } };
+    const predecessor = { token, baseVersion: 2, continuesLogin };
 
-    const result = await sessions.create({ ...login, ...authentication }).then(
+    const result = await sessions.create({ subject: "ada", loginMarker, predecessor }).then(
       ({ session }) => session.state,
       (error: unknown) => (error as SessionAuthorityError).reason,
     );

@@ -57,7 +57,7 @@ export async function createSession(
   const withPolicy = { ...request, policy: policyNameOf(request.policy) };
   const { tenantId, subject, retrySecret } = request;
   const inherited = request.predecessor && (await inheritance(context, withPolicy));
-  const policy = effectivePolicy(context, withPolicy, inherited?.isContinuation);
+  const policy = effectivePolicy(context, withPolicy, inherited?.isAdmitted);
   checkAttributes(context, withPolicy);
   const hasPrivate = request.privateAttributes.size > 0;
   await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });

@@ -39,7 +39,7 @@ export interface NewSession extends Pick<
   readonly label?: string | undefined;
   /** The marker from BeginLogin. Empty or undefined for none. */
   readonly loginMarker?: string | undefined;
-  /** True if the session has the policy, the authentication and the data of its predecessor. */
+  /** True if UpdateSubjectSessions does not refuse the marker, because the predecessor passes it on. */
   readonly isContinuation?: boolean | undefined;
   readonly privateAttributes: ReadonlyMap<string, string>;
   readonly nonce: Buffer;

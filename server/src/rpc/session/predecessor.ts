@@ -20,7 +20,13 @@ import type { SessionContext } from "./session-context.js";
  * store creates the successor only if the version is still the one that was read here.
  */
 
-type Inheritance = Pick<NewSession, "privateAttributes" | "succeeds" | "isContinuation">;
+interface Inheritance extends Pick<
+  NewSession,
+  "privateAttributes" | "succeeds" | "isContinuation"
+> {
+  /** True if the policy has accepted this authentication before, so that its age no longer counts. */
+  readonly isAdmitted: boolean;
+}
 
 /** Returns what the request's predecessor passes on, or undefined if it names no such session. */
 export async function inheritance(
@@ -38,18 +44,17 @@ export async function inheritance(
     return undefined;
   const before = privateAttributesOf(record);
   const given = [...request.privateAttributes];
-  const current = given.filter(([key, value]) => !wasReplaced(before, key, value));
-  const set = new Map(current);
+  const set = new Map(given.filter(([key, value]) => !wasReplaced(before, key, value)));
   // The tokens of a new login must not be mixed with those of the previous one.
   const isNewLogin =
-    set.size === given.length && current.some(([key, value]) => before.get(key) !== value);
+    set.size > 0 && given.every(([key, value]) => set.has(key) && before.get(key) !== value);
   const session = Session.decode(record.data);
   const isOutdated = missesSubjectUpdate(predecessor, session);
   return {
-    isContinuation:
-      predecessor.baseVersion !== undefined &&
+    isAdmitted:
       session.policy === policy &&
       isDeepStrictEqual(session.authenticatedAt, request.authenticatedAt),
+    isContinuation: predecessor.continuesLogin === true && predecessor.baseVersion !== undefined,
     privateAttributes: isNewLogin
       ? request.privateAttributes
       : changePrivateAttributes(context, { policy, field: "private_attributes", before, set }),

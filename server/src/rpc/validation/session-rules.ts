@@ -134,8 +134,9 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
             return predecessor === undefined || parseToken(predecessor.token) !== undefined;
           }),
         ],
-        // Any version is valid.
+        // Any values are valid.
         baseVersion: [],
+        continuesLogin: [],
       },
     }),
     rotate: rulesOf<RotateSessionRequest>(
