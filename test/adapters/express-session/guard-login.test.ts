@@ -122,7 +122,7 @@ it("runs the manual's recipe for synchronizing a role at login", async () => {
 
   expect((await phone.open()).user).toEqual({ id: 7 });
   const listed = (await shop.sessions.list(7)).sessions;
-  expect(listed.map(({ attributes }) => attributes.get("role"))).toEqual(['"guest"', '"guest"']);
+  expect(listed.map(({ attributes }) => attributes.get("role"))).toEqual(["guest", "guest"]);
 });
 
 it("applies updateSubject to the data that a regeneration has copied", async () => {

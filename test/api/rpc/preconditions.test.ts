@@ -172,8 +172,8 @@ describe("a tenant or subject precondition", () => {
       api.revoke({ target, subject: "" }),
     ];
 
-    for (const call of calls) {
-      expect(await failure(call)).toMatchObject({
+    for (const failed of await Promise.all(calls.map((call) => failure(call)))) {
+      expect(failed).toMatchObject({
         reason: "INVALID_FIELD",
         metadata: { field: "subject", bound: "unset unless tenant_id is set" },
       });

@@ -14,6 +14,7 @@ import {
   type SyncRevocationsRequest,
   SyncRevocationsResponse,
 } from "@coatcheck/proto";
+import { Metadata } from "@grpc/grpc-js";
 
 type Dependencies = Pick<RevocationContext, "hub" | "clock" | "incidents" | "maxStalenessMs">;
 
@@ -33,6 +34,8 @@ class ManualRegistry extends ItemStreamRegistry {
 /** The authority's end of a Sync stream. It emits `response` for each message, and then `status`. */
 export class ServedCall extends EventEmitter {
   cancelled = false;
+  /** @public Read by the authority. */
+  readonly metadata = new Metadata();
 
   constructor() {
     super();
