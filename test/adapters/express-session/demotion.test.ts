@@ -153,7 +153,7 @@ const HANDLERS: Record<string, Handler> = {
     await demote();
     await call(request, "reload");
     session.cart = request.session.cart = "full";
-    await call({ session } as Request, "save");
+    await new Promise((done) => session.save(done));
   },
   "writes back a copy of what the store returned": async (request, demote) => {
     const store = request.sessionStore as unknown as SessionStore;

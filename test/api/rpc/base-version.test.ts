@@ -125,24 +125,27 @@ describe("a creation with a predecessor (P-143)", () => {
   });
 
   it.each([
-    ["passes a marker after updateSubject", true, false, "active"],
-    ["is refused unless it continues the login", false, false, "session-not-live"],
-    ["is refused if a device was revoked too", true, true, "session-not-live"],
-  ])("%s", async (_, continuesLogin, revokesDevice, expected) => {
-    const { sessions, created, token } = await start();
-    const loginMarker = await sessions.beginLogin();
-    await sessions.revoke(created, REPLACED);
-    await sessions.updateSubject("ada", DEMOTE);
-    if (revokesDevice) await sessions.revokeSubject("ada", { deviceId: "phone" });
-    const predecessor = { token, baseVersion: 2, continuesLogin };
+    { continuesLogin: true, revokesDevice: false, expected: "active" },
+    { continuesLogin: false, revokesDevice: false, expected: "session-not-live" },
+    { continuesLogin: true, revokesDevice: true, expected: "session-not-live" },
+  ])(
+    "with a marker from before updateSubject: %j",
+    async ({ continuesLogin, revokesDevice, expected }) => {
+      const { sessions, created, token } = await start();
+      const loginMarker = await sessions.beginLogin();
+      await sessions.revoke(created, REPLACED);
+      await sessions.updateSubject("ada", DEMOTE);
+      if (revokesDevice) await sessions.revokeSubject("ada", { deviceId: "phone" });
+      const predecessor = { token, baseVersion: 2, continuesLogin };
 
-    const result = await sessions.create({ subject: "ada", loginMarker, predecessor }).then(
-      ({ session }) => session.state,
-      (error: unknown) => (error as SessionAuthorityError).reason,
-    );
+      const result = await sessions.create({ subject: "ada", loginMarker, predecessor }).then(
+        ({ session }) => session.state,
+        (error: unknown) => (error as SessionAuthorityError).reason,
+      );
 
-    expect(result).toBe(expected);
-  });
+      expect(result).toBe(expected);
+    },
+  );
 
   it("is changed if it follows each announcement of an updateSubject", async () => {
     const { sessions, intercept, created } = await start();
