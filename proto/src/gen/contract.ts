@@ -574,7 +574,7 @@ export { CreateSessionRequest_PrivateAttributesEntry } from "./coatcheck/v1/sess
  *
  * The new session has its id as `replaces_session_id`, and inherits its private attributes. An entry
  * of `private_attributes` is skipped if it is the first value that an update has overwritten or
- * removed under that key. If none is skipped and some are new, they replace the inherited ones.
+ * removed under that key. If all entries have new values, they replace the inherited ones.
  */
 export interface Predecessor {
   /** Required. A token of that session. */
@@ -584,6 +584,11 @@ export interface Predecessor {
    * UpdateSubjectSessions changes such a session until its successor exists, for up to ten minutes.
    */
   baseVersion?: bigint | undefined;
+  /**
+   * True if the new session's data comes only from that version, and no credential was checked. An
+   * UpdateSubjectSessions then does not refuse `login_marker`. Requires `base_version`.
+   */
+  continuesLogin?: boolean | undefined;
 }
 export const Predecessor = coatcheck_v1_session_service.Predecessor as MessageFns<Predecessor>;
 

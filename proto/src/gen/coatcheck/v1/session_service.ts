@@ -254,7 +254,7 @@ export interface CreateSessionRequest_PrivateAttributesEntry {
  *
  * The new session has its id as `replaces_session_id`, and inherits its private attributes. An entry
  * of `private_attributes` is skipped if it is the first value that an update has overwritten or
- * removed under that key. If none is skipped and some are new, they replace the inherited ones.
+ * removed under that key. If all entries have new values, they replace the inherited ones.
  */
 export interface Predecessor {
   /** Required. A token of that session. */
@@ -265,7 +265,14 @@ export interface Predecessor {
    * The version from which `attributes` were copied, as in UpdateSessionRequest.
    * UpdateSubjectSessions changes such a session until its successor exists, for up to ten minutes.
    */
-  baseVersion?: bigint | undefined;
+  baseVersion?:
+    | bigint
+    | undefined;
+  /**
+   * True if the new session's data comes only from that version, and no credential was checked. An
+   * UpdateSubjectSessions then does not refuse `login_marker`. Requires `base_version`.
+   */
+  continuesLogin?: boolean | undefined;
 }
 
 /**
@@ -2438,7 +2445,7 @@ export const CreateSessionRequest_PrivateAttributesEntry: MessageFns<CreateSessi
 };
 
 function createBasePredecessor(): Predecessor {
-  return { token: "", baseVersion: undefined };
+  return { token: "", baseVersion: undefined, continuesLogin: undefined };
 }
 
 export const Predecessor: MessageFns<Predecessor> = {
@@ -2451,6 +2458,9 @@ export const Predecessor: MessageFns<Predecessor> = {
         throw new globalThis.Error("value provided for field message.baseVersion of type uint64 too large");
       }
       writer.uint32(16).uint64(message.baseVersion);
+    }
+    if (message.continuesLogin !== undefined) {
+      writer.uint32(24).bool(message.continuesLogin);
     }
     return writer;
   },
@@ -2484,6 +2494,14 @@ export const Predecessor: MessageFns<Predecessor> = {
             message.baseVersion = reader.uint64() as bigint;
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.continuesLogin = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2505,6 +2523,7 @@ export const Predecessor: MessageFns<Predecessor> = {
     message.baseVersion = (object.baseVersion !== undefined && object.baseVersion !== null)
       ? BigInt(object.baseVersion)
       : undefined;
+    message.continuesLogin = object.continuesLogin ?? undefined;
     return message;
   },
 };
