@@ -17,6 +17,8 @@ export interface Runs {
 
 export type Field = keyof ReturnType<typeof outcomeOf>;
 
+export type CookieEffect = "cleared" | "unchanged" | "renewed";
+
 interface Mismatch {
   readonly index: number;
   readonly field: Field;
@@ -27,7 +29,8 @@ interface Mismatch {
 }
 
 /** Everything that the handler and the browser saw of one request. */
-function outcomeOf({ exchange, found, cookieLeftMs = 0 }: Entry) {
+function outcomeOf(entry: Entry) {
+  const { exchange, found } = entry;
   const { first, last, reply, results } = exchange ?? {};
   const { location, "content-type": type, "x-own": own } = reply?.headers ?? {};
   return {
@@ -41,7 +44,7 @@ function outcomeOf({ exchange, found, cookieLeftMs = 0 }: Entry) {
     status: reply?.status,
     body: reply?.body,
     headers: [location, type, own, reply?.cookies.filter((cookie) => cookie.startsWith("own="))],
-    "cookie lifetime": Math.max(cookieLeftMs, 0),
+    "cookie lifetime": lifetimeAfter(entry),
   };
 }
 
@@ -57,15 +60,24 @@ function mismatchesOf(original: Entry, replacement: Entry) {
 }
 
 /** A rule may allow that a cookie is cleared, left alone or renewed, but no other lifetime. */
-function lifetimesOf({ options, first, performed }: Exchange, before: Entry | undefined): number[] {
+export function lifetimesOf(
+  { options, first, last, performed }: Exchange,
+  before: Entry | undefined,
+) {
   const chosen = performed.flatMap((each) => (each.do === "max-age" ? [each.ms] : []));
-  const renewed = [options.maxAge, first?.maxAge, ...chosen].map((ms) => ms ?? Infinity);
-  return [0, before?.cookieLeftMs ?? 0, ...renewed];
+  const known = [options.maxAge, first?.maxAge, ...chosen].map((ms) => ms ?? Infinity);
+  const renewed = last?.maxAge === undefined ? known : [last.maxAge ?? Infinity];
+  return { cleared: [0], unchanged: [lifetimeAfter(before)], renewed, outdated: known };
+}
+
+export function lifetimeAfter(entry: Entry | undefined): number {
+  return Math.max(entry?.cookieLeftMs ?? 0, 0);
 }
 
 /** Returns each field of each request in which the two runs differ. */
 export function compare({ program, originals, replacements }: Runs): Mismatch[] {
   const mismatches: Mismatch[] = [];
+  const earlier: Exchange[] = [];
   let since: Step[] = [];
   /** The fields in which the next request may differ, with their rules. */
   let pending = new Map<Field, string>();
@@ -78,17 +90,27 @@ export function compare({ program, originals, replacements }: Runs): Mismatch[] 
     }
     if (entry === undefined || original === undefined) throw new Error("A run lacks a request");
     const found = { original: entry.found, replaced: replacement.found };
-    const pair = { program, original, replaced, found, since, isStored: entry.isStored === true };
+    const pair = {
+      program,
+      original,
+      replaced,
+      found,
+      since,
+      earlier,
+      isStored: entry.isStored === true,
+    };
     const allowed = new Map(pending);
-    if (showsSession(replaced.step)) [since, pending] = [[], new Map<Field, string>()];
-    for (const [name, { applies, request = [], next = [] }] of Object.entries(DIFFERENCES)) {
-      if (!applies(pair)) continue;
-      for (const field of request) allowed.set(field, name);
+    if (showsSession(replaced)) [since, pending] = [[], new Map<Field, string>()];
+    const lifetimes = lifetimesOf(replaced, replacements[index - 1]);
+    for (const [name, rule] of Object.entries(DIFFERENCES)) {
+      if (!rule.applies(pair)) continue;
+      const { request = [], next = [], cookie = ["cleared", "unchanged", "renewed"] } = rule;
+      const fits = cookie.some((effect) => lifetimes[effect].includes(lifetimeAfter(replacement)));
+      for (const field of request)
+        if (fits || field !== "cookie lifetime") allowed.set(field, name);
       for (const field of next) pending.set(field, name);
     }
-    const leftMs = Math.max(replacement.cookieLeftMs ?? 0, 0);
-    if (!lifetimesOf(replaced, replacements[index - 1]).includes(leftMs))
-      allowed.delete("cookie lifetime");
+    earlier.push(replaced);
     for (const mismatch of mismatchesOf(entry, replacement))
       mismatches.push({ index, ...mismatch, rule: allowed.get(mismatch.field) });
   }

@@ -2,11 +2,11 @@
 
 import { isDeepStrictEqual } from "node:util";
 
-import type { Field } from "./compare.js";
+import type { CookieEffect, Field } from "./compare.js";
 import type { Exchange } from "./exchange.js";
 import type { Found } from "./follower.js";
 import { tokenIn } from "./jar.js";
-import type { Program, Step } from "./program.js";
+import type { Options, Program, Step } from "./program.js";
 
 /** One request, on express-session and on the replacement. */
 interface Pair {
@@ -19,42 +19,53 @@ interface Pair {
   readonly isStored: boolean;
   /** The other steps since the last request that showed the browser's session. */
   readonly since: readonly Step[];
+  /** The replacement's previous requests. */
+  readonly earlier: readonly Exchange[];
 }
 
 interface Difference {
   readonly applies: (pair: Pair) => boolean;
   /** The fields of that request which may differ. */
   readonly request?: readonly Field[];
+  /** If the cookie's lifetime may differ, the effects that the replacement may have. Default: all. */
+  readonly cookie?: readonly CookieEffect[];
   /** The fields that may differ up to the next request that shows the browser's session. */
   readonly next?: readonly Extract<Field, `stored ${string}`>[];
 }
 
 const RESPONSE = ["status", "body", "headers"] as const;
 
+/** The value of the `login` option that can lead to each outcome. */
+const LIMITS: Readonly<Record<string, Options["login"]>> = {
+  "binding-mismatch": "bound",
+  "expired-absolute": "deadline",
+  "expired-idle": "idle",
+};
+
 export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   // The next request shows whether the session has ended on both sides.
   "the cookie of an ended session is cleared, and never renewed": {
     request: ["cookie lifetime"],
+    cookie: ["cleared", "unchanged"],
     applies: ({ isStored }) => !isStored,
   },
   "a new token renews the cookie": {
     request: ["cookie lifetime"],
+    cookie: ["renewed"],
     applies: ({ replaced, found }) =>
       found.replaced !== undefined &&
       found.replaced.id === replaced.last?.sessionID &&
       ![undefined, replaced.token].includes(tokenIn(replaced.reply?.cookies ?? [])),
   },
-  "a change that is saved and then undone or reloaded renews the cookie": {
-    request: ["cookie lifetime"],
-    applies: ({ replaced }) => replaced.did("save") && replaced.performed.length > 1,
-  },
   "removing maxAge makes the cookie end with the browser at once": {
     request: ["cookie lifetime"],
+    cookie: ["renewed"],
     applies: ({ original: { first, last } }) =>
       typeof first?.maxAge === "number" && last?.maxAge === null,
   },
   "a copy of req.session.cookie keeps the cookie's lifetime": {
     request: ["cookie lifetime"],
+    cookie: ["renewed"],
     applies: ({ replaced }) => replaced.copiesCookie,
   },
   "a copy of req.session.cookie keeps SameSite": {
@@ -72,18 +83,28 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "a saved session gets its cookie even if the handler then unsets req.session": {
     request: ["cookie lifetime"],
+    cookie: ["renewed"],
     next: ["stored session"],
     applies: ({ replaced }) =>
       replaced.did("unset") && replaced.did("login", "save") && replaced.options.unset === "keep",
   },
   "save sets the cookie of a new session even if it has no data": {
     request: ["cookie lifetime"],
+    cookie: ["renewed"],
     next: ["stored session"],
     applies: ({ original, replaced }) =>
       replaced.did("save") &&
       replaced.first?.session === undefined &&
       !original.options.saveUninitialized &&
       Object.keys(original.last?.data ?? {}).length === 0,
+  },
+  "a save of a new session replaces a withheld cookie, so ending that session clears it": {
+    request: ["cookie lifetime"],
+    cookie: ["cleared"],
+    applies: ({ replaced }) =>
+      replaced.first?.session === undefined &&
+      replaced.performed[0]?.do === "save" &&
+      replaced.did("regenerate", "copy", "destroy"),
   },
   "a lifetime of zero does not delete a cookie that the request lacked": {
     request: ["cookie lifetime"],
@@ -92,11 +113,12 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "store.get returns null if the old store reports ENOENT": {
     request: [...RESPONSE, "results", "final data", "cookie lifetime"],
-    next: ["stored session"],
+    next: ["stored session", "stored data", "stored maxAge"],
     applies: ({ original }) => String(original.failure).includes("no such file"),
   },
   "a change after res.end is saved if the response is still held": {
     request: ["cookie lifetime"],
+    cookie: ["renewed"],
     next: ["stored data"],
     applies: ({ replaced: { step } }) =>
       step.afterwards === "write" &&
@@ -105,6 +127,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "a change of maxAge alone is saved": {
     request: ["cookie lifetime"],
+    cookie: ["renewed"],
     next: ["stored maxAge"],
     applies: ({ original }) => changesOnlyMaxAge(original),
   },
@@ -120,26 +143,31 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "a request that cannot set the new cookie does not replace a moved session": {
     request: ["cookie lifetime"],
+    cookie: ["unchanged"],
     next: ["stored session"],
     applies: ({ program, original, replaced }) =>
       program.oldStore !== "none" && isWithheld(replaced) && setsCookie(original),
   },
-  "a login or destroy ends a moved session even if the browser has withheld its cookie": {
+  "a login or logout ends a moved session even if the browser has withheld its cookie": {
     request: ["cookie lifetime"],
     next: ["stored session"],
     applies: ({ program, replaced }) =>
       program.oldStore !== "none" &&
       isWithheld(replaced) &&
-      (replaced.did("destroy", "login") ||
+      (replaced.did("destroy", "login", "logout") ||
         (replaced.did("unset") && replaced.options.unset === "destroy")),
   },
   "a request with the cookie of a replaced session cannot save for ten seconds": {
     request: [...RESPONSE, "results", "final data", "cookie lifetime"],
     next: ["stored session"],
-    applies: ({ replaced }) => outcomeOf(replaced) === "rotated" && isRefused(replaced),
+    applies: (pair) =>
+      outcomeOf(pair.replaced) === "rotated" &&
+      pair.replaced.isRefused &&
+      replacedForMs(pair) <= 10_000,
   },
   "saveUninitialized does not apply if the browser may have another cookie": {
     request: ["cookie lifetime"],
+    cookie: ["unchanged"],
     next: ["stored session"],
     applies: ({ replaced, found }) =>
       replaced.options.saveUninitialized &&
@@ -157,13 +185,13 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "the limits that the login option sets are enforced": {
     request: ["stored session"],
-    applies: ({ program, replaced, found }) =>
+    applies: ({ replaced, found, earlier }) =>
       found.replaced === undefined &&
-      (["binding-mismatch", "expired-absolute"].includes(outcomeOf(replaced)) ||
-        (outcomeOf(replaced) === "expired-idle" &&
-          [program, ...program.steps].some(
-            (each) => "options" in each && each.options.login === "idle",
-          ))),
+      earlier.some(
+        (each) =>
+          each.options.login === LIMITS[outcomeOf(replaced)] &&
+          each.did("login", "assign-user", "copy"),
+      ),
   },
   "a request that fails the device binding can still end its session": {
     request: ["cookie lifetime"],
@@ -197,18 +225,21 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "a request cannot save a session that has ended": {
     request: [...RESPONSE, "results", "final data", "cookie lifetime"],
     next: ["stored session"],
-    applies: ({ replaced }) => replaced.did("store-destroy") && isRefused(replaced),
+    applies: ({ replaced }) => replaced.did("store-destroy") && replaced.isRefused,
   },
   "an unchanged session is not saved again after it has ended": {
     request: ["cookie lifetime"],
     next: ["stored session"],
     applies: ({ replaced }) => replaced.did("store-destroy") && replaced.did("save", "login"),
   },
-  "nothing is saved after a failed operation": {
+  "a new session is not saved after its reload has failed": {
     request: ["cookie lifetime"],
-    next: ["stored session", "stored data", "stored maxAge"],
-    applies: ({ original, replaced }) =>
-      original.failure !== undefined && replaced.failure !== undefined,
+    cookie: ["cleared", "unchanged"],
+    next: ["stored session"],
+    applies: ({ original, replaced, found }) =>
+      failsToReload(original) &&
+      failsToReload(replaced) &&
+      found.replaced?.id !== replaced.last?.sessionID,
   },
 };
 
@@ -216,8 +247,21 @@ function outcomeOf({ first }: Exchange): string {
   return first?.validation?.kind === "invalid" ? first.validation.outcome : "";
 }
 
-function isRefused({ failure }: Exchange): boolean {
-  return (failure as { status?: number } | undefined)?.status === 401;
+function failsToReload({ failure, performed, results }: Exchange): boolean {
+  return failure !== undefined && performed[results.length]?.do === "reload";
+}
+
+/** The time since the request's instance first saw that its cookie was replaced. */
+function replacedForMs({ replaced, earlier }: Pair): number {
+  const first = earlier.find(
+    (each) =>
+      outcomeOf(each) === "rotated" &&
+      (each.token ?? each.headers.cookie) === (replaced.token ?? replaced.headers.cookie) &&
+      each.step.instance === replaced.step.instance &&
+      // Each deployment starts new instances, and has its own object.
+      each.options === replaced.options,
+  );
+  return replaced.sentAtMs - (first ?? replaced).sentAtMs;
 }
 
 function isWithheld({ step, token }: Exchange): boolean {

@@ -96,6 +96,7 @@ export class Exchange {
   readonly headers: { readonly cookie: string };
   readonly token: string | undefined;
   readonly address: string;
+  readonly sentAtMs = Date.now();
   /** The operations that the handler began, and the results of those that succeeded. */
   readonly performed: Operation[] = [];
   readonly results: unknown[] = [];
@@ -142,6 +143,10 @@ export class Exchange {
   /** True if the handler has replaced `req.session.cookie` with a copy. */
   get copiesCookie(): boolean {
     return this.performed.some((each) => "via" in each && !["data", "spread"].includes(each.via));
+  }
+
+  get isRefused(): boolean {
+    return (this.failure as { status?: number } | undefined)?.status === 401;
   }
 
   /** Sends the request, and resolves once it has reached a gate or its response is complete. */

@@ -30,7 +30,11 @@ export function foundBy({ first }: Exchange, earlier: readonly Entry[]): Found |
 }
 
 /** False if a request may lack the browser's session although that session is live. */
-export function showsSession({ context, isElsewhere, transport }: RequestStep): boolean {
+export function showsSession({ step, first }: Exchange): boolean {
+  const { context, isElsewhere, transport } = step;
+  // The user may have logged in from the other address.
+  if (first?.validation?.kind === "invalid" && first.validation.outcome === "binding-mismatch")
+    return false;
   return context === "same-origin" && !isElsewhere && transport === "http";
 }
 
@@ -60,7 +64,7 @@ export class Follower {
     const found = await this.#find(exchange.step.context);
     if (isDeepStrictEqual(found, wanted)) return { found };
     if (wanted !== undefined) await this.#store(wanted, this.#leader[index - 1]?.cookieLeftMs);
-    else if (!showsSession(exchange.step)) return { found, withholds: true };
+    else if (!showsSession(exchange)) return { found, withholds: true };
     else await this.#original.oldStore.destroy(found?.id ?? "");
     return { found };
   }
@@ -71,7 +75,7 @@ export class Follower {
     const stored = await this.#find("same-origin");
     // An explicit save or a copied cookie would otherwise apply the expiry of an earlier save.
     if (stored !== undefined && stored.id === exchange?.last?.sessionID)
-      await this.#store(stored, leftMs);
+      await this.#store(stored, leftMs, exchange.last.maxAge);
     this.#original.jar.expireIn(leftMs);
     return { isStored: stored !== undefined };
   }
@@ -84,12 +88,18 @@ export class Follower {
     return record ? { id, data: dataOf(record), maxAge: record.cookie.originalMaxAge } : undefined;
   }
 
-  async #store({ id, data, maxAge = null }: Found, cookieLeftMs = Infinity): Promise<void> {
+  /** The record expires after `idleMs`, which differs if a handler has changed only `maxAge`. */
+  async #store(
+    { id, data, maxAge = null }: Found,
+    cookieLeftMs = Infinity,
+    idleMs = maxAge,
+  ): Promise<void> {
     const { program, oldStore, jar } = this.#original;
     const { name, sameSite } = program;
     const isSecure = program.oldStore === "none";
     const cookie = {
-      maxAge,
+      maxAge: idleMs === 0 ? maxAge : idleMs,
+      originalMaxAge: maxAge,
       ...(isSecure && { secure: true, sameSite }),
     };
     await oldStore.set(id, { ...data, cookie: Object.assign(new session.Cookie(), cookie) });

@@ -3,12 +3,14 @@ import { beforeAll, expect, it } from "vitest";
 import { print } from "../../../kit/process/print.js";
 import { repetitions } from "../../../kit/random/scale.js";
 import { openSharedContext, type SharedContext } from "./context.js";
-import { plant } from "./plant.js";
+import { plant, type Planted } from "./plant.js";
 import { HOUR, MINUTE, programs } from "./program.js";
 import { Run } from "./run.js";
 import { draw, repeat, search } from "./search.js";
 
 const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(6_400));
+/** The fewest planted values from which a field's own share is reliable. */
+const SAMPLE_MIN = 800;
 
 let shared: SharedContext;
 
@@ -42,7 +44,7 @@ it.for([
 );
 
 it("finds at least 95 % of planted differences", { timeout: HOUR }, async () => {
-  const planted: { field: string; isFound: boolean }[] = [];
+  const planted: Planted[] = [];
   let steps = 0;
   // The seed is fixed, because the share varies too much between small samples.
   for (const program of draw(programs("express-session", "sequential"), 1)) {
@@ -51,17 +53,18 @@ it("finds at least 95 % of planted differences", { timeout: HOUR }, async () => 
     steps += run.log.length;
     if (steps >= Math.max(STEPS / 50, 80)) break;
   }
-  function shareOf(some: typeof planted): number {
-    return some.filter(({ isFound }) => isFound).length / some.length;
-  }
 
-  const counts: Record<string, number> = {};
-  for (const { field, isFound } of planted) {
-    for (const name of ["planted", ...(isFound ? [] : ["missed", `missed in ${field}`])])
-      counts[name] = (counts[name] ?? 0) + 1;
+  const fields = new Set(planted.map(({ field }) => field));
+  for (const name of ["all fields", ...fields]) {
+    const some = planted.filter(({ field }) => name === "all fields" || field === name);
+    const found = some.filter(({ missedBy }) => missedBy === undefined).length;
+    const counts: Record<string, number> = { planted: some.length, found };
+    for (const { missedBy } of name === "all fields" ? [] : some)
+      if (missedBy !== undefined) counts[missedBy] = (counts[missedBy] ?? 0) + 1;
+    report(`planted in ${name}`, counts);
+    // A rule for a stored value cannot say which value the next request must find.
+    const least = name.startsWith("stored ") ? 0.9 : 0.95;
+    if (some.length < SAMPLE_MIN && !["all fields", "body"].includes(name)) continue;
+    expect.soft(found / some.length, name).toBeGreaterThanOrEqual(least);
   }
-  const bodies = planted.filter(({ field }) => field === "body");
-  report("planted differences", { requests: bodies.length, ...counts });
-  expect(shareOf(planted)).toBeGreaterThanOrEqual(0.95);
-  expect(shareOf(bodies)).toBeGreaterThanOrEqual(0.95);
 });

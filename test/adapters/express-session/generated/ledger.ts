@@ -34,16 +34,16 @@ export class Login {
   readonly attempts: string[] = [];
   /** True if its subject was revoked while its session was anonymous. */
   isRevokedAnonymously = false;
+  /** True if a socket has imported it before the `subject` option, without getting a token. */
+  isImportedAnonymously = false;
   replacedBy: Login | undefined;
   /** The logins whose sessions it has replaced, directly or not. */
   predecessors: readonly Login[] = [];
   sessionId: string | undefined;
   absoluteExpiresAtMs: number | undefined;
   usedAtMs = Date.now();
-  /** The latest response that may have changed its idle timeout, which counts from then. */
-  changedAtMs = 0;
-  /** Every idle timeout that it has had. */
-  readonly idleTimeouts = new Set<number>();
+  /** Every idle timeout of its session, and the latest response that may have changed it. */
+  idle = { timeouts: new Set<number>(), changedAtMs: 0 };
   /** The `Cookie` headers with which it was accepted. */
   readonly cookies = new Set<string>();
   token: string | undefined;
@@ -57,7 +57,7 @@ export class Login {
   }
 
   get mayHaveEnded(): boolean {
-    const idleMs = Math.min(...this.idleTimeouts, this.terms?.idleTimeoutMs ?? Infinity);
+    const idleMs = Math.min(...this.idle.timeouts, this.terms?.idleTimeoutMs ?? Infinity);
     const deadlineMs = Math.min(
       this.usedAtMs + idleMs - IDLE_PRECISION_MS,
       this.terms?.notAfterMs ?? Infinity,
@@ -66,9 +66,9 @@ export class Login {
   }
 
   get expiredBy(): string | undefined {
-    const idleMs = Math.min(Math.max(...this.idleTimeouts), this.terms?.idleTimeoutMs ?? Infinity);
+    const idleMs = Math.min(Math.max(...this.idle.timeouts), this.terms?.idleTimeoutMs ?? Infinity);
     if (Date.now() > (this.terms?.notAfterMs ?? Infinity)) return "its absolute deadline";
-    const sinceMs = Math.max(this.usedAtMs, this.changedAtMs);
+    const sinceMs = Math.max(this.usedAtMs, this.idle.changedAtMs);
     return Date.now() > sinceMs + idleMs + IDLE_PRECISION_MS ? "its idle timeout" : undefined;
   }
 
@@ -79,7 +79,7 @@ export class Login {
 
   /** `maxAge` is undefined on the plain adapters, whose policy has a long timeout. */
   hadMaxAge(maxAge: number | null | undefined): void {
-    this.idleTimeouts.add(maxAge === undefined ? 400 * DAY : (maxAge ?? DAY));
+    this.idle.timeouts.add(maxAge === undefined ? 400 * DAY : (maxAge ?? DAY));
   }
 }
 

@@ -87,7 +87,7 @@ export class Oracle implements Observer {
         login.isPending = false;
         login.hadMaxAge(undefined);
       }
-      if (login.hasSubject || login.isPending) continue;
+      if (login.isPending ? !login.isImportedAnonymously : login.hasSubject) continue;
       login.attempts.push("a new subject option");
       if (login.isRevokedAnonymously) login.end("revokeSubject before the subject option");
     }
@@ -166,6 +166,12 @@ export class Oracle implements Observer {
     this.#checkPrivileges(exchange, view);
     if (exchange.step.transport !== "http" && (view.token ?? exchange.token) !== exchange.token)
       this.report(`3: a socket's handshake replaces the token (${exchange.step.transport})`);
+    if (
+      exchange.step.transport !== "http" &&
+      !this.#hasSubject &&
+      state.expected?.isPending === true
+    )
+      state.expected.isImportedAnonymously = true;
     if (login === undefined) return;
     if (login.isPending && view.session !== undefined) {
       login.isPending = false;
@@ -202,6 +208,8 @@ export class Oracle implements Observer {
     made.predecessors = [...state.held].flatMap((held) => [held, ...held.predecessors]);
     made.hasSubject = this.#hasSubject;
     made.isElsewhere = exchange.step.isElsewhere;
+    // Without `regenerate`, another user's login stays in the same anonymous session.
+    if (operation.do === "assign-user" && !this.#hasSubject && current) made.idle = current.idle;
     if (this.#hasSubject && !this.#isOriginal) {
       const hasCredential = "user" in operation && operation.user !== "same";
       made.reported = hasCredential ? termsFor(exchange.options, made.user) : copied?.reported;
@@ -257,7 +265,7 @@ export class Oracle implements Observer {
     const { last, failure, reply, options } = exchange;
     const login = this.ledger.find(last?.user);
     this.#logOutSuccessors(exchange);
-    if (login !== undefined && exchange.did("max-age")) login.changedAtMs = Date.now();
+    if (login !== undefined && exchange.did("max-age")) login.idle.changedAtMs = Date.now();
     if (exchange.isStuck) this.report(`the response is stuck (${exchange.step.respond})`);
     const token = tokenIn(reply?.cookies ?? []);
     this.ledger.sawToken(token, last?.data === undefined ? state.made : login, false);
@@ -502,6 +510,15 @@ export class Oracle implements Observer {
     const { made } = this.#stateOf(exchange);
     const isOnlyLogins =
       login.attempts.every((attempt) => attempt === "login") && performed.length === 1;
+    // An `updateSubject` refuses only a login that has checked a credential.
+    const isContinued =
+      login.hasSubject &&
+      performed.length === 1 &&
+      made?.user.id === login.user.id &&
+      !exchange.checksCredential;
+    const isUndisturbed = login.attempts.length === 1 && exchange.sentAtMs === Date.now();
+    if (isContinued && isUndisturbed && exchange.isRefused)
+      this.report("3: a request cannot continue its own login in a new session");
     const isSameUser = sibling?.user.id === login.user.id && made?.user.id === login.user.id;
     if (
       isOnlyLogins &&

@@ -148,6 +148,12 @@ function handleOf(request: Request, { userKey, inspect }: Instance, exchange: Ex
       // Two changes of the user before a save can cancel out, which would not be a new login.
       if (operation.do === "assign-user" && exchange.did("assign-user", "delete-user"))
         return false;
+      // No store promises that a read sees a save which has not called back.
+      if (
+        operation.do === "store-get" &&
+        exchange.performed.some((each) => "waits" in each && !each.waits)
+      )
+        return false;
       // An application rotates the token of a user whom it has already authenticated.
       const isKnown =
         exchange.first?.user !== undefined &&
