@@ -43,6 +43,8 @@ interface RequestState {
   updatesSeen?: number;
   /** The logins that had not ended when the request stalled before its handler. */
   liveAtStall?: ReadonlySet<Login>;
+  /** The number of tokens that had been issued by then. */
+  tokensAtStall?: number;
   /** The token that this request should fetch again, because its first response is missing. */
   refetches?: string | undefined;
   tokensAtResponse?: number;
@@ -149,6 +151,7 @@ export class Oracle implements Observer {
   stalled(exchange: Exchange): void {
     const state = this.#stateOf(exchange);
     state.updatesSeen ??= this.#updateCount;
+    state.tokensAtStall ??= this.ledger.tokens.size;
     state.liveAtStall ??= new Set(
       this.ledger.all.filter((login) => endOf(login, exchange) === undefined),
     );
@@ -487,8 +490,10 @@ export class Oracle implements Observer {
     if (!isCurrent || isWithheld || isMismatch(login, exchange)) return;
     // A socket finds its session only after an HTTP request has moved it.
     if (exchange.step.transport !== "http" && exchange.token === undefined) return;
-    if (exchange.options.rotates && login.undelivered && exchange.step.transport === "http")
-      state.refetches = login.token;
+    // A request that was validated before a rotation cannot know of the new token.
+    const known = [...this.ledger.tokens.keys()].slice(0, state.tokensAtStall);
+    const mayRefetch = exchange.step.transport === "http" && known.includes(login.token ?? "");
+    if (exchange.options.rotates && login.undelivered && mayRefetch) state.refetches = login.token;
     if (view.user !== undefined) return;
     this.report(`3: a user is logged out (${outcomeOf(view)})${this.#overwrittenBy}`);
     this.#expect(undefined);

@@ -105,7 +105,11 @@ function handleOf(coatcheck: RequestSession, { inspect, termsOf }: PlainInstance
         ...inspect(coatcheck),
       };
     },
-    supports: (operation) => SUPPORTED.includes(operation.do),
+    supports: (operation) => {
+      const needsUser = "user" in operation && operation.user === "same";
+      if (needsUser && coatcheck.session?.attributes.has("user") !== true) return false;
+      return SUPPORTED.includes(operation.do);
+    },
     apply: async (operation, user) => {
       if (user !== undefined) {
         const attributes = { user: JSON.stringify(user) };
