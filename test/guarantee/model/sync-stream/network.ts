@@ -148,6 +148,6 @@ export class Network {
         finish(null, response);
       }, fail);
     });
-    return { getPeer: () => "10.0.0.1:7443", cancel: fail };
+    return { getPeer: () => "10.0.0.1:7443", cancel: fail, on: () => undefined };
   }
 }
