@@ -154,6 +154,9 @@ export class ResponseCookies<Native> {
   /** Only a logout clears the recovery cookie, because an expired session may be recovered. */
   #clear(): string[] {
     const { cookies, csrfTokens } = this.#context;
+    // If only the old store's cookie was rejected, the browser may have logged in since.
+    const hadCookie = cookies.read(this.#request.header("cookie")) !== undefined;
+    if (this.#intent === "none" && !hadCookie) return this.#clearImported();
     return [
       cookies.clear(),
       ...(csrfTokens === undefined ? [] : [cookies.clear("csrf")]),

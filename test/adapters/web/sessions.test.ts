@@ -118,9 +118,11 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
       });
       browser.store("sid=an-id-that-was-never-imported; Path=/");
 
-      expect((await browser.get("open")).is).toBe("200 nobody");
+      const { is, cookies } = await browser.get("open");
 
-      expect(browser.cookie("sid") !== "").toBe(keep);
+      expect([is, browser.cookie("sid") !== ""]).toEqual(["200 nobody", keep]);
+      // The browser may have logged in since it sent this request.
+      expect(cookies.join()).not.toContain("session");
     },
   );
 
