@@ -28,6 +28,10 @@ export class AuthorityClocks {
     this.#clock = clock;
   }
 
+  get hasReading(): boolean {
+    return this.#readings.size > 0;
+  }
+
   /** Returns the metadata of a unary call. */
   callMetadata(method: string, startByMs: number | undefined): Metadata {
     const isFresh = this.#clock.monotonicMs() - this.#newestAtMs < REFRESH_AFTER_MS;

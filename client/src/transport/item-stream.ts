@@ -117,7 +117,8 @@ export class ItemStream {
   readonly #outstandingByPartition = new Uint16Array(QUEUE_COUNT);
   readonly #serviceKey: string | undefined;
   readonly #openedAtMs: number;
-  readonly #statesDeadlines: boolean;
+  /** The time from which the authority counts deadlines, or an estimate. Undefined if it does not. */
+  #originMs: number | undefined;
   readonly #retiresAtMs: number;
   #state: "open" | "retired" | "ended" = "open";
   #flowCredit: number;
@@ -148,14 +149,17 @@ export class ItemStream {
     this.#serviceKey = context.serviceKey?.();
     this.#openedAtMs = clock.monotonicMs();
     this.#retiresAtMs = this.#openedAtMs + STREAM_LIFETIME_MIN_MS * (1 + randomness.fraction());
-    this.#statesDeadlines = isExpiringWrite(context.method.name);
+    if (isExpiringWrite(context.method.name)) this.#originMs = this.#openedAtMs;
+    // Without a reading, the authority counts from the stream's arrival, which its headers follow.
+    const isOriginUnknown = this.#originMs !== undefined && !context.clocks.hasReading;
     this.#call = this.#initialChannelCall.client.makeBidiStreamRequest(
       `/${SERVICE}/${context.method.name}`,
       (message: Buffer) => message,
       (message) => decodeResultFrames(message, RESULT_FIELDS),
-      context.clocks.metadata(this.#statesDeadlines ? this.#openedAtMs : undefined),
+      context.clocks.metadata(this.#originMs),
     );
     this.#call.on("metadata", context.clocks.record);
+    if (isOriginUnknown) this.#call.on("metadata", () => (this.#originMs = clock.monotonicMs()));
     this.#call.on("data", (response: ResultFrames) => {
       if (this.#state !== "ended") this.#receive(response);
     });
@@ -312,14 +316,14 @@ export class ItemStream {
     this.#adjustAwaited(item, 1);
     outgoing.onSend?.();
     // The field has 32 bits, and a fake clock can jump by any amount in either direction.
-    const deadlineMs = Math.ceil(item.deadlineAtMs - this.#openedAtMs) >>> 0;
+    const deadlineMs = Math.ceil(item.deadlineAtMs - (this.#originMs ?? 0)) >>> 0;
     return {
       id,
       field: outgoing.method.field,
       bytes: outgoing.request,
       timeoutMs: Math.ceil(item.deadlineAtMs - sentAtMs),
       traceparent: span?.traceparent ?? "",
-      deadlineMs: this.#statesDeadlines ? deadlineMs : undefined,
+      deadlineMs: this.#originMs === undefined ? undefined : deadlineMs,
     };
   }
 

@@ -116,7 +116,10 @@ describe.each(TRANSPORTS)("a write $name", ({ batching }) => {
 describe("a late update", () => {
   it("is not started on a busy stream, which the client does not cancel", async () => {
     const { proxy, direct, slow, sessionId, finalCart } = await start();
-    const other = (await slow.create({ subject: "bob" })).session.sessionId;
+    // The client's first stream arrives late, and the client has no reading to show that.
+    proxy.stall("both");
+    setTimeout(proxy.heal.bind(proxy), 3 * DEADLINE_MS);
+    const other = (await slow.create({ subject: "bob", deadlineMs: 30_000 })).session.sessionId;
 
     proxy.stall("both");
     const patient = slow.update(other, { set: { cart: "patient" } });
