@@ -72,12 +72,15 @@ export class SessionObject {
     return toDraft({ cookie: SessionObject.cookieOf(session) }, id, values);
   }
 
-  /** Returns the cookie. As in express-session, a plain copy counts only for its `originalMaxAge`. */
+  /** Returns the cookie. As in express-session, a plain copy has its `originalMaxAge`, or has expired. */
   static cookieOf(session: SessionObject): CookieLifetime {
-    const assigned = session.cookie as CookieLifetime | { originalMaxAge?: unknown } | undefined;
+    const assigned = session.cookie as
+      CookieLifetime | Partial<Record<"originalMaxAge" | "expires", unknown>> | undefined;
     if (assigned instanceof CookieLifetime) return assigned;
     const cookie = #cookie in session ? session.#cookie : new CookieLifetime(systemClock, {}, null);
-    if (assigned) cookie.maxAge = Number(assigned.originalMaxAge ?? Number.NaN);
+    if (!assigned) return cookie;
+    cookie.expires = assigned.expires;
+    if ((cookie.maxAge ?? 1) > 0) cookie.maxAge = Number(assigned.originalMaxAge ?? Number.NaN);
     return cookie;
   }
 

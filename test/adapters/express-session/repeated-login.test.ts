@@ -287,3 +287,20 @@ it("gives a login's cookie its lifetime if the handler then unsets req.session",
   expect(visitor.cookie("__Host-session")?.TTL()).toBeGreaterThan(HOUR_MS / 2);
   expect(visitor.cookie("__Host-session")?.isPersistent()).toBe(true);
 });
+
+it("ends the session if the handler expires a JSON copy of its cookie", async () => {
+  const { visitor, sessions } = await openShop({ cookie: { maxAge: HOUR_MS } }, (app) => {
+    app.get(
+      "/expire",
+      changing((request) => {
+        Object.assign(request.session, JSON.parse(JSON.stringify(request.session)));
+        request.session.cookie.expires = new Date(0);
+      }),
+    );
+  });
+  await visitor.logIn(7);
+
+  expect((await visitor.open("/expire")).user).toBeUndefined();
+
+  expect((await sessions.list(7)).sessions).toEqual([]);
+});

@@ -103,7 +103,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
     cookie: ["cleared"],
     applies: ({ replaced }) =>
       replaced.first?.session === undefined &&
-      replaced.performed[0]?.do === "save" &&
+      ["save", "login"].includes(replaced.performed[0]?.do ?? "") &&
       replaced.did("regenerate", "copy", "destroy"),
   },
   "a lifetime of zero does not delete a cookie that the request lacked": {
