@@ -16,7 +16,9 @@ export class AppClient {
   }
 
   static async start(bench: Bench, library: Library, storeUrl: string): Promise<AppClient> {
-    return new AppClient(await startApp(bench, library.app, [storeUrl, library.variant ?? ""]));
+    return new AppClient(
+      await startApp(bench, library.app, { args: [storeUrl, library.variant ?? ""] }),
+    );
   }
 
   /** Returns a copy of the login's cookies, which later responses do not change. */

@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 import type { Child } from "../../test/kit/process/child.js";
-import { startBuilt } from "../runner/builds.js";
+import { type BuildOptions, startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
 import { profileFlags } from "../runner/servers.js";
 
@@ -54,11 +54,15 @@ function readManifest(path: string): Manifest {
 }
 
 /** Starts an application until the scenario ends. `args` are its store's URL and its variant. */
-export async function startApp(bench: Bench, name: string, args: readonly string[]): Promise<App> {
+export async function startApp(
+  bench: Bench,
+  name: string,
+  { args, build }: BuildOptions & { readonly args: readonly string[] },
+): Promise<App> {
   installLibraries();
   const env = { NODE_ENV: "production" };
   const nodeArgs = profileFlags(bench, name);
-  const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env, nodeArgs });
+  const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env, nodeArgs, build });
   // Node writes a profile only at an orderly exit.
   if (nodeArgs.length > 0) bench.defer(() => child.kill("SIGTERM"));
   const [, port = ""] = await child.waitForLine(/^listens on (\d+)$/, START_TIMEOUT_MS);

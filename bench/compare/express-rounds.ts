@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 
 import { MAX_STALENESS_ENV } from "../load/sdk.js";
 import { runWrk } from "../load/wrk.js";
+import type { BuildOptions } from "../runner/builds.js";
 import { runConcurrently } from "../runner/concurrency.js";
 import type { Processes } from "../runner/cpu.js";
 import { measure, type Throughput } from "../runner/rounds.js";
@@ -17,7 +18,7 @@ interface Site {
   readonly store?: Processes;
 }
 
-interface SiteOptions {
+interface SiteOptions extends BuildOptions {
   readonly users: number;
   readonly variant?: string;
   /** Directives for Redis, as in redis.conf. */
@@ -55,15 +56,16 @@ export async function startAppWithStore(
   name: string,
   options: SiteOptions,
 ): Promise<SiteWithUsers> {
+  const { build } = options;
   const redis = await startRedis(bench, options.redis);
   const env = bench.quick ? MAX_STALENESS_ENV : {};
   const authority = COATCHECK_APPS.includes(name)
-    ? await startAuthority(bench, redis, { env, name: `authority-of-${name}` })
+    ? await startAuthority(bench, redis, { env, build, name: `authority-of-${name}` })
     : undefined;
   const args = authority
     ? [`grpc://${authority.address}`, redis.url]
     : [redis.url, options.variant ?? ""];
-  const app = await startApp(bench, name, args);
+  const app = await startApp(bench, name, { args, build });
   const store = { ...(authority && { server: authority.child.pid }), Redis: redis.pid };
   const site = { app, store };
 

@@ -190,7 +190,7 @@ async function startEdge(bench: Bench, users: number) {
 /** Starts the same nginx, but with a protected Express page as its session check. */
 async function startExpressSession(bench: Bench, users: number, service: number): Promise<Side> {
   const redis = await startRedis(bench);
-  const app = await startApp(bench, "express-session", [redis.url]);
+  const app = await startApp(bench, "express-session", { args: [redis.url] });
   const cookies: string[] = [];
   await runConcurrently({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
   const { port, child } = await startProxy(bench, "nginx", {

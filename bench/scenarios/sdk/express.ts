@@ -30,8 +30,8 @@ export const scenario: Scenario = {
     const adapter = await startAppWithStore(bench, "express-adapter", { users });
     const expressSession = await startAppWithStore(bench, "express-session", { users });
     const nodeRedis = await startAppWithStore(bench, "node-redis", { users });
-    const bare = await startApp(bench, "no-sessions", []);
-    const bareTuned = await startApp(bench, "no-sessions", ["", "dictionary-mode"]);
+    const bare = await startApp(bench, "no-sessions", { args: [] });
+    const bareTuned = await startApp(bench, "no-sessions", { args: ["", "dictionary-mode"] });
     const apps = [adapter, expressSession, nodeRedis];
     const pinning = pinToCores(
       {

@@ -30,11 +30,11 @@ export const scenario: Scenario = {
     const cookies = new Map<string, string>();
     async function firstRequestMs(name: string, ...args: string[]): Promise<number> {
       if (!cookies.has(name)) {
-        const earlier = await startApp(bench, name, args);
+        const earlier = await startApp(bench, name, { args });
         cookies.set(name, await logIn(earlier));
         await earlier.child.kill();
       }
-      const app = await startApp(bench, name, args);
+      const app = await startApp(bench, name, { args });
       const startMs = performance.now();
       assert.equal(await visit(app, cookies.get(name) ?? ""), 200);
       const ms = performance.now() - startMs;

@@ -4,6 +4,7 @@ import {
   startAppWithStore,
   viewsOf,
 } from "../../compare/express-rounds.js";
+import { NO_SLOWER } from "../../runner/builds.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
@@ -78,6 +79,10 @@ export const scenario: Scenario = {
         ...options,
         variant: "dictionary-mode",
       }),
+      "the replacement at e436f6c3": await startAppWithStore(bench, "replacement", {
+        ...options,
+        build: "e436f6c3",
+      }),
     };
     const pinning = pinToCores(
       { "the applications": Object.values(sites).map(({ appPid }) => appPid) },
@@ -101,6 +106,7 @@ export const scenario: Scenario = {
       figures.push(
         { ...ratio(...compare("express-session")), target: { atLeast } },
         ratio(...compare("express-session in dictionary mode")),
+        { ...ratio(...compare("the replacement at e436f6c3")), target: NO_SLOWER.target },
         ...throughputFigures(rounds),
       );
     }
