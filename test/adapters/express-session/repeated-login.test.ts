@@ -294,7 +294,7 @@ it("ends the session if the handler expires a JSON copy of its cookie", async ()
       "/expire",
       changing((request) => {
         Object.assign(request.session, JSON.parse(JSON.stringify(request.session)));
-        request.session.cookie.expires = new Date(0);
+        Object.assign(request.session.cookie, { expires: new Date(0) });
       }),
     );
   });
