@@ -104,7 +104,8 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
     applies: ({ replaced }) =>
       replaced.first?.session === undefined &&
       ["save", "login"].includes(replaced.performed[0]?.do ?? "") &&
-      replaced.did("regenerate", "copy", "destroy"),
+      (replaced.did("regenerate", "copy", "destroy") ||
+        (replaced.did("unset") && replaced.options.unset === "destroy")),
   },
   "a lifetime of zero does not delete a cookie that the request lacked": {
     request: ["cookie lifetime"],
@@ -202,11 +203,13 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "adding the subject option ends the sessions that have a user": {
     request: ["stored session"],
-    applies: ({ program, replaced, found }) =>
+    applies: ({ program, replaced, found, earlier }) =>
       program.userKey === "account" &&
       !program.options.hasSubject &&
       replaced.options.hasSubject &&
-      "account" in (found.original?.data ?? {}) &&
+      // The old record of a moved session keeps a user that a handler has removed.
+      ("account" in (found.original?.data ?? {}) ||
+        (program.oldStore !== "none" && earlier.some((each) => each.did("delete-user")))) &&
       found.replaced === undefined,
   },
   "revokeSubject does not reach anonymous sessions, or those that have not moved": {

@@ -129,9 +129,13 @@ export class Oracle implements Observer {
     const login = this.ledger.find(user);
     if (hasSucceeded) login?.end("store.destroy");
     else if (login?.mayHaveEnded === false) this.report("store.destroy fails for a live session");
-    // A login without `regenerate` keeps the id.
-    for (const [{ last }, { held }] of this.#requests) {
-      if (last?.sessionID === sessionID)
+    this.#mayDestroyLogins(sessionID);
+  }
+
+  /** A login without `regenerate` keeps the id, so `store.destroy` can end another request's login. */
+  #mayDestroyLogins(sessionID: View["sessionID"], caller?: Exchange): void {
+    for (const [exchange, { held }] of this.#requests) {
+      if (exchange !== caller && exchange.last?.sessionID === sessionID)
         for (const login of held) login.attempts.push("store.destroy");
     }
   }
@@ -246,6 +250,7 @@ export class Oracle implements Observer {
     }
     this.#logOutSuccessors(exchange);
     this.#recordProfile(exchange, operation, view);
+    if (operation.do === "store-destroy") this.#mayDestroyLogins(view.sessionID, exchange);
     if (operation.do === "store-destroy" && exchange.first?.sessionID === view.sessionID) {
       this.ledger.find(exchange.first?.user)?.end("req.sessionStore.destroy");
     }
