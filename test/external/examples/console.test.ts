@@ -699,9 +699,10 @@ describe("a support case", () => {
       Array.from({ length: 300 }, () => shop.create({ subject: "ada", device: PHONE })),
     );
     await shop.revokeSubject("ada");
-    for (let batch = 0; batch < 10; batch += 1) {
+    // Each batch stays within the caller's limit on calls in flight.
+    for (let batch = 0; batch < 210; batch += 1) {
       const change = { remove: ["role"] };
-      await Promise.all(Array.from({ length: 210 }, () => shop.updateSubject("bob", change)));
+      await Promise.all(Array.from({ length: 10 }, () => shop.updateSubject("bob", change)));
     }
     const tab = await openConsole(backend.authority);
 
