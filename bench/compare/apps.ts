@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-import type { Child } from "../../test/kit/process/child.js";
+import type { Child, ChildOptions } from "../../test/kit/process/child.js";
 import { type BuildOptions, startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
 import { profileFlags } from "../runner/servers.js";
@@ -57,10 +57,10 @@ function readManifest(path: string): Manifest {
 export async function startApp(
   bench: Bench,
   name: string,
-  { args, build }: BuildOptions & { readonly args: readonly string[] },
+  { args = [], build, env: variables }: BuildOptions & Pick<ChildOptions, "args" | "env">,
 ): Promise<App> {
   installLibraries();
-  const env = { NODE_ENV: "production" };
+  const env = { NODE_ENV: "production", ...variables };
   const nodeArgs = profileFlags(bench, name);
   const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env, nodeArgs, build });
   // Node writes a profile only at an orderly exit.

@@ -1,21 +1,13 @@
 import { randomUUID } from "node:crypto";
 
-import { createSessionClient } from "@coatcheck/client";
 import { coatcheck } from "@coatcheck/client/express";
 import express from "express";
 
-import { serve, storeUrl } from "./serve.mjs";
+import { sessions } from "./sdk.mjs";
+import { serve } from "./serve.mjs";
 
 /* Coatcheck's Express adapter with default options and a guarded page, as in docs/sdk/web.md. */
 
-const sessions = createSessionClient({
-  target: new URL(storeUrl).host,
-  credentials: "plaintext",
-  tenantId: "acme",
-  clientName: "shop",
-  // A stall of the machine must not fail the run.
-  deadlineMs: 30_000,
-});
 const auth = coatcheck(sessions);
 
 const app = express();

@@ -1,10 +1,10 @@
-import { createSessionClient } from "@coatcheck/client";
 import { session, SessionStore } from "@coatcheck/client/express-session";
 import { RedisStore } from "connect-redis";
 import express from "express";
 import { createClient } from "redis";
 
-import { serve, storeUrl, variant as oldStoreUrl } from "./serve.mjs";
+import { sessions } from "./sdk.mjs";
+import { serve, storeUrl as oldStoreUrl } from "./serve.mjs";
 import { addRoutes } from "./session-routes.mjs";
 
 /* express-session.mjs after the change that docs/sdk/express-session.md describes. */
@@ -12,15 +12,6 @@ import { addRoutes } from "./session-routes.mjs";
 const client = createClient({ url: oldStoreUrl });
 client.on("error", (error) => console.error(error.message));
 await client.connect();
-
-const sessions = createSessionClient({
-  target: new URL(storeUrl).host,
-  credentials: "plaintext",
-  tenantId: "acme",
-  clientName: "shop",
-  // A stall of the machine must not fail the run.
-  deadlineMs: 30_000,
-});
 
 const app = express();
 app.use(

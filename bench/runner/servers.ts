@@ -48,7 +48,7 @@ export interface AuthorityOptions extends BuildOptions {
 /**
  * Both overload checks stay enabled, so their cost is measured, but a brief stall cannot trip them.
  */
-const RELAXED_LIMITS = { store_wait_max: "10s", event_loop_delay_max: "1m" };
+export const RELAXED_LIMITS = { store_wait_max: "10s", event_loop_delay_max: "1m" };
 
 /** Starts a compiled authority instance, which is stopped when the scenario ends. */
 export async function startAuthority(
@@ -57,9 +57,6 @@ export async function startAuthority(
   options: AuthorityOptions = {},
 ): Promise<AuthorityProcess> {
   const port = options.port ?? (await freePort());
-  // Settings from the user's environment would change the measurement.
-  const inherited = Object.keys(process.env).filter((name) => /^(COATCHECK|OTEL)_/.test(name));
-  const cleanEnv = Object.fromEntries(inherited.map((name) => [name, undefined]));
   const instance = await deploymentOf(bench).startAuthorityProcess({
     port,
     redisUrl: redis.url,
@@ -70,12 +67,21 @@ export async function startAuthority(
       startBuilt(bench, "server/src/main.ts", {
         build: options.build,
         nodeArgs: [...profileFlags(bench, options.name ?? port), ...(options.nodeArgs ?? [])],
-        env: { ...cleanEnv, NODE_ENV: "production", ...env, ...options.env },
+        env: { ...cleanEnvironment(), ...env, ...options.env },
       }),
   });
   // Node writes a profile only at an orderly exit.
   if (bench.profileFolder !== undefined) bench.defer(() => instance.child.kill("SIGTERM"));
   return instance;
+}
+
+/** Returns the variables that hide the user's own settings, which would change a measurement. */
+export function cleanEnvironment(): Record<string, string | undefined> {
+  const inherited = Object.keys(process.env).filter((name) => /^(COATCHECK|OTEL)_/.test(name));
+  return {
+    ...Object.fromEntries(inherited.map((name) => [name, undefined])),
+    NODE_ENV: "production",
+  };
 }
 
 /** Returns the Node flags that record a CPU profile, or none without `--profile`. */

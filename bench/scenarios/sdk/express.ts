@@ -1,6 +1,12 @@
 import { startApp } from "../../compare/apps.js";
-import { pagesOf, startAppWithStore } from "../../compare/express-rounds.js";
-import { pinToCores } from "../../runner/cores.js";
+import {
+  loginsOf,
+  logUsersIn,
+  pagesOf,
+  startSite,
+  userCount,
+} from "../../compare/express-rounds.js";
+import { SETUP_NOTE } from "../../load/setup.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Figure, Scenario, Target } from "../../runner/scenario.js";
@@ -26,39 +32,33 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const users = bench.quick ? 10 : 1_000;
-    const adapter = await startAppWithStore(bench, "express-adapter", { users });
-    const expressSession = await startAppWithStore(bench, "express-session", { users });
-    const nodeRedis = await startAppWithStore(bench, "node-redis", { users });
-    const bare = await startApp(bench, "no-sessions", { args: [] });
-    const bareTuned = await startApp(bench, "no-sessions", { args: ["", "dictionary-mode"] });
-    const apps = [adapter, expressSession, nodeRedis];
-    const pinning = pinToCores(
-      {
-        "the applications": [
-          bare.child.pid,
-          bareTuned.child.pid,
-          ...apps.map(({ appPid }) => appPid),
-        ],
-      },
-      // wrk inherits the core of this process.
-      { wrk: process.pid, "the stores": apps.flatMap(({ storePids }) => storePids) },
-    );
+    const adapter = await startSite(bench, "express-adapter");
+    const expressSession = await startSite(bench, "express-session");
+    const nodeRedis = await startSite(bench, "node-redis");
+    const bare = { app: await startApp(bench, "no-sessions", {}) };
+    const bareTuned = {
+      app: await startApp(bench, "no-sessions", { args: ["", "dictionary-mode"] }),
+    };
+    const cookies = await logUsersIn(bench, adapter);
     const rounds = {
       ...(await interleave(bench, 5, {
-        "pages with no sessions": pagesOf(bench, { app: bare }, adapter.cookies),
-        "pages with the adapter": adapter.pages,
-        "pages with no sessions in dictionary mode": pagesOf(
+        "pages with no sessions": pagesOf(bench, bare, cookies),
+        "pages with the adapter": pagesOf(bench, adapter, cookies),
+        "pages with no sessions in dictionary mode": pagesOf(bench, bareTuned, cookies),
+        "pages with express-session": pagesOf(
           bench,
-          { app: bareTuned },
-          adapter.cookies,
+          expressSession,
+          await logUsersIn(bench, expressSession),
         ),
-        "pages with express-session": expressSession.pages,
-        "pages with the node-redis cache": nodeRedis.pages,
+        "pages with the node-redis cache": pagesOf(
+          bench,
+          nodeRedis,
+          await logUsersIn(bench, nodeRedis),
+        ),
       })),
       ...(await interleave(bench, 3, {
-        "logins with the adapter": adapter.logins,
-        "logins with express-session": expressSession.logins,
+        "logins with the adapter": loginsOf(bench, adapter),
+        "logins with express-session": loginsOf(bench, expressSession),
       })),
     };
     function compare(side: keyof typeof rounds, other: typeof side, target?: Target): Figure {
@@ -74,7 +74,7 @@ export const scenario: Scenario = {
         ...throughputFigures(rounds),
       ],
       notes: [
-        `The same application runs with each library and its own Redis. With Coatcheck, the middleware has default options and \`require()\` guards the page. The page is only a status line, so a real page dilutes the cost of every library. wrk sends the cookies of ${formatNumber(users)} users in turn, also to the baseline. No request failed, each library rejected a page request without a cookie, and every login stored a session. ${pinning}`,
+        `The same application runs with each library and its own Redis. With Coatcheck, the middleware has default options and \`require()\` guards the page. The page is only a status line, so a real page dilutes the cost of every library. wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn, also to the baseline. No request failed, each library rejected a page request without a cookie, and every login stored a session. ${SETUP_NOTE}`,
         "The adapter switches Express's request and response objects to V8's dictionary mode, which also speeds up Express itself and so offsets part of the cost of sessions. The ratio to the baseline in dictionary mode shows that cost alone.",
       ],
     };

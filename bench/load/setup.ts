@@ -1,0 +1,92 @@
+import assert from "node:assert/strict";
+import { appendFileSync, mkdtempSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parseEnv } from "node:util";
+
+import { Redis } from "ioredis";
+
+import { type Child, startProcess } from "../../test/kit/process/child.js";
+import { freePort } from "../../test/kit/process/free-port.js";
+import { REDIS_PROGRAM } from "../../test/kit/redis/program.js";
+import { eventually } from "../../test/kit/time/eventually.js";
+import { type BuildOptions, startBuilt } from "../runner/builds.js";
+import type { Bench } from "../runner/scenario.js";
+import {
+  type BenchRedis,
+  cleanEnvironment,
+  profileFlags,
+  RELAXED_LIMITS,
+} from "../runner/servers.js";
+
+type Variables = Readonly<Record<string, string | undefined>>;
+
+/** An authority instance and its Redis, run from the files that `coatcheck init` writes. */
+export interface Setup {
+  readonly child: Child;
+  readonly redis: BenchRedis;
+  /** Returns a caller's `COATCHECK_TARGET` and the variables that name its certificate files. */
+  readonly caller: (name: "login" | "orders" | "operator" | "load-test") => Variables;
+  /** The variables of the instance. */
+  readonly variables: Variables;
+}
+
+export const SETUP_NOTE =
+  "The authority and its Redis run from the files of `coatcheck init`: callers with mutual TLS, a Redis ACL, an append-only file, a revocation journal and the default L. Only the rate limits for logins and changes are raised.";
+
+const RATE_LIMITS = Object.fromEntries(
+  ["creates", "changes"].flatMap((calls) =>
+    ["caller", "tenant"].map((scope) => [`${calls}_per_${scope}_max`, 100_000_000]),
+  ),
+);
+
+/** Only a full run has the default timeouts, because the others may share a busy machine. */
+export function hasDefaultTimeouts({ quick, profileFolder }: Bench): boolean {
+  return !quick && profileFolder === undefined;
+}
+
+/** Starts a setup that ends with the scenario. `name` is that of the instance's CPU profile. */
+export async function startSetup(
+  bench: Bench,
+  { name = "server", build }: BuildOptions & { readonly name?: string } = {},
+): Promise<Setup> {
+  const directory = mkdtempSync(join(bench.folder, "setup-"));
+  const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
+  const ports = [`--ports=${port}`, `--health-ports=${healthPort}`, `--redis-port=${redisPort}`];
+  const init = startBuilt(bench, "server/src/cli/coatcheck.ts", {
+    args: ["init", directory, "--load-test", ...ports],
+  });
+  assert.equal((await init.exited).code, 0, init.stderr);
+  const limits = { ...RATE_LIMITS, ...(!hasDefaultTimeouts(bench) && RELAXED_LIMITS) };
+  appendFileSync(join(directory, "coatcheck.yaml"), `limits: ${JSON.stringify(limits)}\n`);
+  function variablesOf(file: string): Variables {
+    return { ...parseEnv(readFileSync(join(directory, `${file}.env`), "utf8")) };
+  }
+
+  const redis = await startRedisOf(bench, directory, redisPort);
+  const variables = variablesOf("authority-1");
+  const child = startBuilt(bench, "server/src/cli/coatcheck.ts", {
+    args: ["serve"],
+    build,
+    nodeArgs: profileFlags(bench, name),
+    env: { ...cleanEnvironment(), ...variables },
+  });
+  // Node writes a profile only at an orderly exit.
+  if (bench.profileFolder !== undefined) bench.defer(() => child.kill("SIGTERM"));
+  const readiness = `http://127.0.0.1:${healthPort}/readyz`;
+  await eventually(async () => child.hasEnded || (await fetch(readiness)).ok, {
+    timeoutMs: 120_000,
+  });
+  assert(!child.hasEnded, child.stderr);
+  return { child, redis, caller: variablesOf, variables };
+}
+
+async function startRedisOf(bench: Bench, directory: string, port: number): Promise<BenchRedis> {
+  const server = startProcess(REDIS_PROGRAM, [join(directory, "redis.conf")]);
+  bench.defer(() => server.kill());
+  await server.waitForLine(/Ready to accept connections/);
+  const password = readFileSync(join(directory, "secrets/redis-admin.password"), "utf8").trim();
+  const url = `redis://admin:${password}@127.0.0.1:${port}`;
+  const admin = new Redis(url);
+  bench.defer(admin.disconnect.bind(admin));
+  return { url, port, pid: server.pid, admin };
+}
