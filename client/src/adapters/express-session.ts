@@ -61,10 +61,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     onHeaders(response, () => {
       visit.writeHeaders(new ExpiringHeaders(response, tracker.finishCookie()));
     });
-    HeldResponse.install(response, {
-      prepare: (status) => tracker.prepare(status),
-      onError,
-    });
+    HeldResponse.install(response, tracker, onError);
   }
 
   async function pass(request: Request, response: ServerResponse, next: Next): Promise<void> {

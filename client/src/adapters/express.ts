@@ -34,8 +34,8 @@ export interface ExpressOptions extends GateOptions<Request> {
   readonly onRefusal?: (refusal: SessionRefusal, request: Request, response: Response) => unknown;
 }
 
-/** A request with its visit. `owner` keeps a copy of the request from inheriting the visit. */
-type Marked = Request & Partial<Record<symbol, { readonly owner: Request; readonly visit: Visit }>>;
+/** A request with its visit, and itself as the owner, which keeps a copy from inheriting the visit. */
+type Marked = Request & Partial<Record<symbol, Visit | Request>>;
 
 /** An Express middleware that preserves the types of a route's parameters. */
 type Middleware = <Params>(
@@ -69,12 +69,14 @@ export function coatcheck(
   const gate = new SessionGate(sessions, options);
   // Not a WeakMap: its values refer to their keys, which makes every garbage collection slower.
   const key = Symbol("coatcheck visit");
+  const ownerKey = Symbol("coatcheck owner");
 
   async function open(request: Marked, response: Response): Promise<Visit> {
     useDictionaryMode(request);
     useDictionaryMode(response);
     const visit = await gate.open(describeExpressRequest(request, response));
-    request[key] = { owner: request, visit };
+    request[key] = visit;
+    request[ownerKey] = request;
     writeHeadersInTime(visit, response);
     return visit;
   }
@@ -87,8 +89,7 @@ export function coatcheck(
 
   function guard(rule?: Rule): Middleware {
     async function pass(request: Marked, response: Response, next: NextFunction) {
-      const existing = request[key];
-      const visit = existing?.owner === request ? existing.visit : await open(request, response);
+      const visit = request[ownerKey] === request ? (request[key] as Visit) : await open(request, response);
       request.coatcheck = visit.coatcheck;
       const refusal = isKnownToPass(visit, rule) ? undefined : await refusalOf(visit, rule);
       if (refusal === undefined) next();

@@ -60,7 +60,7 @@ export class HeldOutput {
 
   /** Gives the response its own state back. */
   restore(): void {
-    for (const undo of this.#undo.reverse()) undo();
+    for (const undo of this.#undo.splice(0).reverse()) undo();
   }
 
   /** Makes the queued calls. */

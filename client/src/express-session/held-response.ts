@@ -6,16 +6,30 @@ import { callbackOf, HeldOutput, type Method, type Output, refuseLate } from "./
 /** The work that a response waits for. */
 interface Hold {
   /** Runs before the headers and again before the end. Returns a promise if there is work to do. */
-  readonly prepare: (status: number) => Promise<void> | undefined;
-  /** Receives the failure of that work. The held output has been discarded by then. */
-  readonly onError: (error: unknown) => void;
+  prepare(status: number): Promise<void> | undefined;
+}
+
+/** Receives the failure of that work. The held output has been discarded by then. */
+type OnError = (error: unknown) => void;
+
+/** A response's methods before they were wrapped. It is a class for the same reason as `OpenVisit`. */
+class OriginalMethods {
+  readonly writeHead: Method;
+  readonly flushHeaders: Method;
+  readonly write: Method;
+  readonly end: Method;
+
+  constructor(methods: Record<Output, Method>) {
+    this.writeHead = methods.writeHead;
+    this.flushHeaders = methods.flushHeaders;
+    this.write = methods.write;
+    this.end = methods.end;
+  }
 }
 
 /** The headers that describe the discarded response, and would be wrong for an error page. */
 const DESCRIBES_RESPONSE =
   /^(?:content-(?!security)|(?:cache-control|etag|expires|last-modified|location|trailer|transfer-encoding)$)/;
-
-const OUTPUTS: readonly Output[] = ["writeHead", "flushHeaders", "write", "end"];
 
 /**
  * Delays a response while `prepare` runs. The authority issues the token, so the headers cannot be
@@ -24,6 +38,7 @@ const OUTPUTS: readonly Output[] = ["writeHead", "flushHeaders", "write", "end"]
 export class HeldResponse {
   readonly #response: ServerResponse;
   readonly #hold: Hold;
+  readonly #onError: OnError;
   readonly #original: Record<Output, Method>;
   /** The streams that were piped to the response. */
   readonly #sources: Readable[] = [];
@@ -34,17 +49,20 @@ export class HeldResponse {
   #phase: "unsent" | "streaming" | "ended" | "failed" = "unsent";
 
   /** Wraps the response's output methods. */
-  static install(response: ServerResponse, hold: Hold): HeldResponse {
-    return new HeldResponse(response, hold);
+  static install(response: ServerResponse, hold: Hold, onError: OnError): HeldResponse {
+    return new HeldResponse(response, hold, onError);
   }
 
-  private constructor(response: ServerResponse, hold: Hold) {
+  private constructor(response: ServerResponse, hold: Hold, onError: OnError) {
     const methods = response as unknown as Record<Output, Method>;
-    const { writeHead, flushHeaders, write, end } = methods;
     this.#response = response;
     this.#hold = hold;
-    this.#original = { writeHead, flushHeaders, write, end };
-    for (const output of OUTPUTS) methods[output] = (...args) => this.#call(output, args);
+    this.#onError = onError;
+    this.#original = new OriginalMethods(methods);
+    methods.writeHead = (...args) => this.#call("writeHead", args);
+    methods.flushHeaders = (...args) => this.#call("flushHeaders", args);
+    methods.write = (...args) => this.#call("write", args);
+    methods.end = (...args) => this.#call("end", args);
     response.on("pipe", (source) => this.#sources.push(source));
   }
 
@@ -136,7 +154,7 @@ export class HeldResponse {
       // The handler may write again after the error page, which would otherwise end the process.
       response.on("error", () => undefined);
     }
-    this.#hold.onError(error);
+    this.#onError(error);
     if (!response.headersSent) this.#reserveForErrorPage();
   }
 

@@ -11,44 +11,49 @@ import type { SessionRefusal } from "./refusal.js";
 import type { Visit } from "./session-gate.js";
 
 const SCRATCH = Symbol("scratch");
+/** True before Node 24. */
+const NEEDS_DICTIONARY_MODE = Number.parseInt(process.versions.v8, 10) < 13;
 
 /**
  * Makes V8 keep an object's properties in a hash table, by deleting one. It has no visible effect.
  *
- * Express replaces the prototype of every request and response. After that, V8 creates a new hidden
- * class for each property that is added to such an object and shares it with no other request, so
- * every later property access misses its inline cache. Objects in dictionary mode share one class.
+ * Express replaces the prototype of every request and response. After that, V8 12 and older create a
+ * new hidden class for each property that is added to such an object and share it with no other
+ * request, so every later property access misses its inline cache. Objects in dictionary mode share
+ * one class. Later versions share the classes, so there the switch would only cost time.
  */
 export function useDictionaryMode(object: object): void {
+  if (!NEEDS_DICTIONARY_MODE) return;
   Reflect.set(object, SCRATCH, true);
   Reflect.deleteProperty(object, SCRATCH);
 }
 
-/**
- * Converts a Node request to a `GateRequest`, which ends with the response or the upgraded
- * connection. With a stand-in for the response, such as `{}`, it ends with the request's socket.
- */
-export function describeRequest(
-  request: IncomingMessage,
-  end: ServerResponse | Duplex,
-): GateRequest<IncomingMessage> {
-  const { headers, socket } = request;
-  const isUpgrade = !isHttpResponse(end);
-  // Node removes its error listener on an upgrade, and an unhandled error would crash the process.
-  if (isUpgrade) socket.on("error", () => socket.destroy());
-  // Engine.IO, the transport of Socket.IO, adds this property before it runs its middleware.
-  const isTransport = typeof Reflect.get(request, "_query") === "object";
-  return {
-    native: request,
-    method: request.method ?? "",
-    ipAddress: socket.remoteAddress,
-    isTransport,
-    isEncrypted: Reflect.get(socket, "encrypted") === true,
-    header: (name) =>
-      (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString(),
-    onEnd: (listener) => {
+/** A Node request as a `GateRequest`. It is a class for the same reason as `OpenVisit`. */
+class NodeRequest<Native extends IncomingMessage> implements GateRequest<Native> {
+  readonly native: Native;
+  readonly method: string;
+  ipAddress: string | undefined;
+  readonly isTransport: boolean;
+  readonly isEncrypted: boolean;
+  readonly header: GateRequest<Native>["header"];
+  readonly onEnd: GateRequest<Native>["onEnd"];
+  declare form?: () => unknown;
+
+  constructor(request: Native, end: ServerResponse | Duplex) {
+    const { headers, socket } = request;
+    // Node removes its error listener on an upgrade, and an unhandled error would crash the process.
+    if (!isHttpResponse(end)) socket.on("error", () => socket.destroy());
+    this.native = request;
+    this.method = request.method ?? "";
+    this.ipAddress = socket.remoteAddress;
+    // Engine.IO, the transport of Socket.IO, adds this property before it runs its middleware.
+    this.isTransport = typeof Reflect.get(request, "_query") === "object";
+    this.isEncrypted = Reflect.get(socket, "encrypted") === true;
+    this.header = (name) =>
+      (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString();
+    this.onEnd = (listener) => {
       // A connection that starts with long polling outlives its first request.
-      if (isTransport && headers.upgrade === undefined) return;
+      if (this.isTransport && headers.upgrade === undefined) return;
       const watched = end instanceof EventEmitter ? end : socket;
       // Watch the socket as well as the response. An HTTP/2 response is never `destroyed`, and a
       // pipelined response that is still queued never emits `close`.
@@ -59,34 +64,30 @@ export function describeRequest(
       }
       if (watched.destroyed || socket.destroyed) listener();
       else for (const closing of new Set([watched, socket])) closing.once("close", onClose);
-    },
-  };
+    };
+  }
+}
+
+/**
+ * Converts a Node request to a `GateRequest`, which ends with the response or the upgraded
+ * connection. With a stand-in for the response, such as `{}`, it ends with the request's socket.
+ */
+export function describeRequest(
+  request: IncomingMessage,
+  end: ServerResponse | Duplex,
+): GateRequest<IncomingMessage> {
+  return new NodeRequest(request, end);
 }
 
 /** Like `describeRequest`, with the address and the form that Express has determined. */
 export function describeExpressRequest<
   Native extends IncomingMessage & { readonly ip?: string | undefined; readonly body?: unknown },
 >(request: Native, response: ServerResponse): GateRequest<Native> {
-  // Listing the members is several times faster than a spread.
-  const {
-    method,
-    ipAddress,
-    isTransport = false,
-    isEncrypted = false,
-    header,
-    onEnd,
-  } = describeRequest(request, response);
-  return {
-    native: request,
-    method,
-    // Socket.IO runs middleware outside Express, on a request that has no `ip`.
-    ipAddress: request.ip ?? ipAddress,
-    isTransport,
-    isEncrypted,
-    header,
-    form: () => request.body,
-    onEnd,
-  };
+  const described = new NodeRequest(request, response);
+  // Socket.IO runs middleware outside Express, on a request that has no `ip`.
+  described.ipAddress = request.ip ?? described.ipAddress;
+  described.form = () => request.body;
+  return described;
 }
 
 /**

@@ -97,18 +97,32 @@ export class SessionGate<Native> {
     const sessions =
       tenantId === undefined ? this.#sessions : this.#sessions.tenant(tenantId(request.native));
     const state = new VisitState(this.#context, request, sessions);
-    return {
-      refusal: await admit(state),
-      coatcheck: new SessionActions(state),
-      writeHeaders: (headers) => {
-        state.hasResponded = true;
-        const cookies = state.cookies?.take(state) ?? [];
-        for (const cookie of cookies) headers.append("set-cookie", cookie);
-        // Keep HTTP caches from serving a token to other users, or a private page after a logout.
-        if (cookies.length > 0) forbidStoring(headers);
-        else if (state.token !== undefined && !headers.has("cache-control"))
-          headers.set("cache-control", "no-store");
-      },
+    return new OpenVisit(state, await admit(state));
+  }
+}
+
+/**
+ * An object that lives as long as a request and refers to it must not be a literal. Once a literal's
+ * objects have survived a garbage collection, as during slow requests, V8 allocates all later ones in
+ * the old generation. Each then retains its whole request until a full collection, which can double
+ * the CPU time of a request. V8 never does that for instances of a class.
+ */
+class OpenVisit<Native> implements Visit {
+  readonly refusal: Visit["refusal"];
+  readonly coatcheck: RequestSession;
+  readonly writeHeaders: Visit["writeHeaders"];
+
+  constructor(state: VisitState<Native>, refusal: Visit["refusal"]) {
+    this.refusal = refusal;
+    this.coatcheck = new SessionActions(state);
+    this.writeHeaders = (headers) => {
+      state.hasResponded = true;
+      const cookies = state.cookies?.take(state) ?? [];
+      for (const cookie of cookies) headers.append("set-cookie", cookie);
+      // Keep HTTP caches from serving a token to other users, or a private page after a logout.
+      if (cookies.length > 0) forbidStoring(headers);
+      else if (state.token !== undefined && !headers.has("cache-control"))
+        headers.set("cache-control", "no-store");
     };
   }
 }

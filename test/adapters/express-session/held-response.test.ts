@@ -104,7 +104,7 @@ async function receive(server: Server, method?: string) {
 /** Wraps a response as the adapter does. Without `prepare`, it is the reference. */
 function wrap(response: ServerResponse, onError: (error: unknown) => void, prepare?: Prepare) {
   onHeaders(response, () => undefined);
-  if (prepare) HeldResponse.install(response, { prepare: () => prepare(response), onError });
+  if (prepare) HeldResponse.install(response, { prepare: () => prepare(response) }, onError);
 }
 
 function codeOf(error: unknown): unknown {
