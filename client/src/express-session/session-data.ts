@@ -139,17 +139,17 @@ export function valuesOf(session: Session, options: SubjectOption): SessionValue
   return decodeValues(textsOf(session, options));
 }
 
-/** The settings that were decoded last. A request reads them several times, and most are equal. */
-let latest: { readonly text: string; readonly settings: Settings | undefined } | undefined;
+/** The settings of cached sessions, which each of their requests reads several times. */
+const decoded = new WeakMap<Session["attributes"], Settings | undefined>();
 
 /** Returns the adapter's record, or undefined for a session that it did not create. */
-export function decodeSettings(attributes?: ReadonlyMap<string, string>): Settings | undefined {
-  const text = attributes?.get("cookie") ?? "null";
-  if (latest?.text !== text) latest = { text, settings: parseSettings(text) };
-  return latest.settings;
+export function decodeSettings(attributes?: Session["attributes"]): Settings | undefined {
+  if (attributes === undefined) return undefined;
+  if (!decoded.has(attributes)) decoded.set(attributes, parseSettings(attributes.get("cookie")));
+  return decoded.get(attributes);
 }
 
-function parseSettings(text: string): Settings | undefined {
+function parseSettings(text = "null"): Settings | undefined {
   const stored = Object(decode(text)) as SessionValues;
   const { maxAge, idleMs, oldId, hasOwnPolicy, isReported, lineage } = stored;
   if (typeof idleMs !== "number") return undefined;
