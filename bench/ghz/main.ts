@@ -8,10 +8,10 @@ import { printable } from "#server/base/sanitize.js";
 import { connect } from "#server/cli/common/connection.js";
 import type { GhzReport } from "#server/cli/load/ghz.js";
 import { bySecond, latencyOf } from "#server/cli/load/latencies.js";
+import { warnOfOverload } from "#server/cli/load/report.js";
 import { runLoad } from "#server/cli/load/run-load.js";
-import { addressesOf, jobsOf, seedLoad, SUBJECTS_MAX } from "#server/cli/load/seed-load.js";
-import { TENANT } from "#server/cli/load/sessions.js";
-import { WORKLOAD_NAMES } from "#server/cli/load/workloads.js";
+import { addressesOf, jobsOf, seedLoad } from "#server/cli/load/seed-load.js";
+import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "#server/cli/load/settings.js";
 
 import { installedGhz, pathWithGhz } from "../../test/kit/process/ghz.js";
 import { runCommand } from "../runner/command.js";
@@ -20,7 +20,7 @@ import { formatNumber } from "../runner/report/format.js";
 const USAGE = `Usage: npm run bench:ghz -- seed|run <workload> [options] [-- flags for ghz]
 
 Load-tests a running authority with ghz, and keeps the sessions and files for further runs.
-"coatcheck load-test" does both steps and cleans up.
+"coatcheck load-test" does both steps, cleans up, and can write ghz's HTML report.
 
 Commands:
   seed                 create the workload's sessions and write its ghz configuration
@@ -85,7 +85,7 @@ await runCommand(async () => {
   if (command === "seed") {
     const subjects = values.subjects === undefined ? undefined : readSubjects(values.subjects);
     console.log(`Creating the sessions for the workload ${load} at ${values.target}`);
-    const paths = await seedLoad(loadTarget, load, { subjects });
+    const paths = await seedLoad(loadTarget, load, { subjects, flags });
     console.log(
       `Created the sessions. Next, use "run ${load}" with the same options to send the load and check the results.\nTo run ghz without that check:`,
     );
@@ -123,6 +123,7 @@ await runCommand(async () => {
     }
   }
   console.log("The run is valid: the authority's counters match the calls that ghz sent.");
+  warnOfOverload(reports);
   return true;
 });
 

@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { sleep } from "#server/base/clock.js";
 import { SessionState } from "@coatcheck/proto";
 import { describe, expect, inject, it } from "vitest";
 
@@ -16,10 +17,13 @@ import { eventually } from "../../kit/time/eventually.js";
 const PATH = pathWithGhz();
 const TESTER = keyedCaller("load-test", ["issuer", "validator", "revoker", "auditor"], "*");
 const ISSUER = keyedCaller("issuer", ["issuer", "validator", "auditor"], "*");
-const FEW_CALLS = ["--duration=0s", "--total=10", "--concurrency=2", "--connections=1"];
+const FEW_CALLS = ["--total=10", "--concurrency=2"];
 // A change counts only when it has succeeded, so concurrent calls can exceed the limit.
-const ONE_AT_A_TIME = ["--concurrency=1", "--connections=1"];
+const ONE_AT_A_TIME = ["--concurrency=1"];
 const ENDLESS = ["--rps=10", "--duration=10m"];
+const STEPS_FROM_ZERO = [
+  ...["--load-schedule=step", "--load-end=5", "--load-step=1", "--load-step-duration=1s"],
+];
 
 interface Result {
   readonly workload: string;
@@ -27,16 +31,17 @@ interface Result {
   readonly sent: number;
   readonly failed: number;
   readonly goodput_per_s: number;
+  readonly failed_items?: number;
   readonly failures: readonly string[];
 }
 
 /** Starts an instance on Redis, with a session of another user in the tenant of the test. */
-async function start(limits: object = {}) {
+async function start(limits: object = {}, url = inject("redisUrl")) {
   const configuration = {
     ...callersSection([TESTER, ISSUER]),
     limits,
   };
-  const options = { configuration, redis: { url: inject("redisUrl") } };
+  const options = { configuration, redis: { url } };
   const authority = await deployment.startAuthority(options);
   const api = deployment.api(authority, { serviceKey: TESTER.key });
   await api.create({ tenantId: "bench", subject: "ada" });
@@ -118,7 +123,7 @@ describe("coatcheck load-test", () => {
     { workload: "create", limits: { creates_per_tenant_max: 31 }, failed: 10 },
   ])("reports the goodput and refusals of $workload", async ({ workload, limits, failed }) => {
     const { loadTest } = await start({ ...limits, rate_window: "1h" });
-    const flags = ["--duration=0s", "--total=10", ...ONE_AT_A_TIME];
+    const flags = ["--total=10", ...ONE_AT_A_TIME];
 
     const [result] = await resultsOf(loadTest([workload, "--subjects=10", "--", ...flags]));
 
@@ -231,6 +236,12 @@ describe("coatcheck load-test", () => {
     { error: "PERMISSION_DENIED", code: 1, variables: { COATCHECK_SERVICE_KEY: ISSUER.key } },
     { error: "Cannot pass --output to ghz", code: 2, args: ["--", "--output=report.json"] },
     { error: "Cannot pass -D to ghz", code: 2, args: ["--", "-Dothers.json"] },
+    { error: "greater than concurrency", code: 2, args: ["--", "-c1", "--connections=2"] },
+    { error: "Start.Freq cannot be 0", code: 2, args: ["--", ...STEPS_FROM_ZERO] },
+    { error: "--total must be", code: 2, args: ["--", "-n0"] },
+    { error: "--duration must be", code: 2, args: ["--", "-z", "5"] },
+    { error: "need 3 sessions", code: 2, args: ["--subjects=2", "--", "-n3"] },
+    { error: "Cannot write /nonexistent/a.html", code: 2, args: ["--html=/nonexistent/a.html"] },
     { error: "from 1 to 500000", code: 2, args: ["--subjects=0"] },
   ])("creates nothing before the error $error", async ({ error, code, variables, args = [] }) => {
     const { api, loadTest } = await start();
@@ -240,6 +251,98 @@ describe("coatcheck load-test", () => {
     expect(await child.exited).toMatchObject({ code });
     expect(child.stderr).toContain(error);
     expect((await api.stats()).sessionsCreated).toBe(1n);
+  });
+});
+
+describe("the flags of coatcheck load-test", () => {
+  it.each([
+    { args: "validate-hot --subjects=2 -- --total 7 --rps=100", sent: [7] },
+    { args: "stepped --subjects=2 -- -n7 -x 1m -t20s", sent: [7] },
+    { args: "batch --subjects=2 -- -n 7 --connections=20", sent: [7] },
+    { args: "rotate -- --rps=20 --duration=500ms", sent: [10] },
+    { args: "revoke --subjects=5 -- -z1m", sent: [5] },
+    { args: "mixed --subjects=3 -- -n3 -c1 --timeout=3s", sent: [3, 3, 3, 3, 3] },
+  ])("take precedence over the workload in $args", async ({ args, sent }) => {
+    const { loadTest } = await start();
+
+    const results = await resultsOf(loadTest(args.split(" ")));
+
+    expect(results.filter((row) => !("second" in row)).map((row) => row.sent)).toEqual(sent);
+  });
+
+  it("end the run at --max-duration, if that comes before --total", async () => {
+    const { loadTest } = await start();
+    const flags = ["--total=100000", "--rps=10", "--max-duration=2s"];
+
+    const [result] = await resultsOf(loadTest(["validate-hot", "--subjects=2", "--", ...flags]));
+
+    expect(result?.sent).toBeLessThan(100_000);
+  });
+
+  it("write ghz's HTML report for each process, without secrets", async () => {
+    const { authority, options, loadTest } = await start({
+      changes_per_tenant_max: 4,
+      rate_window: "1h",
+    });
+    const target = `ipv4:${authority.address},${(await deployment.startAuthority(options)).address}`;
+    const folder = deployment.folder();
+    const args = ["rotate", `--target=${target}`, `--html=${folder}/run.html`, "--", "-n6", "-c1"];
+
+    const results = await resultsOf(loadTest(args));
+
+    const row = { sent: 6, failed: 2, failures: ["ResourceExhausted 2"] };
+    expect(results).toMatchObject([row, row]);
+    expect(results[0]?.goodput_per_s).toBeGreaterThan(0);
+    for (const name of ["run.html", "run-2.html"]) {
+      const page = readFileSync(join(folder, name), "utf8");
+      expect(page).toMatch(/code = ResourceExhausted[^]*RotateSession[^]*Generated by <strong>ghz/);
+      expect(page).not.toMatch(new RegExp(`cc1_|Bearer|requestId|${TESTER.key}`));
+    }
+  });
+});
+
+describe("coatcheck load-test on a failing target", () => {
+  it.each(["batch", "create"])("reports what failed while Redis paused in %s", async (workload) => {
+    const redis = await deployment.startRedis();
+    const { api, loadTest } = await start({ creates_per_subject_max: 0 }, redis.url);
+    const child = loadTest([workload, "--subjects=2", "--", "--rps=20", "--duration=4s"]);
+    await eventually(async () => {
+      const { sessionsCreated } = await api.stats();
+      return sessionsCreated > 7n || (await api.validCount()) > 64;
+    });
+
+    redis.pause();
+    await sleep(2000);
+    redis.resume();
+
+    const [result] = await resultsOf(child);
+    expect(workload === "batch" ? result?.failed_items : result?.failed).toBeGreaterThan(0);
+    expect(child.stderr).toContain("overloaded");
+  });
+
+  it("does not take rejected tokens in a batch for failed items", async () => {
+    const { api, loadTest, liveSubjects } = await start();
+    const flags = ["--rps=20", "--duration=3s"];
+    const child = loadTest(["batch", "--subjects=2", "--shared", "--", ...flags]);
+    await eventually(async () => (await api.validCount()) > 64);
+
+    const subject = (await liveSubjects()).find((name) => name !== "ada") ?? "";
+    await api.revokeSubject({ tenantId: "bench", subject });
+
+    expect(await child.exited).toMatchObject({ code: 1 });
+    expect(child.stderr).toContain("The run is invalid");
+    expect(child.stdout).toBe("");
+  });
+
+  it("says that the target was overloaded, and exits with 0", async () => {
+    const { authority, env } = await start();
+    const args = ["load-test", "stepped", "--subjects=2", "--", "-z1s", "-r50", "--timeout=1ns"];
+
+    const child = deployment.startCli(["--target", authority.address, ...args], env);
+
+    expect(await child.exited, child.stderr).toMatchObject({ code: 0 });
+    expect(child.stdout).toContain("The target was overloaded");
+    expect(child.stdout).not.toContain("The run is valid");
   });
 });
 

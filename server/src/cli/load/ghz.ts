@@ -5,6 +5,7 @@ import { text } from "node:stream/consumers";
 import { systemClock } from "../../base/clock.js";
 import { redact } from "../../base/sanitize.js";
 import { CommandError, EXIT } from "../common/exit.js";
+import { readHtml } from "./html.js";
 
 export const GHZ_MODULE = "github.com/bojand/ghz/cmd/ghz@v0.121.0";
 
@@ -27,6 +28,8 @@ export interface GhzReport {
   readonly errors: Readonly<Record<string, number>>;
   /** The first million calls; ghz keeps no more. */
   readonly calls: readonly { startMs: number; latencyMs: number; isOk: boolean }[];
+  /** ghz's HTML report without secrets, if it was requested. */
+  readonly html?: string | undefined;
 }
 
 /** Durations are in nanoseconds, and a call's timestamp is its end. */
@@ -36,6 +39,14 @@ interface GhzJson {
   statusCodeDistribution: Record<string, number>;
   errorDistribution: Record<string, number>;
   details: { timestamp: string; latency: number; status: string }[] | null;
+  html?: string;
+}
+
+interface GhzOptions {
+  readonly stop?: AbortSignal;
+  /** Ends the run after this time, with a report. */
+  readonly limitMs?: number | undefined;
+  readonly hasHtml?: boolean;
 }
 
 const running = new Set<ChildProcess>();
@@ -61,10 +72,13 @@ export function requireGhz(): void {
 export async function runGhz(
   configPath: string,
   flags: readonly string[],
-  stop?: AbortSignal,
+  { stop, limitMs, hasHtml = false }: GhzOptions = {},
 ): Promise<GhzReport> {
   stop?.throwIfAborted();
-  const child = spawn("ghz", ["--config", configPath, "--format=json", ...flags], {
+  const format = hasHtml ? "--format=html" : "--format=json";
+  const child = spawn("ghz", ["--config", configPath, format, ...flags], {
+    timeout: limitMs,
+    killSignal: "SIGINT",
     env: { ...process.env, ...HIDDEN_VARIABLES },
     stdio: ["ignore", "pipe", "pipe"],
   });
@@ -85,15 +99,17 @@ export async function runGhz(
     // ghz quotes the request data and the metadata in its errors.
     const cause = redact(stderr.trim())
       .replace(/Bearer .*/g, "[redacted]")
+      .replace(/\s+goroutine \d[^]*|, try --help/, "")
       .slice(0, 500);
     throw new CommandError(EXIT.failed, `ghz failed: ${child.signalCode ?? cause}`);
   }
-  const json = JSON.parse(stdout) as GhzJson;
+  const json = (hasHtml ? readHtml(stdout) : JSON.parse(stdout)) as GhzJson;
   return {
     count: json.count,
     seconds: json.total / 1e9,
     statuses: json.statusCodeDistribution,
     errors: json.errorDistribution,
+    html: json.html,
     calls: (json.details ?? []).map(({ timestamp, latency, status }) => ({
       startMs: Date.parse(timestamp) - latency / 1e6,
       latencyMs: latency / 1e6,

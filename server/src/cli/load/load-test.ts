@@ -5,13 +5,28 @@ import { join } from "node:path";
 import { systemClock } from "../../base/clock.js";
 import { describeFileError } from "../../base/files.js";
 import { randomBase62 } from "../../base/random.js";
-import type { Connection } from "../common/connection.js";
+import { connect, type Connection } from "../common/connection.js";
+import { type ConnectionOptions, readServiceKey } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
+import { untilStopped } from "../common/long-running.js";
+import type { Printer } from "../common/print.js";
+import { checkFlagNames } from "./flags.js";
+import { requireGhz } from "./ghz.js";
+import { writeHtml } from "./html.js";
 import { readCounts } from "./outcomes.js";
 import { Progress } from "./progress.js";
+import { printReports } from "./report.js";
 import { type JobReport, runLoad } from "./run-load.js";
-import { type LoadTarget, seedLoad } from "./seed-load.js";
+import { addressesOf, checkFlags, type LoadTarget, seedLoad } from "./seed-load.js";
 import { checkRightToRevoke, revokeSessions } from "./sessions.js";
+
+export interface LoadTestFlags {
+  readonly tenant: string;
+  readonly subjects?: number;
+  readonly instance: readonly string[];
+  readonly shared?: boolean;
+  readonly html?: string;
+}
 
 /** One run of `coatcheck load-test`. */
 interface LoadTest extends Omit<LoadTarget, "folder"> {
@@ -20,6 +35,7 @@ interface LoadTest extends Omit<LoadTarget, "folder"> {
   readonly flags: readonly string[];
   readonly instances: readonly Connection[];
   readonly isShared: boolean;
+  readonly hasHtml: boolean;
 }
 
 /** A run can have both results and errors, because its cleanup can fail. */
@@ -28,9 +44,45 @@ interface LoadTestResult {
   readonly errors: readonly unknown[];
 }
 
+/** Runs `coatcheck load-test`. */
+export async function loadTest(
+  options: ConnectionOptions,
+  settings: LoadTestFlags & { readonly workload: string; readonly flags: readonly string[] },
+  print: Printer,
+): Promise<void> {
+  const { workload, flags, subjects, tenant: tenantId, shared: isShared = false } = settings;
+  const { html } = settings;
+  checkFlagNames(flags);
+  requireGhz();
+  if (html !== undefined) writeHtml(html, 0);
+  // The key may come from a pipe, which can be read only once.
+  const serviceKey = readServiceKey();
+  const addresses = settings.instance.length > 0 ? settings.instance : addressesOf(options.target);
+  const connection = connect(options, serviceKey);
+  const instances = [...new Set(addresses)].map((target) =>
+    connect({ ...options, target }, serviceKey),
+  );
+  const test = { options, connection, tenantId, workload, subjects, flags, instances, isShared };
+  // A closed terminal or pipe must not prevent the cleanup.
+  process.stderr.on("error", () => undefined);
+  try {
+    const { reports, errors } = await untilStopped(
+      async (stop) => await runLoadTest({ ...test, hasHtml: html !== undefined }, stop),
+      ["SIGINT", "SIGTERM", "SIGHUP"],
+    );
+    if (reports.length > 0) printReports(reports, print);
+    if (html !== undefined)
+      for (const [at, each] of reports.entries()) writeHtml(html, at, each.html);
+    if (errors.length > 0) throw errors[0];
+  } finally {
+    for (const each of [connection, ...instances]) each.close();
+  }
+}
+
 /** Creates sessions, runs ghz, and then revokes the sessions, also after a failure or a stop. */
-export async function runLoadTest(test: LoadTest, stop: AbortSignal): Promise<LoadTestResult> {
-  // Find a wrong address or a missing role before there is anything to clean up.
+async function runLoadTest(test: LoadTest, stop: AbortSignal): Promise<LoadTestResult> {
+  // Find a bad flag, a wrong address or a missing role before there is anything to clean up.
+  await withPrivateFolder(stop, (folder) => checkFlags({ ...test, folder }, test.workload, test));
   await readCounts(test.instances);
   await checkRightToRevoke(test);
 
@@ -42,6 +94,7 @@ export async function runLoadTest(test: LoadTest, stop: AbortSignal): Promise<Lo
     const target = { ...test, folder };
     await seedLoad(target, test.workload, {
       subjects: test.subjects,
+      flags: test.flags,
       prefix,
       stop,
       onSubject: (subject, position, total) => {

@@ -79,7 +79,7 @@ export function checkOutcomes({
 export function checkNoRepeats(calls: number, requests: number): void {
   if (calls > requests) {
     throw invalidRun(
-      `ghz sent ${calls} calls for ${requests} sessions, but this workload can use each session only once. Omit --duration and --total, and set the number of calls with --subjects`,
+      `ghz sent ${calls} calls for ${requests} sessions, but this workload can use each session only once. Omit --total, and set the number of calls with --subjects`,
     );
   }
 }
@@ -94,7 +94,8 @@ export function hasOnlyRefusals(statuses: Counts, expected: string): boolean {
 
 /**
  * Throws unless all calls ended with the expected status. In an overload test, it is enough that
- * some were served, shed or timed out. Without a connection, all calls are `Unavailable`.
+ * some were served, shed, timed out or failed by the store. Without a connection, all calls are
+ * `Unavailable`.
  */
 export function checkStatuses(
   { statuses, errors = {} }: { readonly statuses: Counts; readonly errors?: Counts },
@@ -102,7 +103,8 @@ export function checkStatuses(
   isOverload: boolean,
 ): void {
   const isValid = isOverload
-    ? [expected, "ResourceExhausted", "DeadlineExceeded"].some((status) => status in statuses)
+    ? [expected, "ResourceExhausted", "DeadlineExceeded"].some((status) => status in statuses) ||
+      Object.keys(errors).some((message) => message.includes("The session store"))
     : Object.keys(statuses).join() === expected;
   if (!isValid) {
     throw invalidRun(

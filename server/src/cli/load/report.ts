@@ -1,10 +1,14 @@
 import { redact } from "../../base/sanitize.js";
-import type { Printer, Row } from "../common/print.js";
+import { type Printer, type Row, warn } from "../common/print.js";
 import { bySecond, latencyOf } from "./latencies.js";
 import { sumCounts } from "./outcomes.js";
 import type { JobReport } from "./run-load.js";
+import { BATCH_ITEMS } from "./workloads.js";
 
-const COLUMNS = ["sent", "failed", "goodput_per_s", "p50_ms", "p99_ms", "p999_ms"];
+const COLUMNS = ["sent", "failed", "goodput_per_s"];
+const LATENCIES = ["p50_ms", "p99_ms", "p999_ms"];
+/** The share of failures in one ghz process from which the target counts as overloaded. */
+const OVERLOAD_SHARE = 0.01;
 const ERRORS_SHOWN = 3;
 
 /** Prints a row for each ghz process, and for `stepped` also one for each second. */
@@ -16,7 +20,8 @@ export function printReports(reports: readonly JobReport[], print: Printer): voi
   function ifUsed(column: string): string[] {
     return rows.some((row) => String(row[column] ?? "") !== "") ? [column] : [];
   }
-  print.list(["workload", "target", ...ifUsed("second"), ...COLUMNS, ...ifUsed("failures")], rows);
+  const counts = [...ifUsed("second"), ...COLUMNS, ...ifUsed("failed_items")];
+  print.list(["workload", "target", ...counts, ...LATENCIES, ...ifUsed("failures")], rows);
 
   const errors = reports.flatMap(({ errors, status = "OK" }) =>
     Object.entries(errors).filter(([message]) => !message.includes(`code = ${status} `)),
@@ -25,7 +30,25 @@ export function printReports(reports: readonly JobReport[], print: Printer): voi
   for (const [message, count] of commonest.slice(0, ERRORS_SHOWN)) {
     print.note(`${count} calls failed with: ${redact(message)}`);
   }
-  print.note("The run is valid: the authority's counters match the calls that ghz sent.");
+  const verdict = warnOfOverload(reports) ? "The target was overloaded, but" : "The run is valid:";
+  print.note(`${verdict} the authority's counters match the calls that ghz sent.`);
+}
+
+/** Warns on standard error, which `--json` leaves in use, and returns whether it did. */
+export function warnOfOverload(reports: readonly JobReport[]): boolean {
+  const overloaded = reports.filter((each) => 1 - goodCalls(each) / each.count >= OVERLOAD_SHARE);
+  for (const report of overloaded) {
+    const percent = Math.floor(1000 - (1000 * goodCalls(report)) / report.count) / 10;
+    warn(
+      `${percent} % of ${report.name} failed at ${report.address}, which was overloaded, applied a rate limit or could not reach Redis.`,
+    );
+  }
+  return overloaded.length > 0;
+}
+
+/** A batch counts by the share of its items that succeeded. */
+function goodCalls({ succeeded, failedItems = 0 }: JobReport): number {
+  return Math.max(0, succeeded - failedItems / BATCH_ITEMS);
 }
 
 function totalRow(report: JobReport): Row {
@@ -43,13 +66,15 @@ function secondRows(report: JobReport): Row[] {
   });
 }
 
-function rowOf({ name, address, count, succeeded, seconds, calls }: JobReport): Row {
+function rowOf(report: JobReport): Row {
+  const { name, address, count, succeeded, seconds, calls } = report;
   return {
     workload: name,
     target: address,
     sent: count,
     failed: count - succeeded,
-    goodput_per_s: rounded(succeeded / seconds),
+    goodput_per_s: rounded(goodCalls(report) / seconds),
+    failed_items: report.failedItems,
     p50_ms: rounded(latencyOf(calls, 50)),
     p99_ms: rounded(latencyOf(calls, 99)),
     p999_ms: rounded(latencyOf(calls, 99.9)),

@@ -6,6 +6,7 @@ import { TouchMode, ValidateSessionRequest, ValidationOutcome } from "@coatcheck
 import { sleep } from "../../base/clock.js";
 import { call, type Connection } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
+import { planOf } from "./flags.js";
 import { type GhzReport, runGhz } from "./ghz.js";
 import {
   checkNoRepeats,
@@ -23,6 +24,8 @@ import { withRetries } from "./sessions.js";
 /** Enough tokens to notice data that has expired, is used up or belongs to another authority. */
 const SAMPLE_TOKENS = 8;
 const POLL_MS = 250;
+/** A few calls on enough connections to reach every instance behind a load balancer. */
+const CONTROL_FLAGS = ["--total=16", "--concurrency=16", "--connections=16"];
 
 interface RunOptions {
   /** Flags for each ghz process. */
@@ -33,6 +36,7 @@ interface RunOptions {
   readonly isShared?: boolean;
   /** True if refused calls are a result. Otherwise they invalidate any workload but `stepped`. */
   readonly allowsRefusals?: boolean;
+  readonly hasHtml?: boolean;
   readonly stop?: AbortSignal;
   /** Receives the rise of the workload's counters while ghz runs. */
   readonly onProgress?: (rises: Counts) => void;
@@ -42,6 +46,8 @@ interface RunOptions {
 export interface JobReport extends Job, GhzReport {
   /** The number of calls that ended with the expected status. */
   readonly succeeded: number;
+  /** The items of successful batches that the authority could not validate. */
+  readonly failedItems?: number;
 }
 
 /** Runs a seeded load and returns each job's report. Throws if the counters do not match. */
@@ -71,8 +77,8 @@ export async function runLoad(
     const rises = counted.map((name) => [name, (now[name] ?? 0) - (before[name] ?? 0)] as const);
     options.onProgress?.(Object.fromEntries(rises));
   }
-  const reports = await running;
-  const after = { ...(await withRetries(async () => await readCounts(instances))), watchers };
+  let reports = await running;
+  const after: Counts = { ...(await withRetries(() => readCounts(instances))), watchers };
 
   for (const report of reports) {
     const { count, files, statuses, status = "OK", isOverload = false } = report;
@@ -80,21 +86,69 @@ export async function runLoad(
     const mayFail = isOverload || (allowsRefusals && hasOnlyRefusals(statuses, status));
     checkStatuses(report, status, mayFail);
   }
-  const effects = reports.flatMap(({ effect, succeeded }) =>
-    Object.entries(effect).map(([name, each]) => [name, each * succeeded] as const),
+  // A rejected token is a wrong result, and never a failed item.
+  const hasRejections = Object.keys(ValidationOutcome).some(
+    (name) => name !== "VALID" && after[name] !== before[name],
   );
+  // A batch has the status OK even if its items fail, and the authority does not count those.
+  const missing =
+    (effectOf(reports)["VALID"] ?? 0) - (after["VALID"] ?? 0) + (before["VALID"] ?? 0);
+  const mayLackItems = load === "batch" && allowsRefusals && !hasRejections;
+  if (mayLackItems && missing > 0 && (await seesAllCalls(jobs, instances, options))) {
+    reports = withFailedItems(reports, missing);
+  }
   const hasFailures = reports.some(({ count, succeeded }) => succeeded < count);
-  checkOutcomes({ before, after, expected: sumCounts(effects), hasFailures, isShared });
+  checkOutcomes({ before, after, expected: effectOf(reports), hasFailures, isShared });
   return reports;
 }
 
+function effectOf(reports: readonly JobReport[]): Counts {
+  return sumCounts(
+    reports.flatMap(({ effect, succeeded, failedItems = 0 }) =>
+      Object.entries(effect).map(([name, each]) => [name, each * succeeded - failedItems] as const),
+    ),
+  );
+}
+
+/** The counters are sums, so this divides the items in proportion to the successful calls. */
+function withFailedItems(reports: JobReport[], items: number): JobReport[] {
+  let calls = reports.reduce((sum, { succeeded }) => sum + succeeded, 0);
+  let left = items;
+  return reports.map((report) => {
+    const failedItems = Math.round((left * report.succeeded) / Math.max(1, calls));
+    [calls, left] = [calls - report.succeeded, left - failedItems];
+    return { ...report, failedItems };
+  });
+}
+
+/** An instance that `--instance` omits also leaves items uncounted, but it does so in every run. */
+async function seesAllCalls(
+  jobs: Job[],
+  instances: readonly Connection[],
+  options: RunOptions,
+): Promise<boolean> {
+  const control = withRetries(async () => {
+    const { VALID: before = 0 } = await readCounts(instances);
+    const reports = await runJobs(jobs, { ...options, flags: CONTROL_FLAGS });
+    const { VALID: after = 0 } = await readCounts(instances);
+    if (after - before >= (effectOf(reports)["VALID"] ?? 0) && after > before) return true;
+    throw new CommandError(EXIT.unavailable, "The counters missed calls.");
+  });
+  return await control.catch(() => false);
+}
+
 /** If one ghz process fails, it stops the others. None is running when it returns or throws. */
-async function runJobs(jobs: Job[], { flags = [], stop }: RunOptions): Promise<JobReport[]> {
+async function runJobs(
+  jobs: Job[],
+  { flags = [], stop, hasHtml = false }: RunOptions,
+): Promise<JobReport[]> {
   const failure = new AbortController();
   const signal = AbortSignal.any([failure.signal, ...(stop === undefined ? [] : [stop])]);
   setMaxListeners(0, signal);
   const running = jobs.map(async (job) => {
-    const report = await runGhz(job.files.config, [...flags, job.address], signal);
+    const plan = planOf(job, flags);
+    const ghzOptions = { stop: signal, limitMs: plan.limitMs, hasHtml };
+    const report = await runGhz(job.files.config, [...plan.flags, job.address], ghzOptions);
     return { ...job, ...report, succeeded: report.statuses[job.status ?? "OK"] ?? 0 };
   });
   try {

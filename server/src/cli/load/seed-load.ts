@@ -5,6 +5,8 @@ import { dirname, join } from "node:path";
 import { describeFileError } from "../../base/files.js";
 import { type ConnectionOptions, usesTls } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
+import { planOf } from "./flags.js";
+import { runGhz } from "./ghz.js";
 import {
   createSessions,
   newSubjects,
@@ -12,10 +14,12 @@ import {
   type Supervision,
   type TestTenant,
 } from "./sessions.js";
+import { SUBJECTS_MAX } from "./settings.js";
 import { partsOf, type WorkloadPart } from "./workloads.js";
 
-/** The limit for `--subjects`. All requests are in one JSON file, which ghz holds in memory. */
-export const SUBJECTS_MAX = 500_000;
+const PROTOSET = createRequire(import.meta.url).resolve("@coatcheck/proto/descriptors.binpb");
+/** ghz refuses flags at once, but a valid schedule may delay its first call. */
+const TRIAL_MS = 3000;
 
 /** The authority under test, and the absolute path of the directory for its ghz files. */
 export interface LoadTarget extends TestTenant {
@@ -51,6 +55,8 @@ export function jobsOf({ options, folder }: LoadTarget, load: string): Job[] {
 interface SeedOptions extends Supervision {
   /** Overrides each part's number of subjects. */
   readonly subjects?: number | undefined;
+  /** The flags for ghz, which may set the number of single-use sessions. */
+  readonly flags?: readonly string[];
   /** The start of each subject's name. */
   readonly prefix?: string;
   /** Existing sessions to use instead of new ones. */
@@ -66,7 +72,7 @@ export async function seedLoad(
   const jobs = jobsOf(target, load);
   for (const part of partsOf(load)) {
     const shares = jobs.filter(({ name }) => name === part.name);
-    const count = Math.max(shares.length, seeding.subjects ?? part.config.total ?? part.subjects);
+    const count = subjectCount(part, shares.length, seeding);
     const subjects = part.subjects === 0 ? [] : newSubjects(count, seeding.prefix);
     const owners = Array.from({ length: part.sessionsEach ?? 1 }, () => subjects).flat();
     const sessions = seeding.sessions ?? (await createSessions(target, owners, seeding));
@@ -79,6 +85,35 @@ export async function seedLoad(
     }
   }
   return jobs.map(({ files }) => files.config);
+}
+
+function subjectCount(part: WorkloadPart, shares: number, seeding: SeedOptions): number {
+  const { subjects, flags = [] } = seeding;
+  const total = part.isSingleUse === true ? planOf(part, flags).total : undefined;
+  if (total === undefined) return Math.max(shares, subjects ?? part.config.total ?? part.subjects);
+  if (total * shares <= (subjects ?? SUBJECTS_MAX)) return subjects ?? total * shares;
+  throw new CommandError(
+    EXIT.usage,
+    `${part.name} uses each session once, so the flags for ghz need ${total * shares} sessions, but --subjects allows ${subjects ?? SUBJECTS_MAX}.`,
+  );
+}
+
+/** Lets ghz judge the flags, by one empty call to a socket that does not exist. */
+export async function checkFlags(
+  { options, folder }: LoadTarget,
+  load: string,
+  seeding: SeedOptions & { readonly flags: readonly string[] },
+): Promise<void> {
+  const config = join(folder, "trial.json");
+  for (const part of seeding.flags.length === 0 ? [] : partsOf(load)) {
+    subjectCount(part, addressesOf(options.target).length, seeding);
+    const { flags } = planOf(part, seeding.flags, { total: 1, duration: "0s" });
+    writePrivate(config, { ...part.config, protoset: PROTOSET, insecure: true, data: {} });
+    const stop = AbortSignal.timeout(TRIAL_MS);
+    await runGhz(config, [...flags, `unix:${config}.none`], { stop }).catch((error: unknown) => {
+      if (!stop.aborted) throw new CommandError(EXIT.usage, (error as Error).message);
+    });
+  }
 }
 
 /** Tokens and the service key go in files, because other users can read a command line. */
@@ -95,7 +130,7 @@ function writeFiles(target: LoadTarget, job: Job, sessions: readonly SeededSessi
     cacert: options.ca,
     cert: options.cert,
     key: options.key,
-    protoset: createRequire(import.meta.url).resolve("@coatcheck/proto/descriptors.binpb"),
+    protoset: PROTOSET,
     "data-file": files.data,
     "metadata-file": files.metadata,
   });

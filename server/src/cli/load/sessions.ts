@@ -6,8 +6,7 @@ import { sleep } from "../../base/clock.js";
 import { call, type Connection } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 
-/** The default tenant of test sessions. */
-export const TENANT = "bench";
+export { TENANT } from "./settings.js";
 
 /** The data of each test session, in protobuf's JSON format. */
 export const SESSION_DATA = {

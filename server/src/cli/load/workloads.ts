@@ -4,6 +4,7 @@ import { DEFAULT_POLICY } from "../../session/policy.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import type { Counts } from "./outcomes.js";
 import { type SeededSession, SESSION_DATA } from "./sessions.js";
+import { WORKLOAD_NAMES } from "./settings.js";
 
 export const BATCH_ITEMS = 64;
 
@@ -12,7 +13,11 @@ const SESSIONS = "coatcheck.v1.SessionService";
 /** The calls that ghz sends, and their expected effect. */
 interface Workload {
   /** Keys of ghz's configuration file. */
-  readonly config: { readonly total?: number; readonly [key: string]: unknown };
+  readonly config: {
+    readonly total?: number;
+    readonly rps?: number;
+    readonly [key: string]: unknown;
+  };
   /** The subjects that are seeded by default. */
   readonly subjects: number;
   /** @default 1 */
@@ -135,11 +140,10 @@ const COMMON_CONFIG = {
   "disable-template-data": true,
 };
 
-export const WORKLOAD_NAMES = [...Object.keys(WORKLOADS), "mixed"];
-
 /** The calls of one method in a workload. */
 export interface WorkloadPart extends Workload {
   readonly name: string;
+  readonly config: Workload["config"] & typeof COMMON_CONFIG;
 }
 
 /** Lists the parts of a load. A ghz process calls one method, so `mixed` has several. */
