@@ -2,14 +2,17 @@
 
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 
 import { sleep } from "#server/base/clock.js";
-import { SessionState } from "@coatcheck/proto";
-import { describe, expect, inject, it } from "vitest";
+import { runGhz } from "#server/cli/load/ghz.js";
+import { SessionServiceService, SessionState } from "@coatcheck/proto";
+import { Server, ServerCredentials, status } from "@grpc/grpc-js";
+import { describe, expect, inject, it, onTestFinished } from "vitest";
 
 import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { type Child, ROOT, startChild } from "../../kit/process/child.js";
 import { pathWithGhz } from "../../kit/process/ghz.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -237,7 +240,7 @@ describe("coatcheck load-test", () => {
     { error: "Cannot pass --output to ghz", code: 2, args: ["--", "--output=report.json"] },
     { error: "Cannot pass -D to ghz", code: 2, args: ["--", "-Dothers.json"] },
     { error: "greater than concurrency", code: 2, args: ["--", "-c1", "--connections=2"] },
-    { error: "Start.Freq cannot be 0", code: 2, args: ["--", ...STEPS_FROM_ZERO] },
+    { error: "--load-start above 0", code: 2, args: ["--", ...STEPS_FROM_ZERO] },
     { error: "--total must be", code: 2, args: ["--", "-n0"] },
     { error: "--duration must be", code: 2, args: ["--", "-z", "5"] },
     { error: "need 3 sessions", code: 2, args: ["--subjects=2", "--", "-n3"] },
@@ -299,26 +302,61 @@ describe("the flags of coatcheck load-test", () => {
       expect(page).not.toMatch(new RegExp(`cc1_|Bearer|requestId|${TESTER.key}`));
     }
   });
+
+  it("show a target's error in the HTML report as text, without the secrets that it quotes", async () => {
+    process.env["PATH"] = PATH;
+    const details = `</td></tbody><script>$& cc1_abc ${TESTER.key}`;
+    const server = new Server();
+    onTestFinished(() => {
+      server.forceShutdown();
+    });
+    server.addService(SessionServiceService, {
+      validateSession: (_call: unknown, reply: (error: object) => void) => {
+        reply({ code: status.UNAVAILABLE, details });
+      },
+    });
+    const port = await promisify(server.bindAsync.bind(server))(
+      "127.0.0.1:0",
+      ServerCredentials.createInsecure(),
+    );
+    const config = join(deployment.folder(), "ghz.json");
+    const call = "coatcheck.v1.SessionService.ValidateSession";
+    const metadata = { authorization: `Bearer ${TESTER.key}` };
+    const protoset = `${ROOT}proto/descriptors.binpb`;
+    writeFileSync(config, JSON.stringify({ call, protoset, metadata, data: {}, insecure: true }));
+
+    const report = await runGhz(config, ["-n2", `127.0.0.1:${port}`], { hasHtml: true });
+
+    expect(report).toMatchObject({ count: 2, statuses: { Unavailable: 2 } });
+    expect(report.html).toContain("&lt;/td>&lt;/tbody>&lt;script>$&amp; [redacted] [redacted]");
+    expect(report.html).not.toMatch(new RegExp(`<script>\\$|cc1_|${TESTER.key}`));
+  });
 });
 
 describe("coatcheck load-test on a failing target", () => {
-  it.each(["batch", "create"])("reports what failed while Redis paused in %s", async (workload) => {
-    const redis = await deployment.startRedis();
-    const { api, loadTest } = await start({ creates_per_subject_max: 0 }, redis.url);
-    const child = loadTest([workload, "--subjects=2", "--", "--rps=20", "--duration=4s"]);
-    await eventually(async () => {
-      const { sessionsCreated } = await api.stats();
-      return sessionsCreated > 7n || (await api.validCount()) > 64;
-    });
+  it.each(["batch", "create", "stepped"])(
+    "reports what failed while Redis paused in %s",
+    async (workload) => {
+      const redis = await deployment.startRedis();
+      const { api, loadTest } = await start(
+        { creates_per_subject_max: 0, store_wait_max: "500ms" },
+        redis.url,
+      );
+      const child = loadTest([workload, "--subjects=2", "--", "--rps=20", "--duration=4s"]);
+      await eventually(async () => {
+        const { sessionsCreated } = await api.stats();
+        return sessionsCreated > 7n || (await api.validCount()) > 4;
+      });
 
-    redis.pause();
-    await sleep(2000);
-    redis.resume();
+      redis.pause();
+      await sleep(2000);
+      redis.resume();
 
-    const [result] = await resultsOf(child);
-    expect(workload === "batch" ? result?.failed_items : result?.failed).toBeGreaterThan(0);
-    expect(child.stderr).toContain("overloaded");
-  });
+      const [result] = await resultsOf(child);
+      expect(workload === "batch" ? result?.failed_items : result?.failed).toBeGreaterThan(0);
+      expect(child.stderr).toContain("overloaded");
+    },
+  );
 
   it("does not take rejected tokens in a batch for failed items", async () => {
     const { api, loadTest, liveSubjects } = await start();
@@ -335,8 +373,8 @@ describe("coatcheck load-test on a failing target", () => {
   });
 
   it("says that the target was overloaded, and exits with 0", async () => {
-    const { authority, env } = await start();
-    const args = ["load-test", "stepped", "--subjects=2", "--", "-z1s", "-r50", "--timeout=1ns"];
+    const { authority, env } = await start({ changes_per_tenant_max: 4, rate_window: "1h" });
+    const args = ["load-test", "rotate", "--", "--total=10", ...ONE_AT_A_TIME];
 
     const child = deployment.startCli(["--target", authority.address, ...args], env);
 

@@ -99,7 +99,7 @@ export async function runGhz(
     // ghz quotes the request data and the metadata in its errors.
     const cause = redact(stderr.trim())
       .replace(/Bearer .*/g, "[redacted]")
-      .replace(/\s+goroutine \d[^]*|, try --help/, "")
+      .replace(", try --help", "")
       .slice(0, 500);
     throw new CommandError(EXIT.failed, `ghz failed: ${child.signalCode ?? cause}`);
   }

@@ -111,7 +111,9 @@ export async function checkFlags(
     writePrivate(config, { ...part.config, protoset: PROTOSET, insecure: true, data: {} });
     const stop = AbortSignal.timeout(TRIAL_MS);
     await runGhz(config, [...flags, `unix:${config}.none`], { stop }).catch((error: unknown) => {
-      if (!stop.aborted) throw new CommandError(EXIT.usage, (error as Error).message);
+      const hint = "invalid schedule. A load schedule needs a --load-start above 0.";
+      const message = (error as Error).message.replace(/panic: [^]*/, hint);
+      if (!stop.aborted) throw new CommandError(EXIT.usage, message);
     });
   }
 }
