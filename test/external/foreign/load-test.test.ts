@@ -39,12 +39,12 @@ interface Result {
 }
 
 /** Starts an instance on Redis, with a session of another user in the tenant of the test. */
-async function start(limits: object = {}, url = inject("redisUrl")) {
+async function start(limits: object = {}, overrides: object = {}) {
   const configuration = {
     ...callersSection([TESTER, ISSUER]),
     limits,
   };
-  const options = { configuration, redis: { url } };
+  const options = { configuration, redis: { url: inject("redisUrl") }, ...overrides };
   const authority = await deployment.startAuthority(options);
   const api = deployment.api(authority, { serviceKey: TESTER.key });
   await api.create({ tenantId: "bench", subject: "ada" });
@@ -339,13 +339,14 @@ describe("coatcheck load-test on a failing target", () => {
     async (workload) => {
       const redis = await deployment.startRedis();
       const { api, loadTest } = await start(
-        { creates_per_subject_max: 0, store_wait_max: "500ms" },
-        redis.url,
+        { creates_per_subject_max: 0 },
+        { redis: { url: redis.url }, limits: { storeWaitMaxMs: 500 } },
       );
       const child = loadTest([workload, "--subjects=2", "--", "--rps=20", "--duration=4s"]);
       await eventually(async () => {
         const { sessionsCreated } = await api.stats();
-        return sessionsCreated > 7n || (await api.validCount()) > 4;
+        // More than the seeded sessions, or than the tokens that are sampled before the run.
+        return sessionsCreated > 7n || (await api.validCount()) > 8;
       });
 
       redis.pause();
