@@ -8,14 +8,13 @@ const PIPELINED = ["-c", "4", "-P", "32"];
 
 /**
  * Replays a call with redis-benchmark until about `tokens` were validated. Figures are for one
- * token; `scriptUs` comes from `INFO commandstats`. Throws if a call failed, or the result is no
- * longer VALID.
+ * token. Throws if a call failed, or the result is no longer VALID.
  */
 export async function replay(
   redis: BenchRedis,
   { words, sessions }: ScriptCall,
   tokens: number,
-): Promise<Throughput & { scriptUs: number }> {
+): Promise<Throughput> {
   if (/[\0\x80-\xff]/.test(words.join())) {
     throw new Error(
       "Cannot replay a binary argument: redis-benchmark takes them on its command line",
@@ -40,17 +39,14 @@ export async function replay(
       throw new Error(`redis-benchmark, which comes with Redis, failed: ${child.stderr}`);
     return { count: calls * sessions.length, seconds: calls / Number(perSecond) };
   });
-  const stats = new RegExp(
-    `cmdstat_${command}:.*usec_per_call=([\\d.]+),rejected_calls=0,failed_calls=0`,
-    "i",
-  );
-  const [, us] = stats.exec(await redis.admin.info("commandstats")) ?? [];
+  const stats = new RegExp(`cmdstat_${command}:.*rejected_calls=0,failed_calls=0`, "i");
+  const hasSucceeded = stats.test(await redis.admin.info("commandstats"));
   // Only a VALID result carries the session, and with it the subject.
   const reply = String(await redis.admin.call(command, ...args));
-  if (us === undefined || !sessions.every(({ subject }) => reply.includes(subject))) {
+  if (!hasSucceeded || !sessions.every(({ subject }) => reply.includes(subject))) {
     throw new Error(
       `The run is invalid: the replayed ${command} command did not return the expected sessions`,
     );
   }
-  return { ...round, scriptUs: Number(us) / sessions.length };
+  return round;
 }

@@ -1,7 +1,4 @@
-import { hash } from "node:crypto";
-
 import { call } from "#server/cli/common/connection.js";
-import { loadScript, SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.js";
 
 import type { SeededSession } from "../runner/seed.js";
 import type { BenchRedis } from "../runner/servers.js";
@@ -73,23 +70,4 @@ function toLuaCall(words: readonly string[], key: string): string {
     .map((word) => JSON.stringify(word))
     .with(1, key)
     .join(", ")})`;
-}
-
-/**
- * Loads the unchanged source of a script as the body of a Redis Function, and returns the
- * equivalent function call.
- */
-export async function asFunction({ admin }: BenchRedis, script: ScriptCall): Promise<ScriptCall> {
-  const [, sha, ...rest] = script.words;
-  const source = SCRIPT_NAMES.map((name) => loadScript(name)).find(
-    (text) => hash("sha1", text) === sha,
-  );
-  if (source === undefined)
-    throw new Error("The captured validation script does not match any of the store's scripts");
-  const library = `#!lua name=bench
-    redis.register_function{function_name='validate', flags={'allow-oom'}, callback=function(KEYS, ARGV)
-    ${source.replace(/^#!.*/, "")}
-    end}`;
-  await admin.call("FUNCTION", "LOAD", library);
-  return { ...script, words: ["fcall", "validate", ...rest] };
 }

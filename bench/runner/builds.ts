@@ -12,13 +12,12 @@ import { compileRelease } from "../../test/kit/process/release.js";
 import type { Bench } from "./scenario.js";
 
 const COMMITS = {
-  ae8e04c9: "ae8e04c9e0c6f60ee4311963e129785113b335ad",
   "88e20c3d": "88e20c3dac8bcaa1fad62cbd52257ad0d0afe65c",
   e436f6c3: "e436f6c33314214806cc9bc635a85883d0c2f972",
 };
 
 /**
- * The release that most speed targets compare with. To run a release's authority or SDK,
+ * The release that the rate of unary validations is compared with. To run a release's authority or SDK,
  * pass its name as `build` to `startAuthority`, `startInstance`, `startRemote` or `startBuilt`.
  */
 export const RELEASE = "88e20c3d";

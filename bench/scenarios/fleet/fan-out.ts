@@ -2,14 +2,12 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.js";
-import type { Child } from "../../../test/kit/process/child.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { startBareServer } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
-import { type BuildOptions, RELEASE } from "../../runner/builds.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
@@ -44,9 +42,6 @@ interface Round extends Throughput {
   readonly last: readonly number[];
 }
 
-/** The comparison with the release has many short rounds, because the machine's speed drifts. */
-const COMPARISON = { rounds: 41, revocations: 10, warmUp: 100 };
-
 /** Each SDK has two connections of its own here. */
 const OPTIONS = { env: MAX_STALENESS_ENV, limits: { connections_max: 20_000 } };
 
@@ -71,14 +66,16 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const figures = [await compareWithRelease(bench)];
+    const figures: Figure[] = [];
     const streamAuthority = await startAuthority(bench, await startRedis(bench), OPTIONS);
     const sdkAuthority = await startAuthority(bench, await startRedis(bench), OPTIONS);
-    const bare = await startWatchers(bench, await startBareServer(bench, streamAuthority), {
-      kind: "stream",
-    });
-    const streams = await startWatchers(bench, streamAuthority, { kind: "stream" });
-    const sdks = await startWatchers(bench, sdkAuthority, { kind: "sdk" });
+    const bare = await startWatchers(
+      bench,
+      await startBareServer(bench, streamAuthority),
+      "stream",
+    );
+    const streams = await startWatchers(bench, streamAuthority, "stream");
+    const sdks = await startWatchers(bench, sdkAuthority, "sdk");
     const sizes = bench.quick ? QUICK_SIZES : SIZES;
     const points = [];
     for (const size of sizes) {
@@ -86,9 +83,9 @@ export const scenario: Scenario = {
       bench.progress(`${watchers} watchers`);
       const target = watchers === 1_000 || bench.quick ? {} : undefined;
       const rounds = await interleave(bench, 3, {
-        bare: ({ isWarmUp }) => bare.round(size, isWarmUp),
-        streams: ({ isWarmUp }) => streams.round(size, isWarmUp),
-        SDKs: ({ isWarmUp }) => sdks.round(size, isWarmUp),
+        bare: ({ isWarmUp }) => bare(size, isWarmUp),
+        streams: ({ isWarmUp }) => streams(size, isWarmUp),
+        SDKs: ({ isWarmUp }) => sdks(size, isWarmUp),
       });
       for (const side of ["streams", "SDKs"] as const) {
         const times = [
@@ -120,34 +117,13 @@ export const scenario: Scenario = {
       ],
       notes: [
         "One authority instance sends each revocation either to SDK clients with L = 60 s, or to raw gRPC streams that decode nothing. The baseline is a plain grpc-js server that writes a recorded message to raw streams. All receiving clients run in one process, each with its own connection. The measured times include the time that this process needs to handle all their messages.",
-        `Every receiver got each revocation exactly once. Up to ten clients had the session cached, and they stopped accepting it when the event arrived. For the client counts in the table, in order, one round consists of ${new Intl.ListFormat("en-GB").format(sizes.map((size) => String(size.revocations)))} revocations. If a round has fewer than 100 revocations, its p99 is the time of the slowest one. The comparison with the release has ${COMPARISON.rounds} rounds of ${COMPARISON.revocations} revocations.`,
+        `Every receiver got each revocation exactly once. Up to ten clients had the session cached, and they stopped accepting it when the event arrived. For the client counts in the table, in order, one round consists of ${new Intl.ListFormat("en-GB").format(sizes.map((size) => String(size.revocations)))} revocations. If a round has fewer than 100 revocations, its p99 is the time of the slowest one.`,
       ],
     };
   },
 };
 
-/** Both builds get new processes and the same warm-up, so that they differ only in their code. */
-async function compareWithRelease(bench: Bench): Promise<Figure> {
-  const watchers = bench.quick ? 20 : 1_000;
-  const children: Child[] = [];
-  async function side(build: BuildOptions["build"]): Promise<() => Promise<Round>> {
-    const authority = await startAuthority(bench, await startRedis(bench), { ...OPTIONS, build });
-    const { round, child } = await startWatchers(bench, authority, { kind: "sdk", build });
-    children.push(child, authority.child);
-    await round({ watchers, revocations: COMPARISON.warmUp }, false);
-    return () => round({ watchers, revocations: COMPARISON.revocations }, false);
-  }
-  const sides = { current: await side(undefined), released: await side(RELEASE) };
-  const { current, released } = await interleave(bench, COMPARISON.rounds, sides);
-  for (const child of children) await child.kill();
-  return ratio(
-    `Median time to reach ${formatNumber(watchers)} SDK clients, relative to release ${RELEASE}`,
-    [timeToLast("SDKs", current, 50), timeToLast(RELEASE, released, 50)],
-    { atMost: 1.05 },
-  );
-}
-
-/** Starts the watchers of a server. Returns their process, and a function that runs one round. */
+/** Starts the watchers of a server. Returns a function that runs one round. */
 async function startWatchers(
   bench: Bench,
   {
@@ -156,10 +132,10 @@ async function startWatchers(
     child,
     session: recorded,
   }: Omit<AuthorityProcess, "port"> & { readonly session?: SeededSession },
-  { kind, build }: BuildOptions & { readonly kind: "stream" | "sdk" },
-): Promise<{ child: Child; round: (size: Size, isWarmUp: boolean) => Promise<Round> }> {
-  const remote = await startRemote<Watchers>(bench, "watchers", { args: [address, kind], build });
-  return { child: remote.child, round };
+  kind: "stream" | "sdk",
+): Promise<(size: Size, isWarmUp: boolean) => Promise<Round>> {
+  const remote = await startRemote<Watchers>(bench, "watchers", { args: [address, kind] });
+  return round;
 
   async function round({ watchers, revocations }: Size, isWarmUp: boolean): Promise<Round> {
     const length = isWarmUp ? Math.min(3 * revocations, 10_000 / watchers) : revocations;

@@ -4,7 +4,6 @@ import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
 import type { BusyFleet } from "../../load/processes/busy-fleet.js";
 import { startRemote } from "../../load/remote.js";
-import { type BuildOptions, RELEASE } from "../../runner/builds.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
 import type { Bench, Scenario } from "../../runner/scenario.js";
@@ -41,22 +40,19 @@ export const scenario: Scenario = {
     "How soon is a busy fleet served when it starts with empty caches, and after the authority was frozen?",
   tables: [
     {
-      heading: "Time until 95% are served",
+      heading: "Until 95% are served",
       rows: { "from cold": "From cold", "after the authority resumes": "After the freeze" },
       columns: {
-        "This build": "Time until 95% are served, *",
-        [`Release ${RELEASE}`]: `${RELEASE}: *`,
+        Time: "Time until 95% are served, *",
       },
     },
   ],
   async run(bench) {
     const plan = bench.quick ? QUICK : FULL;
     const rounds: Awaited<ReturnType<typeof runRound>>[] = [];
-    const released: typeof rounds = [];
     while (rounds.length < plan.rounds) {
       bench.progress(`round ${rounds.length + 1} of ${plan.rounds}`);
-      rounds.push(await runRound(bench, plan, "current"));
-      released.push(await runRound(bench, plan, RELEASE));
+      rounds.push(await runRound(bench, plan));
     }
     const cold = rounds.map(({ coldMs }) => coldMs / 1000);
     const resumed = rounds.map(({ resumedMs }) => resumedMs / 1000);
@@ -75,16 +71,6 @@ export const scenario: Scenario = {
           ...cost("Time until 95% are served, after the authority resumes", "s", resumed),
           target: { atMost: 2 },
         },
-        cost(
-          `${RELEASE}: from cold`,
-          "s",
-          released.map(({ coldMs }) => coldMs / 1000),
-        ),
-        cost(
-          `${RELEASE}: after the authority resumes`,
-          "s",
-          released.map(({ resumedMs }) => resumedMs / 1000),
-        ),
       ],
       plots: [
         {
@@ -102,13 +88,13 @@ export const scenario: Scenario = {
   },
 };
 
-async function runRound(bench: Bench, plan: typeof FULL, build: BuildOptions["build"]) {
+async function runRound(bench: Bench, plan: typeof FULL) {
   const redis = await startRedis(bench);
   const limits = bench.quick ? {} : DEFAULT_LIMITS;
-  const { address, child } = await startAuthority(bench, redis, { limits, build });
+  const { address, child } = await startAuthority(bench, redis, { limits });
   const sessions = await seedSessions(address, plan.sessions);
   const args = [address, String(plan.sdks)];
-  const fleet = await startRemote<BusyFleet>(bench, "busy-fleet", { args, build });
+  const fleet = await startRemote<BusyFleet>(bench, "busy-fleet", { args });
   const pinning = pinToCores(
     { "the authority": child.pid, Redis: redis.pid },
     { "the clients": fleet.child.pid },

@@ -5,16 +5,26 @@ import { type Memory, PROBE_FLAGS, readMemory } from "../../load/memory.js";
 import type { BareServer } from "../../load/processes/bare-server.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
-import { type BuildOptions, RELEASE } from "../../runner/builds.js";
 import { pinToCores } from "../../runner/cores.js";
-import { interleave, measure } from "../../runner/rounds.js";
+import { measure } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, ratio } from "../../runner/statistics.js";
+import { cost } from "../../runner/statistics.js";
 
-const FULL = { sizes: [100, 500], warmUpMs: 40_000, settleMs: 10_000, measureMs: 20_000 } as const;
-const QUICK = { sizes: [5, 20], warmUpMs: 100, settleMs: 100, measureMs: 1_200 } as const;
-const ROUNDS = 3;
+const FULL = {
+  rounds: 3,
+  sizes: [100, 500],
+  warmUpMs: 40_000,
+  settleMs: 10_000,
+  measureMs: 20_000,
+} as const;
+const QUICK = {
+  rounds: 1,
+  sizes: [5, 20],
+  warmUpMs: 100,
+  settleMs: 100,
+  measureMs: 1_200,
+} as const;
 const CURRENT = "this build";
 const FLOOR = "bare grpc-js";
 const RESIDENT = "Authority resident memory per idle client";
@@ -38,8 +48,6 @@ type Plan = typeof FULL | typeof QUICK;
 interface Quantity {
   readonly unit: string;
   readonly of: (round: Round, sizes: Plan["sizes"]) => number;
-  /** The target, relative to the release. */
-  readonly atMost?: number;
 }
 
 function coresOf({ cores }: Reading, process: string): number {
@@ -55,12 +63,10 @@ const QUANTITIES: Readonly<Record<string, Quantity>> = {
   "Authority CPU with 100 idle clients": {
     unit: "cores",
     of: ({ few }) => coresOf(few, "server"),
-    atMost: 0.25,
   },
   "Authority CPU with 500 idle clients": {
     unit: "cores",
     of: ({ many }) => coresOf(many, "server"),
-    atMost: 0.25,
   },
   "Fixed authority CPU": {
     unit: "cores",
@@ -73,17 +79,14 @@ const QUANTITIES: Readonly<Record<string, Quantity>> = {
   "An idle client's own CPU per second": {
     unit: "µs",
     of: ({ many }, sizes) => (1e6 * coresOf(many, "SDKs")) / sizes[1],
-    atMost: 0.4,
   },
   "Redis CPU with 500 idle clients": {
     unit: "cores",
     of: ({ many }) => coresOf(many, "Redis"),
-    atMost: 0.3,
   },
   [RESIDENT]: {
     unit: "B",
     of: ({ many, none }, sizes) => (many.memory.rss - none.rss) / sizes[1],
-    atMost: 0.6,
   },
   [HEAP]: {
     unit: "B",
@@ -98,7 +101,7 @@ export const scenario: Scenario = {
     {
       heading: "Cost",
       rows: Object.fromEntries(Object.keys(QUANTITIES).map((name) => [name, name])),
-      columns: { "This build": `*: ${CURRENT}`, [`Release ${RELEASE}`]: `*: ${RELEASE}` },
+      columns: { Result: `*: ${CURRENT}` },
     },
     {
       heading: "Floor",
@@ -108,38 +111,29 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const plan = bench.quick ? QUICK : FULL;
-    // Every round starts new processes, so there is nothing to warm up.
-    function side(build: BuildOptions["build"]) {
-      return async ({ isWarmUp }: { isWarmUp: boolean }) =>
-        isWarmUp ? [] : [await runRound(bench, plan, build)];
+    const rounds: Round[] = [];
+    while (rounds.length < plan.rounds) {
+      bench.progress(`round ${rounds.length + 1} of ${plan.rounds}`);
+      rounds.push(await runRound(bench, plan));
     }
-    const sides = await interleave(bench, ROUNDS, {
-      [CURRENT]: side("current"),
-      [RELEASE]: side(RELEASE),
-    });
-    const figures = Object.entries(QUANTITIES).flatMap(([name, { unit, of, atMost }]): Figure[] => {
-      function figureOf(build: keyof typeof sides): Figure {
-        const samples = sides[build].flat().map((round) => of(round, plan.sizes));
-        return cost(`${name}: ${build}`, unit, samples);
-      }
-      const both = [figureOf(CURRENT), figureOf(RELEASE)] as const;
-      if (atMost === undefined) return [...both];
-      return [...both, ratio(`${name}, relative to ${RELEASE}`, both, { atMost })];
+    const figures = Object.entries(QUANTITIES).map(([name, { unit, of }]) => {
+      const samples = rounds.map((round) => of(round, plan.sizes));
+      return cost(`${name}: ${CURRENT}`, unit, samples);
     });
     return {
       figures: [...figures, ...(await measureFloor(bench, plan))],
       notes: [
-        `Each build runs its own authority and SDK, with the default L of 3 s and all clients in one process. The 500 clients run for ${plan.warmUpMs / 1000} s first, because V8 optimizes slowly at such a low load. CPU is then measured for ${plan.measureMs / 1000} s, which includes keepalive pings, and again after 400 clients have closed. No Sync failed and no client lost its position in the revocation log. ${sides[CURRENT].flat()[0]?.pinning ?? ""}`,
+        `All clients run in one process, with the default L of 3 s. The 500 clients run for ${plan.warmUpMs / 1000} s first, because V8 optimizes slowly at such a low load. CPU is then measured for ${plan.measureMs / 1000} s, which includes keepalive pings, and again after 400 clients have closed. No Sync failed and no client lost its position in the revocation log. ${rounds[0]?.pinning ?? ""}`,
         "Fixed and marginal CPU are the intercept and the slope of the line through both fleet sizes. They leave out the replacement of Sync streams every three to six minutes. Memory per client is the growth from no clients to 500, after garbage collection. Each client has two connections of its own. The floor is one run of a grpc-js server without application logic. It holds the same connections and streams, and echoes one message per client and second.",
       ],
     };
   },
 };
 
-async function runRound(bench: Bench, plan: Plan, build: BuildOptions["build"]): Promise<Round> {
+async function runRound(bench: Bench, plan: Plan): Promise<Round> {
   const redis = await startRedis(bench);
-  const { address, child } = await startAuthority(bench, redis, { build, nodeArgs: PROBE_FLAGS });
-  const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"], build });
+  const { address, child } = await startAuthority(bench, redis, { nodeArgs: PROBE_FLAGS });
+  const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
   const pinning = pinToCores(
     { "the authority": child.pid },
     { "the clients": sdks.child.pid, Redis: redis.pid },

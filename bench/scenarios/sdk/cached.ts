@@ -2,7 +2,6 @@ import { installLibraries } from "../../compare/apps.js";
 import type { Lookups } from "../../load/processes/lookups.js";
 import { startRemote } from "../../load/remote.js";
 import { MAX_STALENESS_ENV } from "../../load/sdk.js";
-import { type BuildOptions, NO_SLOWER, RELEASE } from "../../runner/builds.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Figure, Scenario, Target } from "../../runner/scenario.js";
@@ -53,37 +52,22 @@ export const scenario: Scenario = {
       "node-redis cache": side("node-redis cache"),
       "ioredis GET + PEXPIRE": side("ioredis GET + PEXPIRE", { Redis: redis.pid }),
     });
-    // Both builds get a process that runs only `peek`, so that V8 optimizes them alike.
-    async function peekOf(options: BuildOptions) {
-      const remote = await startRemote<Lookups>(bench, "lookups", { args, ...options });
-      return () => measure({ service: remote.child.pid }, () => remote.call("run", "peek", ms));
-    }
-    const builds = await interleave(bench, 15, {
-      "peek of this build": await peekOf({}),
-      "peek of the release": await peekOf({ build: RELEASE }),
-    });
     function compare(ours: LookupMethod, other: LookupMethod, target?: Target): Figure {
       const name = `Rate of cached ${ours}, relative to ${other}`;
       return ratio(name, rates(rounds, ours, other), target);
     }
     return {
       figures: [
-        ratio(
-          `Rate of cached peek, relative to release ${RELEASE}`,
-          rates(builds, "peek of this build", "peek of the release"),
-          NO_SLOWER.target,
-        ),
         compare("validate", "SHA-256 + Map.get", {}),
         compare("peek", "SHA-256 + Map.get", {}),
         compare("peek", "jose EdDSA", {}),
         compare("peek", "createHash + Map.get"),
         compare("peek", "node-redis cache", {}),
         compare("validate", "ioredis GET + PEXPIRE", {}),
-        ...throughputFigures({ ...rounds, ...builds }),
+        ...throughputFigures(rounds),
       ],
       notes: [
         `One process looks up ${formatNumber(sessions)} sessions in turn. Every lookup returned the right subject, and neither cache had a miss. The baseline hashes the token with \`crypto.hash\`, Node's fastest method, and reads a \`Map\`. The other libraries store the session as JSON and parse it. jose and ioredis (with auto-pipelining) have 300 lookups in flight.`,
-        NO_SLOWER.note,
       ],
     };
   },

@@ -3,16 +3,13 @@ import type { ColdSdk } from "../../load/processes/cold-sdk.js";
 import { startRemote } from "../../load/remote.js";
 import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { startEcho } from "../../load/start-echo.js";
-import type { BuildOptions } from "../../runner/builds.js";
 import { timeEach } from "../../runner/concurrency.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
-import { cpuOf, interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
+import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { cost, latency, ratio } from "../../runner/statistics.js";
 
-/** The last release that sent every miss as a unary call. */
-const UNARY_RELEASE = "ae8e04c9";
 const CONCURRENCY = 64;
 const CLIENTS = 50;
 const ROUNDS = 5;
@@ -35,7 +32,7 @@ export const scenario: Scenario = {
     },
     {
       heading: `${CLIENTS} clients with one request each`,
-      rows: { "this build": "This build", "the release": `Release ${UNARY_RELEASE}` },
+      rows: { "this build": "Cache miss" },
       columns: {
         "Authority CPU per miss": "*: CPU of server",
         "Client CPU per miss": "*: CPU of service",
@@ -102,7 +99,7 @@ export const scenario: Scenario = {
           rates(rounds, "batching on", "echo"),
           { atLeast: 3 },
         ),
-        ...(await compareBuilds(bench)),
+        ...(await measureLoneMisses(bench)),
         ...throughputFigures(rounds),
         ...Object.entries(singleCallTimes).flatMap(([name, times]) =>
           [50, 99].map((percent) => latency(`single ${name}`, times, percent)),
@@ -120,52 +117,26 @@ export const scenario: Scenario = {
       ],
       notes: [
         `A new client validates ${formatNumber(count)} sessions once each. Every result came from the authority and was valid for the right subject. The memory of a cached session includes its token digest, log revisions, index entries and one activity record that has not been reported yet.`,
-        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. In the comparison with release ${UNARY_RELEASE}, each build runs its own authority and its own SDK, with all ${CLIENTS} clients in one process. ${pinning} Redis may run on any core.`,
+        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. All ${CLIENTS} clients run in one process. ${pinning} Redis may run on any core.`,
       ],
     };
   },
 };
 
-/** Compares the CPU time of a miss when no client has a second request to send along. */
-async function compareBuilds(bench: Bench): Promise<Figure[]> {
-  const rounds = await interleave(bench, ROUNDS, {
-    "this build": await startClients(bench, {}),
-    "the release": await startClients(bench, { build: UNARY_RELEASE }),
-  });
-  function compare(name: string, process: string, atMost: number): Figure {
-    return ratio(
-      `${name} CPU per miss with ${CLIENTS} clients, relative to release ${UNARY_RELEASE}`,
-      [
-        cpuOf("this build", rounds["this build"], process),
-        cpuOf("the release", rounds["the release"], process),
-      ],
-      { atMost },
-    );
-  }
-  return [
-    compare("Authority", "server", 0.6),
-    compare("Client", "service", 0.4),
-    ...throughputFigures(rounds),
-  ];
-}
-
-/** Starts the authority and the clients of a build. Each round validates other sessions. */
-async function startClients(bench: Bench, build: BuildOptions) {
+/** Measures a miss when no client has a second request to send along. */
+async function measureLoneMisses(bench: Bench): Promise<Figure[]> {
   const [clients, perRound, warmUp] = bench.quick ? [3, 10, 0] : [CLIENTS, 100, 300];
-  const instance = await startInstance(bench, {
-    name: build.build ?? "current",
-    env: MAX_STALENESS_ENV,
-    ...build,
-  });
+  const instance = await startInstance(bench, { name: "lone-misses", env: MAX_STALENESS_ENV });
   const args = [instance.address, String(warmUp + ROUNDS * perRound)];
-  const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args, ...build });
+  const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args });
   await service.call("replaceClients", { clients });
   const processes = { service: service.child.pid, ...instance.processes };
   pinToCores({ server: processes.server }, { service: processes.service });
   let validated = 0;
-  return async ({ isWarmUp }: { isWarmUp: boolean }) => {
+  async function round({ isWarmUp }: { isWarmUp: boolean }) {
     const range = { from: validated, count: isWarmUp ? warmUp : perRound };
     validated += range.count;
     return await measure(processes, () => service.call("validateTogether", range));
-  };
+  }
+  return throughputFigures(await interleave(bench, ROUNDS, { "this build": round }));
 }

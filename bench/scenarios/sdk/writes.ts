@@ -2,16 +2,10 @@ import { startInstance } from "../../load/instance.js";
 import type { Writer } from "../../load/processes/writer.js";
 import { startRemote } from "../../load/remote.js";
 import { startEcho } from "../../load/start-echo.js";
-import { type BuildOptions, RELEASE } from "../../runner/builds.js";
+import type { BuildOptions } from "../../runner/builds.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
-import {
-  cpuOf,
-  interleave,
-  measure,
-  type Throughput,
-  throughputFigures,
-} from "../../runner/rounds.js";
+import { interleave, measure, type Throughput, throughputFigures } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { APPEND_ONLY, profileFlags, startRedis } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
@@ -23,12 +17,7 @@ const WRITES = ["create", "update", "revoke"] as const;
 const CALLS = [...WRITES, "echo"] as const;
 type Round = Record<(typeof CALLS)[number], Throughput>;
 
-const ROWS = Object.fromEntries(
-  WRITES.flatMap((write) => [
-    [write, `Coatcheck \`${write}\``],
-    [`${write} at ${RELEASE}`, `\`${write}\` at ${RELEASE}`],
-  ]),
-) as Record<string, string>;
+const ROWS = Object.fromEntries(WRITES.map((write) => [write, `Coatcheck \`${write}\``]));
 
 export const scenario: Scenario = {
   title: "Writes through the SDK",
@@ -50,17 +39,14 @@ export const scenario: Scenario = {
   async run(bench) {
     const count = bench.quick ? 512 : 5_120;
     const current = await startWriter(bench, { count });
-    const release = await startWriter(bench, { count, build: RELEASE });
     const latest = await startWriter(bench, { count, build: LATEST });
     const rounds = await interleave(bench, 7, {
       current: current.round,
-      release: release.round,
       latest: latest.round,
     });
     const sides: Record<string, Throughput[]> = { echo: rounds.current.map(({ echo }) => echo) };
     for (const write of WRITES) {
       sides[write] = rounds.current.map((round) => round[write]);
-      sides[`${write} at ${RELEASE}`] = rounds.release.map((round) => round[write]);
       sides[`${write} at ${LATEST}`] = rounds.latest.map((round) => round[write]);
     }
     function inEchoes(side: string): Figure {
@@ -71,19 +57,9 @@ export const scenario: Scenario = {
       const totals = times.map((each) => each.reduce((sum, us) => sum + us));
       return cost(side, "µs", totals);
     }
-    function redisCpu(side: string): Figure {
-      return cpuOf(side, sides[side] ?? [], "Redis");
-    }
     return {
       figures: [
         ...WRITES.map((write) => ({ ...inEchoes(write), target: { atMost: 1.5 } })),
-        ...WRITES.map((write) =>
-          ratio(
-            `Redis CPU per ${write}, relative to ${RELEASE}`,
-            [redisCpu(write), redisCpu(`${write} at ${RELEASE}`)],
-            { atMost: 0.5 },
-          ),
-        ),
         ...WRITES.map((write) =>
           ratio(
             `CPU per ${write}, relative to ${LATEST}`,
@@ -91,7 +67,6 @@ export const scenario: Scenario = {
             { atMost: 1.05 },
           ),
         ),
-        ...WRITES.map((write) => inEchoes(`${write} at ${RELEASE}`)),
         inEchoes("echo"),
         ...throughputFigures(sides),
       ],

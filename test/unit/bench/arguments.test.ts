@@ -34,7 +34,7 @@ describe("the benchmark command", () => {
   });
 
   it.each([
-    ["bench validate million --quick", "server/validate; store/million"],
+    ["bench validate subject --quick", "server/validate; store/subject"],
     ["bench:scripts", "store/blocking"],
     ["bench:flood batches lists-tls", "server/flood batches lists-tls"],
     ["bench:fsync --kills 1000", "durability/fsync --kills 1000"],
