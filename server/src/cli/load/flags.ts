@@ -77,11 +77,12 @@ function splitFlags(flags: readonly string[]): { given: Given; rest: string[] } 
   const rest: string[] = [];
   const queue = flags.values();
   for (const flag of queue) {
-    const [, spelling = "", value] = /^(--[^=]*|-.)=?(.+)?$/s.exec(flag) ?? [];
+    const spelling = /^(?:--[^=]*|-.)/.exec(flag)?.[0] ?? "";
     const name =
       READ_FLAGS[spelling] ?? Object.values(READ_FLAGS).find((each) => spelling === `--${each}`);
     if (name === undefined) rest.push(flag);
-    else given[name] = value ?? queue.next().value ?? "";
+    else if (flag === spelling) given[name] = queue.next().value ?? "";
+    else given[name] = flag.slice(spelling.length).replace(/^=/, "");
   }
   return { given, rest };
 }
@@ -91,8 +92,8 @@ function read(given: Given, name: string, least: number): number | undefined {
   const text = given[name];
   if (text === undefined) return undefined;
   const isDuration = name.endsWith("duration");
-  const value = isDuration ? parseDuration(text) : Number(text.replaceAll("_", "") || NaN);
-  if (Number.isInteger(value) && value >= least && value < 2 ** 31) return value;
+  const value = isDuration ? parseDuration(text) : Number(text.replaceAll("_", ""));
+  if (text !== "" && Number.isInteger(value) && value >= least && value < 2 ** 31) return value;
   const wanted = isDuration ? "a duration such as 30s" : `a whole number of at least ${least}`;
   throw new CommandError(EXIT.usage, `The value of ghz's --${name} must be ${wanted}.`);
 }
