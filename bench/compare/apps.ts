@@ -70,7 +70,7 @@ export async function startApp(
 }
 
 /** Logs a new user in, and returns the cookie. */
-export async function logIn({ origin }: App, query = ""): Promise<string> {
+export async function logIn({ origin }: Pick<App, "origin">, query = ""): Promise<string> {
   const { status, headers } = await fetch(`${origin}/login${query}`, { method: "POST" });
   assert.equal(status, 204);
   return headers.getSetCookie()[0]?.split(";")[0] ?? "";

@@ -5,9 +5,14 @@ import {
   readConstants,
   SYMBOLS,
 } from "../../../bench/runner/manual/capacity/constants.js";
-import { redisBytes, sizeDeployment } from "../../../bench/runner/manual/capacity/formulas.js";
+import {
+  missesPerSession,
+  redisBytes,
+  sizeDeployment,
+} from "../../../bench/runner/manual/capacity/formulas.js";
 import { simulate, type Fleet } from "../../../bench/runner/manual/capacity/simulate.js";
 import { fitSlope, median } from "../../../bench/runner/statistics.js";
+import { seededRandom } from "../../kit/random/seeded-random.js";
 
 describe("the simulated fan-out", () => {
   const costs = { singleWatcher: { p50: 3, p99: 3 }, message: 1, receive: 2, sync: 1, pulls: 0 };
@@ -42,18 +47,42 @@ describe("the capacity page", () => {
     const hundreds = Object.fromEntries(Object.keys(SYMBOLS).map((name) => [name, 100]));
     const constants = { ...hundreds, pulls: 0.5, redisPulls: 0.25 } as Constants;
 
-    expect(sizeDeployment(constants, { sessions: 3_600_000, services: 1_000 })).toEqual({
-      calls: 13_250,
+    expect(
+      sizeDeployment(constants, { sessions: 3_600_000, services: 1_000, processes: 1 }),
+    ).toEqual({
+      calls: 2_450,
       syncs: 1_000,
-      cores: 1.825,
-      instances: 8,
-      redisCores: 3.325,
+      cores: 2.645,
+      instances: 10,
+      redisCores: 4.625,
     });
     expect(redisBytes(constants, 3_600)).toEqual({
       live: 360e3,
       temporary: 120e3,
       maxmemory: 480e3 / 0.7,
     });
+  });
+
+  it.each([
+    [1, 3],
+    [3, 0],
+    [30, 0],
+    [10, 3],
+  ])("predicts the misses of %i simulated caches with %i changes", (processes, changes) => {
+    const random = seededRandom(1);
+    const sessions = 10_000;
+    let misses = 0;
+    for (let session = 0; session < sessions; session += 1) {
+      let caches = new Set<number>();
+      for (let request = 1; request <= 20; request += 1) {
+        const chosen = Math.floor(random() * processes);
+        if (!caches.has(chosen)) misses += 1;
+        caches.add(chosen);
+        if (request % (20 / (changes + 1)) === 0) caches = new Set([chosen]);
+      }
+    }
+
+    expect(missesPerSession(processes, changes)).toBeCloseTo(misses / sessions, 1);
   });
 
   it("names the benchmark to run if its results are missing", () => {

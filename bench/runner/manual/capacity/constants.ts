@@ -1,3 +1,5 @@
+import { BATCH_ITEMS } from "#server/cli/load/workloads.js";
+
 import { mediansOf, type Results } from "../../report/results.js";
 
 /** The scenarios that the capacity page is made from. */
@@ -13,6 +15,10 @@ export const SOURCES = [
 /** The symbols of the page's formulas, each with its unit and meaning. */
 export const SYMBOLS = {
   miss: ["µs", "Authority CPU for an SDK's cache miss, alone in its stream message"],
+  touch: [
+    "µs",
+    "Authority CPU for one touch in a report, taken from one item of a batch validation",
+  ],
   validate: ["µs", "Authority CPU for a unary validation that records session activity"],
   create: ["µs", "Authority CPU for a unary creation that evicts an older session"],
   revoke: ["µs", "Authority CPU for a unary revocation"],
@@ -68,6 +74,7 @@ export function readConstants(results: Results): Constants {
   }
   return {
     miss: mediansOf(results, "sdk/cold-cache")("this build: CPU of server"),
+    touch: calls("batch: CPU of server") / BATCH_ITEMS,
     validate: calls("validate-uniform: CPU of server"),
     create: calls("create: CPU of server"),
     revoke: calls("revoke: CPU of server"),

@@ -3,7 +3,8 @@
 import type { Constants } from "./constants.js";
 
 const SESSION_SECONDS = 3_600;
-const VALIDATIONS_PER_SESSION = 12;
+/** The SDK's default `touchFlushMs`. */
+const REPORT_SECONDS = 5;
 const REVOKED_SHARE = 0.25;
 const MESSAGES_PER_SECOND = 4;
 const UTILISATION = 0.6;
@@ -15,6 +16,17 @@ const SESSIONS_SHARE = 0.7;
 /** The default bound L. */
 export const BOUND_SECONDS = 3;
 
+export const REQUESTS_PER_SESSION = 20;
+
+/**
+ * Returns the expected cache misses of a session whose requests go to `processes` at random.
+ * Each of its evenly spaced `changes` leaves it cached only in the process that made the change.
+ */
+export function missesPerSession(processes: number, changes = 0): number {
+  const reached = 1 - (1 - 1 / processes) ** (REQUESTS_PER_SESSION / (changes + 1));
+  return (processes + changes * (processes - 1)) * reached;
+}
+
 export function redisBytes(
   c: Constants,
   sessions: number,
@@ -24,21 +36,31 @@ export function redisBytes(
   return { live, temporary, maxmemory: (live + temporary) / SESSIONS_SHARE };
 }
 
+interface Deployment {
+  readonly sessions: number;
+  readonly services: number;
+  /** The number of processes over which one session's requests are spread. */
+  readonly processes: number;
+}
+
 /** Returns a deployment's calls and Syncs per second, and the resources that they need. */
 export function sizeDeployment(
   c: Constants,
-  { sessions, services }: { readonly sessions: number; readonly services: number },
+  { sessions, services, processes }: Deployment,
 ): Record<"calls" | "syncs" | "cores" | "instances" | "redisCores", number> {
   const logins = sessions / SESSION_SECONDS;
-  const validations = logins * VALIDATIONS_PER_SESSION;
+  const requests = logins * REQUESTS_PER_SESSION;
+  const misses = logins * missesPerSession(processes);
+  const touches = requests - misses;
+  const reports = Math.min(touches, services / REPORT_SECONDS);
   const revocations = logins * REVOKED_SHARE;
   const syncs = (3 * services) / BOUND_SECONDS;
   const messages = services * Math.min(revocations, MESSAGES_PER_SECOND);
-  const callsUs = validations * c.miss + logins * c.create + revocations * c.revoke;
+  const callsUs =
+    (misses + reports) * c.miss + touches * c.touch + logins * c.create + revocations * c.revoke;
   const cores = (callsUs + syncs * c.sync + messages * c.message) / 1e6;
   const instances = Math.ceil(cores / (UTILISATION * (1 - c.pulls))) + 1;
-  const redisUs =
-    validations * c.redisValidate + logins * c.redisCreate + revocations * c.redisRevoke;
+  const redisUs = requests * c.redisValidate + logins * c.redisCreate + revocations * c.redisRevoke;
   const redisCores = redisUs / 1e6 + instances * c.redisPulls;
-  return { calls: validations + logins + revocations, syncs, cores, instances, redisCores };
+  return { calls: misses + reports + logins + revocations, syncs, cores, instances, redisCores };
 }

@@ -3,7 +3,13 @@ import { mediansOf, type Results } from "../../report/results.js";
 import { markdownTable } from "../../report/tables.js";
 import { percentile } from "../../statistics.js";
 import { type Constants, readConstants, SOURCES, SYMBOLS } from "./constants.js";
-import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
+import {
+  BOUND_SECONDS,
+  missesPerSession,
+  redisBytes,
+  REQUESTS_PER_SESSION,
+  sizeDeployment,
+} from "./formulas.js";
 import { type Costs, simulate, type Fleet } from "./simulate.js";
 
 /** The share of an instance's core that renewals may take, which leaves room for a recovery. */
@@ -25,6 +31,7 @@ export function capacityTables(results: Results): Readonly<Record<string, string
   return {
     constants: constantsTable(results, c),
     memory: memoryTable(c),
+    misses: missesTable(c),
     instances: instancesTable(c),
     fleets: fleetsTable(results, c),
     delay: delayTable(costs),
@@ -53,12 +60,30 @@ function memoryTable(c: Constants): string {
   );
 }
 
+function missesTable(c: Constants): string {
+  const rows = [1, 3, 10, 30, 100].map((processes) => {
+    const misses = missesPerSession(processes);
+    const hits = 100 * (1 - misses / REQUESTS_PER_SESSION);
+    const { cores } = sizeDeployment(c, { sessions: 1e6, services: 100, processes });
+    return [processes, misses, hits, missesPerSession(processes, 3), cores];
+  });
+  const head = [
+    "`processes`",
+    "Misses per session",
+    "Cache hits (%)",
+    "Misses with three changes",
+    "Authority cores for 1,000,000 sessions and 100 services",
+  ];
+  return table(head, rows);
+}
+
 function instancesTable(c: Constants): string {
   const rows = [1e4, 1e6, 1e7].flatMap((sessions) =>
     [100, 5_000, 100_000].map((services) => {
       const { calls, syncs, cores, instances, redisCores } = sizeDeployment(c, {
         sessions,
         services,
+        processes: services,
       });
       return [sessions, services, calls, syncs, cores, instances, redisCores];
     }),
