@@ -9,8 +9,9 @@ local function add_label(s, label, expires_at)
   local key = prefix .. 'l:' .. label
   redis.call('ZADD', key, text(s.created), s.id)
   -- GT alone would leave a new key without a TTL.
-  redis.call('PEXPIREAT', key, expires_at, 'NX')
-  redis.call('PEXPIREAT', key, expires_at, 'GT')
+  if redis.call('PEXPIREAT', key, expires_at, 'NX') == 0 then
+    redis.call('PEXPIREAT', key, expires_at, 'GT')
+  end
 end
 
 -- Removes a session from the index. Call it before deleting the record.

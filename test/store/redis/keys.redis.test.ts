@@ -74,6 +74,7 @@ describe("the Redis keys of a deployment", () => {
   it("include a label's index until the last of its records expires or is deleted", async () => {
     const { redis, keys } = harness;
     const labelDigest = "label";
+    await world.create({ labelDigest, policy: { absoluteTimeoutMs: 1_800_000 } });
     const longer = await world.create({ labelDigest, policy: { absoluteTimeoutMs: 7_200_000 } });
     await world.create({ labelDigest, policy: { absoluteTimeoutMs: 3_600_000 } });
     const index = keys.label(PARTITION, labelDigest);
