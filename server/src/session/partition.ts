@@ -1,4 +1,4 @@
-import { hash } from "node:crypto";
+import { type BinaryToTextEncoding, hash } from "node:crypto";
 
 /*
  * Assigns sessions to partitions, and computes the digests that replace names in storage keys. Both
@@ -15,6 +15,31 @@ export const PARTITION_COUNT = 16;
  * whatever the parts contain (INC-05: an ambiguous cache key).
  */
 export function hashParts(...parts: readonly (string | Buffer)[]): Buffer {
+  // Get the digest as a string, so that Buffer.from can use Node's buffer pool instead of a new
+  // allocation.
+  return Buffer.from(digestOf(parts, "binary"), "binary");
+}
+
+/** Returns the digest of `hashParts` as a string. */
+export function digestOf(
+  parts: readonly (string | Buffer)[],
+  encoding: BinaryToTextEncoding,
+): string {
+  // A length below 128 is the same byte in UTF-8, so short strings need no buffer.
+  let text = "";
+  for (const part of parts) {
+    if (typeof part !== "string") return digestInBuffer(parts, encoding);
+    const length = Buffer.byteLength(part);
+    if (length >= 128) return digestInBuffer(parts, encoding);
+    text += String.fromCharCode(0, 0, 0, length) + part;
+  }
+  return hash("sha256", text, encoding);
+}
+
+function digestInBuffer(
+  parts: readonly (string | Buffer)[],
+  encoding: BinaryToTextEncoding,
+): string {
   // Hash one buffer in a single call, because creating a Hash object costs more than the hashing.
   const size = parts.reduce((sum, part) => sum + 4 + Buffer.byteLength(part), 0);
   const bytes = Buffer.allocUnsafe(size);
@@ -23,19 +48,15 @@ export function hashParts(...parts: readonly (string | Buffer)[]): Buffer {
     const length = typeof part === "string" ? bytes.write(part, at + 4) : part.copy(bytes, at + 4);
     at = bytes.writeUInt32BE(length, at) + length;
   }
-  // Get the digest as a string, so that Buffer.from can use Node's buffer pool instead of a new
-  // allocation.
-  const digest = hash("sha256", bytes, "binary");
+  const digest = hash("sha256", bytes, encoding);
   // Wipe the input, because it lives in the shared buffer pool and may contain a secret.
   bytes.fill(0);
-  return Buffer.from(digest, "binary");
+  return digest;
 }
 
 /** Returns the digest that represents `parts` in a storage key: 16 bytes, encoded as base64url. */
 export function keyDigest(...parts: readonly (string | Buffer)[]): string {
-  return hashParts(...parts)
-    .subarray(0, 16)
-    .toString("base64url");
+  return hashParts(...parts).toString("base64url", 0, 16);
 }
 
 /** Returns the digest that represents a label of one tenant and client id in a storage key. */
@@ -47,7 +68,7 @@ export function labelDigest(
 }
 
 export function subjectPartition(tenantId: string, subject: string): number {
-  return (hashParts(tenantId, subject)[0] ?? 0) & (PARTITION_COUNT - 1);
+  return digestOf([tenantId, subject], "binary").charCodeAt(0) & (PARTITION_COUNT - 1);
 }
 
 /**

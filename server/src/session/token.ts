@@ -112,6 +112,17 @@ export function parseSessionId(text: string): number | undefined {
   return SESSION_ID_PATTERN.test(text) ? parsePartition(text) : undefined;
 }
 
+const NONCE_BYTES = 32;
+let unusedNonces: Buffer = Buffer.alloc(0);
+
+/** Returns 32 random bytes that need not stay secret. They are drawn in bulk, which costs less. */
+export function randomNonce(): Buffer {
+  if (unusedNonces.length === 0) unusedNonces = randomBytes(128 * NONCE_BYTES);
+  const nonce = unusedNonces.subarray(0, NONCE_BYTES);
+  unusedNonces = unusedNonces.subarray(NONCE_BYTES);
+  return nonce;
+}
+
 /** A secret from 32 random bytes. */
 export function randomSecret(): string {
   return encodeSecret(randomBytes(32));

@@ -2,11 +2,11 @@ import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js
 
 /**
  * Returns the key under which limits count a caller's calls: its name, or its IP address if no
- * callers are configured. `peer` is `host:port` from grpc-js. The port is dropped because it
- * differs for each connection.
+ * callers are configured. The peer is read only then, because grpc-js builds `host:port` on
+ * every call. The port is dropped because it differs for each connection.
  */
-export function callerKey(caller: Caller, peer: string): string {
-  return caller === LOCAL_CALLER ? `address ${hostOf(peer)}` : `caller ${caller.name}`;
+export function callerKey(caller: Caller, call: { getPeer(): string }): string {
+  return caller === LOCAL_CALLER ? `address ${hostOf(call.getPeer())}` : `caller ${caller.name}`;
 }
 
 /** True if a key from `callerKey` is based on an address. */

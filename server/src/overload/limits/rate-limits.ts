@@ -122,6 +122,7 @@ export class RateLimits {
   readonly refusals = new Map(Object.values(FILE_KEYS).map((name) => [name, 0]));
   readonly #secret: string;
   readonly #limiters: Readonly<Record<RateName, RateLimiterMemory | undefined>>;
+  #latestTenant: { caller: string; tenantId: string; slot: number } | undefined;
 
   constructor(settings: RateLimitSettings) {
     this.#secret = settings.slotSecret ?? randomBytes(16).toString("base64url");
@@ -144,7 +145,7 @@ export class RateLimits {
     }
     await this.#consume(
       "createsPerTenantMax",
-      counterOf(this.#slotOf(caller, tenantId), subject === ""),
+      counterOf(this.#tenantSlotOf(caller, tenantId), subject === ""),
     );
     await this.#consume("createsPerCallerMax", counterOf(this.#keyOf(caller), subject === ""));
   }
@@ -152,7 +153,7 @@ export class RateLimits {
   /** Rejects with RATE_LIMITED if the quota of changes for this window is used up. */
   async admitChange({ caller, tenantId, isRoutine, mayUseReserve }: ChangeAttempt): Promise<void> {
     if (tenantId !== "") {
-      const tenantKey = counterOf(this.#slotOf(caller, tenantId), isRoutine);
+      const tenantKey = counterOf(this.#tenantSlotOf(caller, tenantId), isRoutine);
       await this.#requireQuota("changesPerTenantMax", tenantKey, mayUseReserve);
     }
     const callerKey = counterOf(this.#keyOf(caller), isRoutine);
@@ -163,7 +164,7 @@ export class RateLimits {
   async countChange({ caller, tenantId, isRoutine }: ChangeAttempt): Promise<void> {
     if (tenantId !== "") {
       await this.#limiters.changesPerTenantMax?.penalty(
-        counterOf(this.#slotOf(caller, tenantId), isRoutine),
+        counterOf(this.#tenantSlotOf(caller, tenantId), isRoutine),
       );
     }
     await this.#limiters.changesPerCallerMax?.penalty(counterOf(this.#keyOf(caller), isRoutine));
@@ -193,6 +194,13 @@ export class RateLimits {
 
   #keyOf(caller: string): string | number {
     return isAddressKey(caller) ? this.#slotOf(caller) : caller;
+  }
+
+  /** Consecutive calls usually have the same caller and tenant, and then need no hash. */
+  #tenantSlotOf(caller: string, tenantId: string): number {
+    if (this.#latestTenant?.caller !== caller || this.#latestTenant.tenantId !== tenantId)
+      this.#latestTenant = { caller, tenantId, slot: this.#slotOf(caller, tenantId) };
+    return this.#latestTenant.slot;
   }
 
   #slotOf(...parts: readonly string[]): number {

@@ -6,49 +6,21 @@ const FRAMES_MAX = 32;
 
 /** Caches a partition's recent frames, so that watchers at the same revision share them. */
 export class FrameCache {
-  readonly #frames = new Map<string, EventFrame>();
-  /** Consecutive watchers usually want the same frame, and comparing is cheaper than a key. */
-  #last: { request: FrameRequest; through: Revision; frame: EventFrame } | undefined;
+  /** Oldest first. Searching from the end is cheaper than building a key for a map. */
+  readonly #frames: { request: FrameRequest; through: Revision; frame: EventFrame }[] = [];
 
   /** Returns the cached frame for this request up to `through`, and calls `make` on a miss. */
   get(request: FrameRequest, through: Revision, make: () => EventFrame): EventFrame {
-    const last = this.#last;
-    if (
-      last?.request.filter.key === request.filter.key &&
-      compareRevisions(last.request.announced, request.announced) === 0 &&
-      compareRevisions(last.request.scanned, request.scanned) === 0 &&
-      compareRevisions(last.through, through) === 0
-    ) {
-      return last.frame;
-    }
-    const frame = this.#find(request, through, make);
-    this.#last = { request, through, frame };
+    const known = this.#frames.findLast(
+      (cached) =>
+        compareRevisions(cached.through, through) === 0 &&
+        compareRevisions(cached.request.announced, request.announced) === 0 &&
+        compareRevisions(cached.request.scanned, request.scanned) === 0 &&
+        cached.request.filter.key === request.filter.key,
+    );
+    if (known !== undefined) return known.frame;
+    const frame = make();
+    if (this.#frames.push({ request, through, frame }) > FRAMES_MAX) this.#frames.shift();
     return frame;
   }
-
-  #find(request: FrameRequest, through: Revision, make: () => EventFrame): EventFrame {
-    const key = [
-      revisionKey(request.announced),
-      revisionKey(request.scanned),
-      revisionKey(through),
-      request.filter.key,
-    ].join(" ");
-    const known = this.#frames.get(key);
-    if (known !== undefined) {
-      return known;
-    }
-    const created = make();
-    this.#frames.set(key, created);
-    for (const oldest of this.#frames.keys()) {
-      if (this.#frames.size <= FRAMES_MAX) {
-        break;
-      }
-      this.#frames.delete(oldest);
-    }
-    return created;
-  }
-}
-
-function revisionKey({ generation, sequence }: Revision): string {
-  return `${generation}-${sequence}`;
 }

@@ -1,4 +1,4 @@
-import { hashParts, keyDigest } from "../../session/partition.js";
+import { digestOf, keyDigest } from "../../session/partition.js";
 import {
   type IdempotentRequest,
   REQUEST_ID_REUSED,
@@ -28,10 +28,10 @@ export function requestRecord(call: IdempotentCall): IdempotentRequest | undefin
   if (call.requestId === "") {
     return undefined;
   }
-  const salt = call.isSalted === true ? [call.requestId] : [];
+  const parts = call.isSalted === true ? [call.requestId, ...call.effect] : call.effect;
   return {
     key: keyDigest(call.method, ...call.scope, call.requestId),
-    argumentsDigest: hashParts(...salt, ...call.effect).toString("hex"),
+    argumentsDigest: digestOf(parts, "hex"),
   };
 }
 

@@ -43,7 +43,7 @@ export class AdmittedUnaryCall<Request, Response> implements AdmittedCall {
     this.#call = call;
     this.#clock = clock;
     this.caller = caller;
-    this.callerKey = callerKey(caller, call.getPeer());
+    this.callerKey = callerKey(caller, call);
   }
 
   get origin(): AuditOrigin {

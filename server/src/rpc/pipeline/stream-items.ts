@@ -97,7 +97,7 @@ function unchanged(bytes: Buffer): Buffer {
 }
 
 function identityOf(call: ItemStreamCall, caller: Caller): CallerIdentity {
-  return { caller, callerKey: callerKey(caller, call.getPeer()) };
+  return { caller, callerKey: callerKey(caller, call) };
 }
 
 /** Reads the request messages of one stream and serves their items. */

@@ -1,6 +1,4 @@
-import { randomBytes } from "node:crypto";
-
-import { type CreateSessionResponse, CreateSessionRequest } from "@coatcheck/proto";
+import { type CreateSessionResponse, CreateSessionRequest, encodeItem } from "@coatcheck/proto";
 
 import { toWireRevision } from "../../session/codec/convert.js";
 import { sessionOf, sortedAttributes } from "../../session/codec/session-codec.js";
@@ -11,6 +9,7 @@ import {
   formatRecoveryToken,
   formatToken,
   mintSessionId,
+  randomNonce,
   randomSecret,
   tokenDigest,
 } from "../../session/token.js";
@@ -62,14 +61,13 @@ export async function createSession(
   const hasPrivate = request.privateAttributes.size > 0;
   await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });
   const sessionId = mintSessionId(partitionFor(withPolicy));
-  const nonce = randomBytes(32);
+  const nonce = randomNonce();
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
   const session: NewSession = {
     data: sessionDataOf(sessionId, withPolicy, inherited?.succeeds?.sessionId),
     label: request.label,
     loginMarker: request.loginMarker,
     privateAttributes: request.privateAttributes,
-    ...inherited,
     policy,
     nonce,
     tokenDigest: tokenDigest(tokens.token),
@@ -82,7 +80,8 @@ export async function createSession(
       isSalted:
         hasPrivate || (context.keyring.writeKey !== undefined && request.attributes.size > 0),
     }),
-    audit: { ...call.origin, origin: request.origin },
+    audit: { method: call.origin.method, caller: call.origin.caller, origin: request.origin },
+    ...inherited,
   };
   const result = refuseUnlessCreated(await storeNewSession(context, session, call));
 
@@ -149,5 +148,5 @@ function argumentsOf(request: CreateSessionRequest): Buffer {
     // An older instance must compute the same digest.
     predecessor: undefined,
   };
-  return Buffer.from(CreateSessionRequest.encode(comparedFields).finish());
+  return Buffer.from(encodeItem(CreateSessionRequest, comparedFields));
 }

@@ -119,6 +119,7 @@ export function checkAttributes(
   { policy, attributes, privateAttributes }: CreateSessionRequest,
 ): void {
   changeAttributes(context, { policy, field: "attributes", set: attributes });
+  if (privateAttributes.size === 0) return;
   changePrivateAttributes(context, {
     policy,
     field: "private_attributes",

@@ -63,8 +63,14 @@ export async function updateSession(
   // Normalize the two id fields, so that a retry matches whichever one it uses.
   const sessionId = input.sessionId === "" ? input.ownedSessionId : input.sessionId;
   const request = { ...input, sessionId };
-  const attempt = { caller: call.callerKey, tenantId: request.tenantId, isRoutine: true };
-  await context.rateLimits.admitChange({ ...attempt, mayUseReserve: isLeaseWrite(request) });
+  const mayUseReserve = isLeaseWrite(request);
+  const attempt = {
+    caller: call.callerKey,
+    tenantId: input.tenantId,
+    isRoutine: true,
+    mayUseReserve,
+  };
+  await context.rateLimits.admitChange(attempt);
   const response = await changeSession(context, request, call);
   await context.rateLimits.countChange(attempt);
   return response;
@@ -167,14 +173,16 @@ function changeOf(context: SessionContext, request: ChangeRequest, record: BaseR
   const isAllowed = isExpected(request, record) && !missesSubjectUpdate(request, session);
   if (request.subjectChange !== undefined)
     session.subjectUpdateVersion = BigInt(record.version + 1);
+  const { data, privateData } = changedData(context, request, { record, session });
+  const isHeld = "basis" in record;
   return {
     expectedVersion: isAllowed ? record.version : NO_VERSION,
     historyVersions: request.subjectChange !== undefined ? 0 : policy?.historyVersions,
-    ...changedData(context, request, { record, session }),
-    ...("basis" in record
-      ? { basis: record.basis }
-      : // If the policy is no longer configured, the timeout can only be shortened.
-        { idleTimeoutMs: allowedIdleMs(request, idleLimitMs(policy ?? record)) }),
+    data,
+    privateData,
+    basis: isHeld ? record.basis : undefined,
+    // If the policy is no longer configured, the timeout can only be shortened.
+    idleTimeoutMs: isHeld ? undefined : allowedIdleMs(request, idleLimitMs(policy ?? record)),
   };
 }
 
@@ -191,17 +199,29 @@ function changedData(
   request: ChangeRequest,
   { record, session }: { readonly record: BaseRecord; readonly session: Session },
 ): Pick<UpdateCommand, "data" | "privateData"> {
-  const { policy } = session;
   const attributes = changeAttributes(context, {
-    policy,
+    policy: session.policy,
     field: "set",
     before: session.attributes,
     set: request.set,
     remove: request.remove,
   });
-  const before = "basis" in record ? new Map<string, string>() : privateAttributesOf(record);
+  const privateData = changedPrivateData(context, request, { record, session });
+  const mustWrite = privateData !== undefined || request.subjectChange !== undefined;
+  if (!mustWrite && areEqual(attributes, session.attributes)) return { data: undefined };
+  session.attributes = attributes;
+  return { data: encodeSessionData(session), privateData };
+}
+
+function changedPrivateData(
+  context: SessionContext,
+  request: ChangeRequest,
+  { record, session }: { readonly record: BaseRecord; readonly session: Session },
+): Buffer | undefined {
+  if ("basis" in record || !changesPrivateAttributes(request)) return undefined;
+  const before = privateAttributesOf(record);
   const after = updatePrivateAttributes(context, {
-    policy,
+    policy: session.policy,
     field: "set_private",
     before,
     set: request.setPrivate,
@@ -211,12 +231,7 @@ function changedData(
   // may not read the value.
   const writesPrivate =
     request.setPrivate.size > 0 || request.removePrivate.some((key) => before.has(key));
-  const mustWrite = writesPrivate || request.subjectChange !== undefined;
-  if (!mustWrite && areEqual(attributes, session.attributes)) return { data: undefined };
-  return {
-    data: encodeSessionData(Object.assign(session, { attributes })),
-    privateData: writesPrivate ? encodePrivateData(session.tenantId, after) : undefined,
-  };
+  return writesPrivate ? encodePrivateData(session.tenantId, after) : undefined;
 }
 
 function areEqual(one: ReadonlyMap<string, string>, other: ReadonlyMap<string, string>): boolean {
@@ -235,23 +250,17 @@ function changesPrivateAttributes({ setPrivate, removePrivate }: UpdateSessionRe
 }
 
 function effectOf(request: UpdateSessionRequest): string[] {
-  return [
-    String(request.set.size),
-    ...[...sortedAttributes(request.set)].flat(),
-    ...[...request.remove].sort(),
-    String(request.expectedVersion ?? ""),
-    String(request.invalidateCaches),
-    // Add nothing without private attributes, so that an older instance computes the same digest.
-    ...(changesPrivateAttributes(request)
-      ? [
-          JSON.stringify([
-            [...sortedAttributes(request.setPrivate)],
-            request.removePrivate.toSorted(),
-          ]),
-        ]
-      : []),
-    ...(request.idleTimeout === undefined ? [] : [`(idle) ${floorMillis(request.idleTimeout)}`]),
-  ];
+  const effect = [String(request.set.size)];
+  for (const [key, value] of sortedAttributes(request.set)) effect.push(key, value);
+  effect.push(...request.remove.toSorted());
+  effect.push(String(request.expectedVersion ?? ""), String(request.invalidateCaches));
+  // Add nothing without private attributes, so that an older instance computes the same digest.
+  if (changesPrivateAttributes(request)) {
+    const { setPrivate, removePrivate } = request;
+    effect.push(JSON.stringify([[...sortedAttributes(setPrivate)], removePrivate.toSorted()]));
+  }
+  if (request.idleTimeout !== undefined) effect.push(`(idle) ${floorMillis(request.idleTimeout)}`);
+  return effect;
 }
 
 function respond(

@@ -2,6 +2,7 @@ import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import {
   type Coverage as WireCoverage,
   encodeItem,
+  type MessageFns,
   type Revision as WireRevision,
   Range as WireRange,
   ResetReason as WireResetReason,
@@ -24,6 +25,7 @@ import {
   toWireTrigger,
 } from "../../session/codec/convert.js";
 import type { EventTarget, RevocationEvent } from "../../session/event.js";
+import { putVarint, varintBytes } from "./varint.js";
 
 /*
  * Encodes the responses of WatchRevocations and SyncRevocations.
@@ -39,6 +41,9 @@ const BATCH_FIELD = 2;
 const RANGES_FIELD = 1;
 const LENGTH_DELIMITED = 2;
 
+const EVENT = asField(EVENTS_FIELD, WireEvent);
+const RANGE = asField(RANGES_FIELD, WireRange);
+
 const RESET_REASONS: Readonly<Record<ResetReason, WireResetReason>> = {
   "too-old": WireResetReason.TOO_OLD,
   "history-forked": WireResetReason.HISTORY_FORKED,
@@ -46,11 +51,8 @@ const RESET_REASONS: Readonly<Record<ResetReason, WireResetReason>> = {
 
 /** Encodes the messages of the watch stream as protobuf. */
 export const eventCodec: WatchCodec = {
-  encodeEvent: (event) =>
-    WireEvent.encode(toWireEvent(event), new BinaryWriter().uint32(tag(EVENTS_FIELD)).fork())
-      .join()
-      .finish(),
-  batch: (range, events) => encodeBatch([encodeRange(range), ...events]),
+  encodeEvent: (event) => encodeItem(EVENT, toWireEvent(event)),
+  batch: (range, events) => encodeBatch([encodeItem(RANGE, toWireRange(range)), ...events]),
   join: (batches) =>
     (batches.length === 1 ? batches[0] : undefined) ?? encodeBatch(batches.map(fieldsOf)),
   progress: (ranges) =>
@@ -164,7 +166,9 @@ function toWireRange(range: EventRange): WireRange {
 
 function encodeBatch(fields: readonly Uint8Array[]): Uint8Array {
   const length = fields.reduce((sum, field) => sum + field.length, 0);
-  const head = new BinaryWriter().uint32(tag(BATCH_FIELD)).uint32(length).finish();
+  const head = Buffer.allocUnsafe(1 + varintBytes(length));
+  head[0] = tag(BATCH_FIELD);
+  putVarint(head, 1, length);
   return Buffer.concat([head, ...fields], head.length + length);
 }
 
@@ -173,9 +177,15 @@ function fieldsOf(batch: Uint8Array): Uint8Array {
   return batch.subarray(batch.findIndex((byte, index) => index > 0 && byte < 0x80) + 1);
 }
 
-function encodeRange(range: EventRange): Uint8Array {
-  const writer = new BinaryWriter().uint32(tag(RANGES_FIELD)).fork();
-  return WireRange.encode(toWireRange(range), writer).join().finish();
+/** Returns a codec that encodes a message together with the tag and length of its field. */
+function asField<Message>(
+  field: number,
+  codec: MessageFns<Message>,
+): Pick<MessageFns<Message>, "encode"> {
+  return {
+    encode: (message, writer = new BinaryWriter()) =>
+      codec.encode(message, writer.uint32(tag(field)).fork()).join(),
+  };
 }
 
 function encodeResponse(body: WatchRevocationsResponse["body"]): Uint8Array {

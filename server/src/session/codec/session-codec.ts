@@ -1,4 +1,4 @@
-import { Session, SessionState, type SessionUsage } from "@coatcheck/proto";
+import { encodeItem, Session, SessionState, type SessionUsage } from "@coatcheck/proto";
 
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { StatedAuthentication } from "../rules/checks.js";
@@ -13,20 +13,6 @@ import { floorMillis, millisToDuration, millisToTimestamp, toWireEnd } from "./c
  * by appending the encoded script fields to the facts, without decoding (validate-reply.ts). Less
  * performance-critical code uses the objects in this file.
  */
-
-/**
- * Default values for the fields that scripts set, so that they are omitted from the encoded facts.
- */
-const NOTHING_SET: Pick<Session, ScriptField> = {
-  state: SessionState.UNSPECIFIED,
-  createdAt: undefined,
-  lastSeenAt: undefined,
-  idleExpiresAt: undefined,
-  absoluteExpiresAt: undefined,
-  updatedAt: undefined,
-  version: 0n,
-  ended: undefined,
-};
 
 const STATES = {
   active: SessionState.ACTIVE,
@@ -53,28 +39,51 @@ export type SessionData = Omit<Session, ScriptField>;
 
 /** Encodes session data deterministically: equal input always gives the same bytes. */
 export function encodeSessionData(data: SessionData): Buffer {
-  const attributes = sortedAttributes(data.attributes);
-  // Use Object.assign, because an object spread would take longer than the encoding itself.
-  const session = Object.assign({}, NOTHING_SET, data, { attributes });
-  return Buffer.from(Session.encode(session).finish());
+  // List every field, because a spread or Object.assign would take longer than the encoding itself.
+  const session = {
+    sessionId: data.sessionId,
+    tenantId: data.tenantId,
+    subject: data.subject,
+    state: SessionState.UNSPECIFIED,
+    createdAt: undefined,
+    authenticatedAt: data.authenticatedAt,
+    lastSeenAt: undefined,
+    idleExpiresAt: undefined,
+    absoluteExpiresAt: undefined,
+    updatedAt: undefined,
+    version: 0n,
+    policy: data.policy,
+    clientId: data.clientId,
+    origin: data.origin,
+    device: data.device,
+    bindingPolicy: data.bindingPolicy,
+    aal: data.aal,
+    amr: data.amr,
+    actor: data.actor,
+    attributes: sortedAttributes(data.attributes),
+    replacesSessionId: data.replacesSessionId,
+    ended: undefined,
+    provider: data.provider,
+    maxIdleTimeout: data.maxIdleTimeout,
+    subjectUpdateVersion: data.subjectUpdateVersion,
+  } satisfies Record<keyof Session, unknown>;
+  return Buffer.from(encodeItem(Session, session));
 }
 
 /** Decodes the session that a record describes, with the fields that scripts set. */
 export function sessionOf(record: SessionRecord): Session {
-  const set: Pick<Session, ScriptField> = {
-    state: STATES[record.state],
-    createdAt: millisToTimestamp(record.createdAtMs),
-    lastSeenAt: millisToTimestamp(record.lastSeenAtMs),
-    idleExpiresAt:
-      record.idleTimeoutMs === 0
-        ? undefined
-        : millisToTimestamp(record.lastSeenAtMs + record.idleTimeoutMs),
-    absoluteExpiresAt: millisToTimestamp(record.absoluteDeadlineMs),
-    updatedAt: millisToTimestamp(record.updatedAtMs),
-    version: BigInt(record.version),
-    ended: record.end === undefined ? undefined : toWireEnd(record.end),
-  };
-  return Object.assign(Session.decode(record.data), set);
+  const { lastSeenAtMs, idleTimeoutMs } = record;
+  const session = Session.decode(record.data);
+  session.state = STATES[record.state];
+  session.createdAt = millisToTimestamp(record.createdAtMs);
+  session.lastSeenAt = millisToTimestamp(lastSeenAtMs);
+  session.idleExpiresAt =
+    idleTimeoutMs === 0 ? undefined : millisToTimestamp(lastSeenAtMs + idleTimeoutMs);
+  session.absoluteExpiresAt = millisToTimestamp(record.absoluteDeadlineMs);
+  session.updatedAt = millisToTimestamp(record.updatedAtMs);
+  session.version = BigInt(record.version);
+  session.ended = record.end && toWireEnd(record.end);
+  return session;
 }
 
 /**
@@ -115,7 +124,9 @@ export function toStatedAuthentication(
 
 /** Sorts attributes, so that equal maps encode and hash equally. */
 export function sortedAttributes(attributes: ReadonlyMap<string, string>): Map<string, string> {
-  return new Map([...attributes].sort(([a], [b]) => (a < b ? -1 : 1)));
+  const sorted = new Map<string, string>();
+  for (const key of [...attributes.keys()].sort()) sorted.set(key, attributes.get(key) ?? "");
+  return sorted;
 }
 
 /** Returns a session's age and its number of recorded touches. */

@@ -1,5 +1,5 @@
 import { keyDigest, partitionOf, partitionShare } from "../../session/partition.js";
-import type { BindingMode, SessionPolicy } from "../../session/policy.js";
+import type { BindingMode } from "../../session/policy.js";
 import type { AuditLimits } from "../audit-trail.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.js";
@@ -172,41 +172,31 @@ function encodeOptionalValues(command: StepCommand, auditRetentionMs: number): o
  * because formatting numbers in Lua is slow. An optional field is omitted if it is empty or 0.
  */
 function encodeFields(command: CreateCommand): string[] {
-  const { policy, authentication } = command;
-  const fields = [
-    ...["idle", String(policy.idleTimeoutMs), "touch", String(policy.touchIntervalMs)],
-    ...["grace", String(policy.rotationGraceMs), "retention", String(policy.retentionMs)],
-  ];
-  const optional = {
-    subject_id: command.subject,
-    idle_max: command.maxIdleTimeoutMs,
-    window: policy.recoveryWindowMs,
-    recovery: command.recoveryDigest,
-    aal: authentication.aal,
-    amr: JSON.stringify(authentication.amr),
-    ...encodeBinding(policy, command.device),
-  };
-  for (const [name, value] of Object.entries(optional)) {
+  const { policy, authentication, device } = command;
+  const { binding } = policy;
+  const fields = ["idle", String(policy.idleTimeoutMs), "touch", String(policy.touchIntervalMs)];
+  fields.push("grace", String(policy.rotationGraceMs), "retention", String(policy.retentionMs));
+  function add(name: string, value: string | number | undefined): void {
     if (value !== undefined && value !== 0 && value !== "") fields.push(name, String(value));
   }
+  add("subject_id", command.subject);
+  add("idle_max", command.maxIdleTimeoutMs);
+  add("window", policy.recoveryWindowMs);
+  add("recovery", command.recoveryDigest);
+  add("aal", authentication.aal);
+  add("amr", JSON.stringify(authentication.amr));
+  // Revocation by device needs the id. Only the binding policy needs the other device fields.
+  add("device", device.id);
+  const modes = [binding.ipAddress, binding.userAgent, binding.deviceId];
+  if (modes.some((mode) => mode !== "off"))
+    add("bind", modes.map((mode) => MODE_LETTERS[mode]).join(""));
+  if (binding.ipAddress !== "off") {
+    add("ip", device.ipAddress);
+    add("ip_v4", binding.ipPrefixV4);
+    add("ip_v6", binding.ipPrefixV6);
+  }
+  if (binding.userAgent !== "off") add("agent", device.userAgent);
   return fields;
 }
 
 const MODE_LETTERS: Readonly<Record<BindingMode, string>> = { off: "o", warn: "w", enforce: "e" };
-
-/**
- * Encodes the device fields that the binding policy compares. The device id is always included,
- * because revocation by device needs it.
- */
-function encodeBinding({ binding }: SessionPolicy, device: CreateCommand["device"]): object {
-  const modes = [binding.ipAddress, binding.userAgent, binding.deviceId];
-  const isBound = modes.some((mode) => mode !== "off");
-  return {
-    device: device.id,
-    ...(isBound ? { bind: modes.map((mode) => MODE_LETTERS[mode]).join("") } : {}),
-    ...(binding.ipAddress === "off"
-      ? {}
-      : { ip: device.ipAddress, ip_v4: binding.ipPrefixV4, ip_v6: binding.ipPrefixV6 }),
-    ...(binding.userAgent === "off" ? {} : { agent: device.userAgent }),
-  };
-}

@@ -1,6 +1,6 @@
 import { createHash, createHmac } from "node:crypto";
 
-import { keyDigest, subjectPartition } from "#server/session/partition.js";
+import { hashParts, keyDigest, subjectPartition } from "#server/session/partition.js";
 import {
   deriveRecoverySecret,
   deriveSecret,
@@ -10,6 +10,7 @@ import {
   mintSessionId,
   parseSessionId,
   parseToken,
+  randomNonce,
   randomSecret,
   tokenDigest,
 } from "#server/session/token.js";
@@ -21,6 +22,13 @@ import { TOKEN_VECTORS } from "../../token-vectors.js";
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 describe("token", () => {
+  it("gets a new nonce of 32 bytes each time, also after a refill", () => {
+    const nonces = Array.from({ length: 300 }, randomNonce);
+
+    expect(new Set(nonces.map((nonce) => nonce.length))).toEqual(new Set([32]));
+    expect(new Set(nonces.map((nonce) => nonce.toString("hex"))).size).toBe(300);
+  });
+
   it.each(["_", "-", "é"])(
     "is malformed with %s in it, even if its checksum is correct",
     (character) => {
@@ -144,6 +152,16 @@ describe("partition", () => {
   it.each(TOKEN_VECTORS.partitions)("of ($tenant_id, $subject) is $partition", (vector) => {
     expect(subjectPartition(vector.tenant_id, vector.subject)).toBe(vector.partition);
     expect(keyDigest(vector.tenant_id, vector.subject)).toBe(vector.key_digest);
+  });
+
+  it("hashes strings like their UTF-8 bytes, whatever their length", () => {
+    for (const unit of ["a", "é", "😀", "\ud83d", "\0"]) {
+      for (const count of [0, 1, 31, 32, 42, 43, 63, 64, 127, 128, 256]) {
+        const parts = [unit.repeat(count), "\ude00"];
+
+        expect(hashParts(...parts)).toEqual(hashParts(...parts.map((part) => Buffer.from(part))));
+      }
+    }
   });
 
   it("never confuses (ab, c) with (a, bc) (INC-05, S-35)", () => {

@@ -82,10 +82,10 @@ export class PendingCalls {
    * Counts a call until `reply` settles, and returns that reply. Rejects earlier if `waitMaxMs`
    * passes first.
    */
-  async track<Reply>({ queue, weight }: SentCall, reply: Promise<Reply>): Promise<Reply> {
+  track<Reply>({ queue, weight }: SentCall, reply: Promise<Reply>): Promise<Reply> {
     const sentAtMs = this.#clock.monotonicMs();
     this.#weight += weight;
-    return await new Promise((resolve, reject) => {
+    return new Promise((resolve, reject) => {
       const call = new Node<TimedCall>({ queue, weight, sentAtMs, giveUp: reject, isLate: false });
       this.#awaitedCalls.pushNode(call);
       this.#arm();

@@ -144,6 +144,7 @@ export class ScriptRunner {
   readonly #isOpenElsewhere: ScriptRunnerOptions["isOpenElsewhere"];
   #reconnectedAtMs = -Infinity;
   #corked: { uncork(): void } | undefined;
+  #scheduledFlush: NodeJS.Immediate | undefined;
   #disconnects = 0;
 
   constructor(options: ScriptRunnerOptions) {
@@ -450,6 +451,8 @@ export class ScriptRunner {
    * loop turn.
    */
   flush(): void {
+    // A leftover callback would cost another turn of the event loop.
+    clearImmediate(this.#scheduledFlush);
     this.#corked?.uncork();
     this.#corked = undefined;
   }
@@ -459,7 +462,7 @@ export class ScriptRunner {
     if (this.#corked || this.#client.isCluster || !("stream" in this.#client)) return;
     this.#corked = this.#client.stream;
     this.#client.stream.cork();
-    setImmediate(() => {
+    this.#scheduledFlush = setImmediate(() => {
       this.flush();
     });
   }

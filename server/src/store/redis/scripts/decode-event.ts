@@ -13,9 +13,10 @@ const TRIGGERS: readonly RotationTrigger[] = [
 
 /** Decodes entries of the revocation log from the format that XRANGE returns. */
 export function decodeEvents(partition: number, entries: ReplyList): readonly RevocationEvent[] {
-  return Array.from({ length: entries.length }, (_, position) =>
-    decodeEvent(partition, entries.list(position)),
-  );
+  const events: RevocationEvent[] = [];
+  for (let at = 0; at < entries.length; at += 1)
+    events.push(decodeEvent(partition, entries.list(at)));
+  return events;
 }
 
 /**
@@ -38,13 +39,13 @@ function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
     eventId: fields.get("id") ?? "",
     kind,
     trigger: TRIGGERS.find((trigger) => trigger === fields.get("trigger")),
-    ...(fields.has("subject_wide") && { isSubjectWide: true }),
     target,
     cutoff: isCutoff ? original : undefined,
     tenantId: fields.get("tenant") ?? "",
     reason: parseReason(fields.get("reason")),
     initiatingEntity: parseEntity(fields.get("entity")),
     atMs: toNumber(fields.get("at") ?? ""),
+    ...(fields.has("subject_wide") && { isSubjectWide: true }),
   };
 }
 

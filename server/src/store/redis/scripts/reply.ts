@@ -72,7 +72,7 @@ export class ReplyList {
 
   /** Reads a string as text. */
   text(position: number): string {
-    return this.bytes(position).toString("utf8");
+    return this.bytes(position).toString();
   }
 
   /** Reads a string that may be missing. */

@@ -233,7 +233,7 @@ describe("the rate limiter identifies a caller", () => {
   it.each(["10.0.0.7:4711", "10.0.0.8:4711"])(
     "by its name, wherever it calls from (%s)",
     (peer) => {
-      expect(callerKey(shop, peer)).toBe("caller shop");
+      expect(callerKey(shop, { getPeer: () => peer })).toBe("caller shop");
     },
   );
 
@@ -242,7 +242,7 @@ describe("the rate limiter identifies a caller", () => {
     ["::1:4711", "address ::1"],
     ["[::1]:4711", "address [::1]"],
   ])("by its address if callers are not authenticated (%s)", (peer, expected) => {
-    expect(callerKey(LOCAL_CALLER, peer)).toBe(expected);
+    expect(callerKey(LOCAL_CALLER, { getPeer: () => peer })).toBe(expected);
   });
 
   it("by both its name and its address when it limits streams", () => {
