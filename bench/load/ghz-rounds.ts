@@ -1,7 +1,7 @@
 import type { GhzReport } from "#server/cli/load/ghz.js";
 import { latencyOf } from "#server/cli/load/latencies.js";
 import { runLoad } from "#server/cli/load/run-load.js";
-import { seedLoad } from "#server/cli/load/seed-load.js";
+import { type LoadTarget, seedLoad } from "#server/cli/load/seed-load.js";
 
 import { pathWithGhz } from "../../test/kit/process/ghz.js";
 import { endedChildrenUs, type Processes } from "../runner/cpu.js";
@@ -51,7 +51,7 @@ export async function measureGhz(
 
 /** Measures one checked run of a seeded load that has one part. */
 export async function ghzRound(
-  instance: BenchInstance,
+  instance: LoadTarget & { readonly processes: Processes },
   load: string,
   flags: readonly string[] = [],
 ): Promise<GhzRound> {

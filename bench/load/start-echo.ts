@@ -1,13 +1,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { createSessions, type TestTenant } from "#server/cli/load/sessions.js";
 import { SessionServiceService } from "@coatcheck/proto";
 
 import { startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
-import { type SeededSession, seedSessions } from "../runner/seed.js";
-import type { BenchInstance } from "./instance.js";
+import { newSubjects, type SeededSession } from "../runner/seed.js";
 import { validateRequestFor } from "./requests.js";
+import type { Setup } from "./setup.js";
 
 interface EchoServer {
   readonly address: string;
@@ -15,19 +16,31 @@ interface EchoServer {
   readonly responseBytes: number;
 }
 
-/** Records a ValidateSession response of `instance`, and starts `echo-server.ts` with it. */
-export async function startEcho(bench: Bench, instance: BenchInstance): Promise<EchoServer> {
-  const [session] = await seedSessions(instance.address, 1);
+/**
+ * Records a ValidateSession response of `instance`, and starts `echo-server.ts` with it. With an
+ * instance's `variables`, the server has the same mutual TLS as that instance.
+ */
+export async function startEcho(
+  bench: Bench,
+  instance: TestTenant,
+  variables: Setup["variables"] = {},
+): Promise<EchoServer> {
+  const [session] = await createSessions(instance, newSubjects(1));
   const reply = await replyBytes(instance, session);
   const replyFile = join(bench.folder, "reply.bin");
   writeFileSync(replyFile, reply);
-  const child = startBuilt(bench, "bench/load/processes/echo-server.ts", { args: [replyFile] });
+  const tlsFiles = ["CLIENT_CA", "CERT", "KEY"].flatMap(
+    (name) => variables[`COATCHECK_TLS_${name}`] ?? [],
+  );
+  const child = startBuilt(bench, "bench/load/processes/echo-server.ts", {
+    args: [replyFile, ...tlsFiles],
+  });
   const [, address = ""] = await child.waitForLine(/^listening on (\S+)$/);
   return { address, pid: child.pid, responseBytes: reply.length };
 }
 
 async function replyBytes(
-  { connection }: BenchInstance,
+  { connection }: TestTenant,
   session: SeededSession | undefined,
 ): Promise<Buffer> {
   if (session === undefined) throw new Error("No session was seeded");

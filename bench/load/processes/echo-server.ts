@@ -5,9 +5,13 @@ import { Server, ServerCredentials, type sendUnaryData, type ServerUnaryCall } f
 import { passThrough } from "../bare-service.js";
 
 // The unary baseline: grpc-js without application logic. It responds to every ValidateSession with
-// the bytes of the file in its argument, and neither decodes nor encodes messages.
-const [replyFile = ""] = process.argv.slice(2);
-const reply = readFileSync(replyFile);
+// the bytes of the file in its first argument, and neither decodes nor encodes messages. Three more
+// files turn on mutual TLS: the clients' CA, the server's certificate and its key.
+const [reply, ca, cert, key] = process.argv.slice(2).map((file) => readFileSync(file));
+const credentials =
+  ca && cert && key
+    ? ServerCredentials.createSsl(ca, [{ cert_chain: cert, private_key: key }], true)
+    : ServerCredentials.createInsecure();
 
 function respond(_call: ServerUnaryCall<Buffer, Buffer>, callback: sendUnaryData<Buffer>): void {
   callback(null, reply);
@@ -16,7 +20,7 @@ function respond(_call: ServerUnaryCall<Buffer, Buffer>, callback: sendUnaryData
 const server = new Server();
 const path = "/coatcheck.v1.SessionService/ValidateSession";
 server.register(path, respond, passThrough, passThrough, "unary");
-server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, port) => {
+server.bindAsync("127.0.0.1:0", credentials, (error, port) => {
   if (error) throw error;
   process.stdout.write(`listening on 127.0.0.1:${String(port)}\n`);
 });
