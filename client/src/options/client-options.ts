@@ -62,6 +62,14 @@ export interface SessionClientOptions {
    */
   readonly watchTarget?: string;
   /**
+   * Limits the client to this many of the addresses of `target`, and of `watchTarget`, from 1 to
+   * 1,000. Each client picks its own at random, and takes others while those fail. Set it to 3 if a
+   * large fleet would exceed the connection limits of the authority instances. Rate limits count
+   * per instance, so this client can then reach only the limits of its subset. By default, the
+   * client connects to all addresses.
+   */
+  readonly subsetSize?: number;
+  /**
    * The TLS certificates, or `"plaintext"`, which sends tokens unencrypted and is meant for
    * loopback only. Defaults to TLS with the system's trusted root certificates.
    */
@@ -161,6 +169,7 @@ export interface SessionClientOptions {
 export interface ResolvedOptions {
   readonly target: string;
   readonly watchTarget: string;
+  readonly subsetSize: number | undefined;
   readonly credentials: ClientCredentials;
   readonly serviceKey: ServiceKey | undefined;
   readonly serviceKeyFile: string | undefined;
@@ -281,6 +290,7 @@ const SERVICE_KEY: OptionValidator<ServiceKey> = (input, option) => {
 export const CLIENT: Schema<SessionClientOptions> = {
   target: text,
   watchTarget: text,
+  subsetSize: integer(1, 1_000),
   credentials: CREDENTIALS,
   serviceKey: SERVICE_KEY,
   serviceKeyFile: PATH,
@@ -333,6 +343,7 @@ export function resolveOptions(input: SessionClientOptions): ResolvedOptions {
   return {
     target: options.target,
     watchTarget: options.watchTarget ?? options.target,
+    subsetSize: options.subsetSize,
     credentials: options.credentials ?? {},
     serviceKey: options.serviceKey,
     serviceKeyFile: options.serviceKeyFile,

@@ -5,7 +5,8 @@
  * on every instance. A health check on the channel decides. If it finds a failing instance, the
  * ejector dials a single connection, which replaces the channel if it passes the same check. It
  * dials a healthy address if the check found one. Otherwise it dials the target again, in case a
- * load balancer picks another instance. Calls therefore never go to an unchecked connection.
+ * load balancer picks another instance, or an address outside the client's subset has the store.
+ * Calls therefore never go to an unchecked connection.
  *
  * An HTTP/2 proxy picks the instance for each call, so a new connection would change nothing. If
  * such a proxy has both failing and healthy instances, calls are retried until one is served.
@@ -80,6 +81,8 @@ interface EjectorOptions<Client extends ChannelClient> {
   readonly openAll: () => Client;
   /** Opens a channel with one new connection, to `address` or else to the target. */
   readonly openOne: (address: string | undefined) => Client;
+  /** Called with the result of each health check. */
+  readonly onSurvey: (survey: InstanceSurvey) => void;
   /** Called after the channel was replaced. */
   readonly onMoved?: (() => void) | undefined;
 }
@@ -156,7 +159,7 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
     const { channel, clock, randomness, dials, openOne } = this.#options;
     const failing = new Set<string>();
     for (let dial = 1; dial <= DIALS_MAX; dial += 1) {
-      const current = await probeInstances(channel.client, clock);
+      const current = await this.#probe(channel.client);
       if (current.failing.length === 0) return "stayed";
       if (current.isProxied) return current.healthy.length > 0 ? "mixed" : "stayed";
       if (channel.client === this.#singleConnection) {
@@ -184,6 +187,12 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
       if (address !== undefined && dial > 1) return "unreachable";
     }
     return "stayed";
+  }
+
+  async #probe(client: Client): Promise<InstanceSurvey> {
+    const survey = await probeInstances(client, this.#options.clock);
+    this.#options.onSurvey(survey);
+    return survey;
   }
 
   #restoreAfter(delayMs: number): void {
@@ -231,10 +240,10 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
 
   /** Probes a candidate. It replaces the channel if `accept` returns true, and is closed if not. */
   async #adoptIf(candidate: Client, accept: (survey: InstanceSurvey) => boolean): Promise<boolean> {
-    const { channel, clock, onMoved } = this.#options;
+    const { channel, onMoved } = this.#options;
     let isAdopted = false;
     try {
-      isAdopted = accept(await probeInstances(candidate, clock)) && channel.adopt(candidate);
+      isAdopted = accept(await this.#probe(candidate)) && channel.adopt(candidate);
     } finally {
       this.#candidates.delete(candidate);
       if (!isAdopted) candidate.close();

@@ -62,12 +62,15 @@ export function createGrpcTransport(
     onSyncsLost: () => {
       syncInFlight.abort();
     },
+    onSyncsMoved: () => syncStreams?.move(),
     onWatchMoved: () => {
       for (const stream of [...streams]) stream.retire();
     },
   });
   const { calls, watch, pauses } = routes;
-  const syncStreams = options.batching ? new SyncStreams(routes.syncs) : undefined;
+  const syncStreams: SyncStreams | undefined = options.batching
+    ? new SyncStreams(routes.syncs)
+    : undefined;
 
   const methods: Omit<Transport, "close"> = {
     ...validateCalls(calls),

@@ -50,6 +50,11 @@ interface RedialingChannelOptions<Client> {
   readonly clock: Clock;
   /** Opens a channel that shares no connection with the previous one. */
   open(): Client;
+  /**
+   * True if a new channel can reach other peers. The two timeouts may then be from different peers,
+   * if none has responded in between.
+   */
+  readonly hasSparePeers?: boolean;
   /** Called after replacing a channel that had been unresponsive since `sinceMs`. */
   readonly onReplaced?: (sinceMs: number) => void;
   /** Called when `peer` answered a call that was sent at `sentAtMs`. */
@@ -190,12 +195,16 @@ export class RedialingChannel<Client extends ChannelClient> {
   }
 
   #recordTimeout(peer: string, sentAtMs: number): void {
-    const sinceMs = this.#silentSinceMs.get(peer);
-    if (sinceMs === undefined) {
+    const isSecond = [...this.#silentSinceMs].some(
+      ([other, sinceMs]) =>
+        sentAtMs >= sinceMs &&
+        (other === peer ||
+          (this.#options.hasSparePeers === true && this.#lastResponseAtMs < sinceMs)),
+    );
+    if (!this.#silentSinceMs.has(peer)) {
       this.#silentSinceMs.set(peer, this.#options.clock.monotonicMs());
-    } else if (sentAtMs >= sinceMs) {
-      this.#redial();
     }
+    if (isSecond) this.#redial();
   }
 
   #redial(): void {

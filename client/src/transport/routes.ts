@@ -26,6 +26,7 @@ import { reportFullProxy } from "./proxy-failure.js";
 import { RedialingChannel } from "./redialing-channel.js";
 import { withDnsRefresh } from "./refreshing-channel.js";
 import { type Ejection, RetryBudget } from "./retry.js";
+import { Subset } from "./subset.js";
 import { type CallContext, OpenCalls } from "./unary-call.js";
 
 /** The address of the authority, and the clock and randomness of the transport. */
@@ -34,6 +35,8 @@ export interface RouteOptions extends SecurityOptions {
   readonly target: string;
   /** The gRPC name that the stream goes to. */
   readonly watchTarget: string;
+  /** The number of each target's addresses to use. By default, all are used. */
+  readonly subsetSize?: number | undefined;
   readonly randomness: Randomness;
   readonly tracer?: Tracer | undefined;
   /** False if a test controls the client's time, which then shows no pause of the process. */
@@ -44,6 +47,8 @@ export interface RouteOptions extends SecurityOptions {
 interface RouteListener {
   /** The Sync channel had stopped responding. */
   readonly onSyncsLost: () => void;
+  /** The Sync channel uses other addresses. */
+  readonly onSyncsMoved: () => void;
   /** The watch stream's channel has new connections. */
   readonly onWatchMoved: () => void;
 }
@@ -103,6 +108,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
   const syncs = factory.open({
     Class: RevocationServiceClient,
     extra: NO_KEEPALIVE,
+    onMoved: listener.onSyncsMoved,
     // Syncs are sent about once per second, so they are the first to notice that a peer is back.
     onResponse: (peer, sentAtMs) => {
       calls.channel.recordResponseElsewhere(peer, sentAtMs);
@@ -165,6 +171,7 @@ class RouteFactory {
   readonly #openCalls = new OpenCalls();
   readonly #onProxyFull = new Set<() => void>();
   readonly #ejectors: Pick<Ejection, "suspect">[] = [];
+  readonly #subsets = new Map<string, Subset>();
   readonly #closables: { close(): void }[] = [];
 
   constructor(options: RouteOptions) {
@@ -172,6 +179,12 @@ class RouteFactory {
     this.#security = openSecurity(options);
     this.#clocks = new AuthorityClocks(options.clock);
     this.dials = new DialBudget(options.clock);
+    const { subsetSize: size, randomness, clock } = options;
+    if (size === undefined) return;
+    const seed = randomness.requestId();
+    for (const target of [options.target, options.watchTarget]) {
+      this.#subsets.set(target, new Subset({ size, seed, clock }));
+    }
   }
 
   client<Client>(Class: ClientClass<Client>, target: string, options: ClientOptions): Client {
@@ -194,12 +207,16 @@ class RouteFactory {
     const { Class, target = this.#options.target, isShared, extra, onMoved, ...callbacks } = route;
     const dial = (address: string, options: ClientOptions): Client =>
       this.client(Class, address, { ...options, ...extra });
+    const subset = this.#subsets.get(target);
+    const policy = subset?.channelOptions({ onDropped: onMoved });
+    const single = { ...SINGLE_CHANNEL, ...subset?.channelOptions({ isSingle: true }) };
     const dialAll = (options: ChannelOptions): Client =>
-      dial(target, withDnsRefresh(target, options, this.#options));
+      dial(target, withDnsRefresh(target, { ...options, ...policy }, this.#options));
     let next = isShared === true ? SHARED_CHANNEL : DEDICATED_CHANNEL;
     const channel = new RedialingChannel({
       ...callbacks,
       clock,
+      hasSparePeers: subset !== undefined,
       open: () => {
         const client = dialAll(next);
         // A replacement needs its own connections, because the shared ones may be dead.
@@ -217,9 +234,10 @@ class RouteFactory {
           if (other !== ejector) other.suspect()?.catch(() => undefined);
         }
       },
+      onSurvey: (survey) => subset?.record(survey),
       openAll: () => dialAll(DEDICATED_CHANNEL),
       openOne: (address) =>
-        address === undefined ? dial(target, SINGLE_CHANNEL) : dial(`dns:///${address}`, direct),
+        address === undefined ? dial(target, single) : dial(`dns:///${address}`, direct),
     });
     this.#ejectors.push(ejector);
     this.#closables.push(ejector, channel);

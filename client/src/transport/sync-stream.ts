@@ -88,6 +88,11 @@ export class SyncStreams {
     this.#stream = new SyncStream(this.#context);
   }
 
+  /** Replaces the stream after the next Sync. */
+  move(): void {
+    this.#stream?.expire();
+  }
+
   /** Leaves the stream's share of a full proxy to logins and logouts (P-128). */
   #giveUp(): void {
     const { clock, randomness } = this.#context.retries;
@@ -115,7 +120,7 @@ class SyncStream {
   readonly #items = new SyncItems();
   readonly #serviceKey: string | undefined;
   readonly #openedAtMs: number;
-  readonly #lifetimeMs: number;
+  #lifetimeMs: number;
   /** The address of the authority instance, from its first response on. */
   #peer: string | undefined;
   #state: "open" | "retiring" | "closed" = "open";
@@ -168,6 +173,10 @@ class SyncStream {
 
   get isOld(): boolean {
     return this.ageMs >= this.#lifetimeMs || this.#sentBytes >= SENT_BYTES_MAX;
+  }
+
+  expire(): void {
+    this.#lifetimeMs = 0;
   }
 
   /** Sends a Sync. Resolves with undefined if the stream ends before the result. */

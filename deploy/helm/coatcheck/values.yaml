@@ -90,7 +90,8 @@ authority:
 edge:
   enabled: false
   replicas: 2
-  # The edge's configuration file. `tenant` and `rules` are required.
+  # The edge's configuration file. `tenant` and `rules` are required. With `subset_size: 3`, each
+  # pod connects to three authority instances instead of all.
   config: {}
   tls:
     # mutual: the proxy needs a certificate.

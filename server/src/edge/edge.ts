@@ -191,7 +191,7 @@ function watchSettings(options: EdgeOptions): Reloadable<GatedSettings> {
       });
       if (previous !== undefined && !isDeepStrictEqual(settings.client, previous.client)) {
         throw new ConfigurationFileError(
-          "the set of tenants or cache_entries_max has changed; restart the edge to apply this change",
+          "the set of tenants, cache_entries_max or subset_size has changed; restart the edge to apply this change",
         );
       }
       try {

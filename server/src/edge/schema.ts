@@ -112,6 +112,7 @@ export const edgeSchema = z.strictObject({
     .optional(),
   strip_token: z.boolean().default(false),
   cache_entries_max: wholeNumber({ min: 0, max: 10_000_000 }).optional(),
+  subset_size: wholeNumber({ min: 1, max: 1_000 }).optional(),
 });
 
 /** The edge's YAML file after validation. */

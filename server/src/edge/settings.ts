@@ -1,5 +1,6 @@
 import { createPrivateKey, type KeyObject } from "node:crypto";
 
+import type { SessionClientOptions } from "@coatcheck/client";
 import { expressSessionCookie, type GateOptions, type Rule } from "@coatcheck/client/http";
 
 import { readSmallFile, UnreadableFileError } from "../base/files.js";
@@ -48,7 +49,7 @@ export interface EdgeSettings {
   readonly login: LoginPage | undefined;
   readonly stripper: TokenStripper;
   /** The options of the SDK client, which is created once and not on a reload. */
-  readonly client: { readonly tenantIds: readonly string[]; readonly cacheEntriesMax?: number };
+  readonly client: Pick<SessionClientOptions, "tenantIds" | "cacheEntriesMax" | "subsetSize">;
 }
 
 /** Resolves a path from the settings. It is called just before that file is read. */
@@ -71,7 +72,7 @@ const EXPRESS_SECRETS: SecretBounds = { countMax: 16, bytesMin: 1 };
  */
 export function readSettings(text: string, resolvePath: ResolvePath): EdgeSettings {
   const file = parseYaml(text, edgeSchema);
-  const { assertions, login, cache_entries_max: cacheEntriesMax } = file;
+  const { assertions, login, cache_entries_max: cacheEntriesMax, subset_size: subsetSize } = file;
   const rules = new Map(
     Object.entries(file.rules).map(([name, rule]) => [name, toRule(rule, file)]),
   );
@@ -98,6 +99,7 @@ export function readSettings(text: string, resolvePath: ResolvePath): EdgeSettin
     client: {
       tenantIds: [...tenants].sort(),
       ...(cacheEntriesMax !== undefined && { cacheEntriesMax }),
+      ...(subsetSize !== undefined && { subsetSize }),
     },
   };
 }

@@ -85,6 +85,7 @@ it.each([
   ["authority.config.limits.log_events", 20_000, ["StatefulSet"]],
   ["edge.config.rules.other.tenant", "globex", ["Deployment"]],
   ["edge.config.cache_entries_max", 1000, ["Deployment"]],
+  ["edge.config.subset_size", 3, ["Deployment"]],
 ])("replaces pods only if it must, for %s", async (path, value, expected) => {
   const [before, after] = await Promise.all([render(), render({ [path]: value })]);
 

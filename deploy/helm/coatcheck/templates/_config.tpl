@@ -45,4 +45,5 @@
 
 {{- define "coatcheck.restartSettings.edge" -}}
 {{- include "coatcheck.edgeTenants" . }} {{ .Values.edge.config.cache_entries_max | toJson -}}
+{{- with .Values.edge.config.subset_size }} {{ . }}{{ end -}}
 {{- end -}}

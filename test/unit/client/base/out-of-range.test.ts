@@ -18,6 +18,8 @@ describe("the error for a number out of bounds", () => {
     ["deadlineMs", Number.NaN],
     ["touchFlushMs", Infinity],
     ["inFlightMax", "10"],
+    ["subsetSize", 0],
+    ["subsetSize", 1.5],
   ])("is a RangeError, a TypeError and an InvalidArgumentError: %s = %s", (option, value) => {
     const error = errorFor({ [option]: value });
 

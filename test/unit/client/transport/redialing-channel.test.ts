@@ -47,13 +47,14 @@ class FakeClient {
 
 const DEADLINE_MS = 750;
 
-function createChannel() {
+function createChannel(hasSparePeers = false) {
   const clock = new ManualClock();
   const opened: FakeClient[] = [];
   const replacedSinceMs: number[] = [];
   const respondingPeers: string[] = [];
   const channel = new RedialingChannel({
     clock,
+    hasSparePeers,
     open: () => {
       const client = new FakeClient();
       opened.push(client);
@@ -298,5 +299,21 @@ describe("after another channel was found dead, a channel", () => {
     channel.redialIfSilentSince(clock.monotonicMs());
 
     expect(opened.length).toBe(1);
+  });
+});
+
+describe("timeouts from two different peers", () => {
+  it.each([
+    { hasSparePeers: true, hasResponse: false, channels: 2 },
+    { hasSparePeers: true, hasResponse: true, channels: 1 },
+    { hasSparePeers: false, hasResponse: false, channels: 1 },
+  ])("cause a dial only with spare peers and no response in between: %o", (row) => {
+    const { opened, timeOut, respond } = createChannel(row.hasSparePeers);
+
+    timeOut("a");
+    if (row.hasResponse) respond(null, "c");
+    timeOut("b");
+
+    expect(opened).toHaveLength(row.channels);
   });
 });

@@ -1,0 +1,228 @@
+/**
+ * Limits a client to some of a target's addresses, as gRFC A68 describes (P-31).
+ *
+ * The client ranks the addresses by a hash of each with its own random seed, and uses the first
+ * ones. An added or removed address therefore changes at most one member of the subset.
+ *
+ * Unlike in A68, an address does not count while it refuses connections or completes no handshake,
+ * so the next in rank stands in for it. The channel keeps dialling it, and drops the stand-in once
+ * it connects. If all addresses are down, the client dials them all, as it does without a subset.
+ *
+ * The subset is a load-balancing policy, so the channel's target and its TLS name stay as they are.
+ */
+import { createHash, randomUUID } from "node:crypto";
+
+import { type ChannelOptions, connectivityState, experimental } from "@grpc/grpc-js";
+
+import type { Clock, Timer } from "../base/clock.js";
+import type { InstanceSurvey } from "./store-probe.js";
+
+/** An address that has not completed a handshake within this time is down, in ms. */
+const HANDSHAKE_MS = 2_000;
+
+/** The channel option that holds a `ChannelRole`. Its prefix keeps it from separating connections. */
+const ROLE_OPTION = `${experimental.SUBCHANNEL_ARGS_EXCLUDE_KEY_PREFIX}.coatcheck_subset`;
+
+/** The policy's name is unique, because several versions of the SDK can share one grpc-js. */
+const POLICY = `coatcheck_subset_${randomUUID()}`;
+
+/** Endpoints by their address, in the order of their rank. */
+type Ranking = ReadonlyMap<string, experimental.Endpoint>;
+type Update = Parameters<experimental.LoadBalancer["updateAddressList"]>;
+
+interface ChannelRole {
+  readonly subset: Subset;
+  /** True for a channel with one connection, which looks for an instance that has the store. */
+  readonly isSingle?: boolean;
+  /** Called when the channel has dropped a connected address, which its streams should leave. */
+  readonly onDropped?: (() => void) | undefined;
+}
+
+/** The state that all of a client's channels to one target share. */
+export class Subset {
+  readonly options: { readonly size: number; readonly seed: string; readonly clock: Clock };
+  readonly balancers = new Set<SubsetBalancer>();
+  /** The addresses whose latest check found no store, with the oldest check first. */
+  readonly #withoutStore = new Set<string>();
+
+  constructor(options: Subset["options"]) {
+    this.options = options;
+    experimental.registerLoadBalancerType(POLICY, SubsetBalancer, SubsetConfig);
+  }
+
+  /** Returns the options that make a channel use this subset. */
+  channelOptions(role: Omit<ChannelRole, "subset">): ChannelOptions {
+    return {
+      "grpc.service_config": JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] }),
+      // A function, because grpc-js converts its options to JSON for tracing.
+      [ROLE_OPTION]: (): ChannelRole => ({ ...role, subset: this }),
+    };
+  }
+
+  record({ healthy, failingAddresses }: InstanceSurvey): void {
+    for (const address of [...healthy, ...failingAddresses]) this.#withoutStore.delete(address);
+    for (const address of failingAddresses) this.#withoutStore.add(address);
+  }
+
+  rank(endpoints: readonly experimental.Endpoint[]): Ranking {
+    const hashed = endpoints.map((endpoint) => {
+      const address = endpoint.addresses.map(experimental.subchannelAddressToString).join();
+      const hash = createHash("sha256").update(`${this.options.seed} ${address}`).digest();
+      return { address, endpoint, hash };
+    });
+    hashed.sort((a, b) => a.hash.compare(b.hash));
+    const ranking = new Map(hashed.map(({ address, endpoint }) => [address, endpoint]));
+    for (const address of this.#withoutStore) {
+      if (!ranking.has(address)) this.#withoutStore.delete(address);
+    }
+    return ranking;
+  }
+
+  /** Moves the addresses without the store to the end, so that each search tries another one. */
+  searchOrder(ranking: Ranking): string[] {
+    const others = [...ranking.keys()].filter((address) => !this.#withoutStore.has(address));
+    return [...others, ...this.#withoutStore];
+  }
+}
+
+/** An address that a channel dials. */
+interface Member {
+  isDown: boolean;
+  connection?: experimental.SubchannelInterface;
+  handshake?: Timer | undefined;
+}
+
+/** Passes the subset of one channel's addresses to `round_robin`. */
+class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
+  readonly #members = new Map<string, Member>();
+  #latest: { role: ChannelRole; options: ChannelOptions; note: string } | undefined;
+  #ranking: Ranking = new Map();
+  /** True from a lookup until the other channels have its addresses. */
+  #hasNewRanking = false;
+
+  constructor(helper: experimental.ChannelControlHelper) {
+    super(
+      experimental.createChildChannelControlHelper(helper, {
+        createSubchannel: (address, options) => {
+          const connection = helper.createSubchannel(address, options);
+          const member = this.#members.get(experimental.subchannelAddressToString(address));
+          if (member !== undefined) member.connection = connection;
+          return connection;
+        },
+        updateState: (state, ...rest) => {
+          this.#checkMembers();
+          if (state === connectivityState.READY) this.#shareRanking();
+          // Calls wait for a stand-in instead of failing.
+          if (this.#applySoon() && state === connectivityState.TRANSIENT_FAILURE) return;
+          helper.updateState(state, ...rest);
+        },
+      }),
+    );
+  }
+
+  override updateAddressList(...[endpoints, , options, note]: Update): boolean {
+    const role = (options[ROLE_OPTION] as () => ChannelRole)();
+    this.#latest = { role, options, note };
+    if (!endpoints.ok) return super.updateAddressList(endpoints, childOf(role), options, note);
+    this.#ranking = role.subset.rank(endpoints.value);
+    this.#hasNewRanking = true;
+    if (role.isSingle !== true) role.subset.balancers.add(this);
+    return this.#apply();
+  }
+
+  override destroy(): void {
+    this.#latest?.role.subset.balancers.delete(this);
+    this.#latest = undefined;
+    for (const { handshake } of this.#members.values()) handshake?.cancel();
+    this.#members.clear();
+    super.destroy();
+  }
+
+  #checkMembers(): void {
+    for (const member of this.#members.values()) {
+      const state = member.connection?.getConnectivityState();
+      if (state === connectivityState.READY || state === connectivityState.TRANSIENT_FAILURE) {
+        member.isDown = state !== connectivityState.READY;
+        member.handshake?.cancel();
+        member.handshake = undefined;
+      } else {
+        member.handshake ??= this.#latest?.role.subset.options.clock.setTimer(HANDSHAKE_MS, () => {
+          member.isDown = true;
+          this.#applySoon();
+        });
+      }
+    }
+  }
+
+  /** A channel without calls makes no lookups, so it follows those of the other channels. */
+  #shareRanking(): void {
+    if (!this.#hasNewRanking) return;
+    this.#hasNewRanking = false;
+    for (const other of this.#latest?.role.subset.balancers ?? []) {
+      other.#ranking = this.#ranking;
+      if (other !== this) other.#applySoon();
+    }
+  }
+
+  #isDown({ balancers }: Subset, address: string): boolean {
+    return [...balancers].some((each) => each.#members.get(address)?.isDown === true);
+  }
+
+  /** Returns the addresses to dial. A new one counts as down if another channel has found it so. */
+  #select(subset: Subset): Map<string, Member> {
+    const selected = new Map<string, Member>();
+    let missing = subset.options.size;
+    for (const address of this.#ranking.keys()) {
+      const member = this.#members.get(address) ?? { isDown: this.#isDown(subset, address) };
+      selected.set(address, member);
+      if (!member.isDown) missing -= 1;
+      if (missing === 0) break;
+    }
+    return selected;
+  }
+
+  /** Returns true if the selection has changed. The child cannot be updated from its callback. */
+  #applySoon(): boolean {
+    if (this.#latest === undefined || this.#latest.role.isSingle === true) return false;
+    const selected = [...this.#select(this.#latest.role.subset).keys()];
+    const isSame =
+      selected.length === this.#members.size && selected.every((each) => this.#members.has(each));
+    if (!isSame) queueMicrotask(() => this.#apply());
+    return !isSame;
+  }
+
+  #apply(): boolean {
+    if (this.#latest === undefined) return false;
+    const { role, options, note } = this.#latest;
+    const selected = role.isSingle === true ? undefined : this.#select(role.subset);
+    let hasDropped = false;
+    for (const [address, { connection, handshake }] of this.#members) {
+      if (selected?.has(address) === true) continue;
+      hasDropped ||= connection?.getConnectivityState() === connectivityState.READY;
+      handshake?.cancel();
+      this.#members.delete(address);
+    }
+    for (const [address, member] of selected ?? []) this.#members.set(address, member);
+    const addresses = selected
+      ? [...selected.keys()]
+      : role.subset.searchOrder(this.#ranking).filter((each) => !this.#isDown(role.subset, each));
+    const list = experimental.statusOrFromValue(
+      addresses.flatMap((address) => this.#ranking.get(address) ?? []),
+    );
+    const isAccepted = super.updateAddressList(list, childOf(role), options, note);
+    if (hasDropped) role.onDropped?.();
+    return isAccepted;
+  }
+}
+
+function childOf({ isSingle }: ChannelRole): experimental.TypedLoadBalancingConfig {
+  const policy = isSingle === true ? "pick_first" : "round_robin";
+  return experimental.parseLoadBalancingConfig({ [policy]: {} });
+}
+
+/** The policy's entry in the service config, which has no fields. */
+class SubsetConfig implements experimental.TypedLoadBalancingConfig {
+  static readonly createFromJson = (): SubsetConfig => new SubsetConfig();
+  readonly getLoadBalancerName = (): string => POLICY;
+  readonly toJsonObject = (): object => ({ [POLICY]: {} });
+}
