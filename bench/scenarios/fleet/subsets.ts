@@ -62,7 +62,13 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const sdks = bench.quick ? 6 : 300;
-    const figures = [...(await measureFleets(bench, sdks)), ...(await measureFaults(bench))];
+    let instances = await startInstances(bench, bench.quick ? {} : MAX_STALENESS_ENV);
+    const figures = await measureFleets(bench, instances, sdks);
+    if (!bench.quick) {
+      await Promise.all(instances.map(({ child }) => child.kill("SIGTERM")));
+      instances = await startInstances(bench);
+    }
+    figures.push(...(await measureFaults(bench, instances)));
     return {
       figures,
       notes: [
@@ -106,8 +112,7 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-async function measureFleets(bench: Bench, sdks: number): Promise<Figure[]> {
-  const all = await startInstances(bench, MAX_STALENESS_ENV);
+async function measureFleets(bench: Bench, all: Instance[], sdks: number): Promise<Figure[]> {
   const figures: Figure[] = [];
   for (const [name, { instances: size, subsetSize }] of Object.entries(FLEETS)) {
     bench.progress(name);
@@ -135,7 +140,6 @@ async function measureFleets(bench: Bench, sdks: number): Promise<Figure[]> {
     }
     await eventually(() => sum(connectionsOf(instances)) === 0, { intervalMs: 500 });
   }
-  await Promise.all(all.map(({ child }) => child.kill("SIGTERM")));
   const [meanOf3, , meanOf9, busiestOf9] = figures.slice(-4);
   assert(meanOf3 && meanOf9 && busiestOf9);
   return [
@@ -147,8 +151,7 @@ async function measureFleets(bench: Bench, sdks: number): Promise<Figure[]> {
   ];
 }
 
-async function measureFaults(bench: Bench): Promise<Figure[]> {
-  const instances = await startInstances(bench);
+async function measureFaults(bench: Bench, instances: Instance[]): Promise<Figure[]> {
   const figures: Figure[] = [];
   for (const [name, injectFault] of Object.entries(FAULTS)) {
     bench.progress(name);
