@@ -8,7 +8,7 @@ import { createTestClient } from "../../../test/kit/clients/sdk.js";
 import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.js";
 import type { TcpProxy } from "../../../test/kit/network/tcp-proxy.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { MAX_STALENESS_ENV, openSdk } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { runConcurrently } from "../../runner/concurrency.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { newSubjects, TENANT } from "../../runner/seed.js";
@@ -60,15 +60,13 @@ export const scenario: Scenario = {
       },
     },
   ],
+  parts: ["connections", "faults"],
   async run(bench) {
     const sdks = bench.quick ? 6 : 300;
-    let instances = await startInstances(bench, bench.quick ? {} : MAX_STALENESS_ENV);
-    const figures = await measureFleets(bench, instances, sdks);
-    if (!bench.quick) {
-      await Promise.all(instances.map(({ child }) => child.kill("SIGTERM")));
-      instances = await startInstances(bench);
-    }
-    figures.push(...(await measureFaults(bench, instances)));
+    const figures = [
+      ...(bench.parts.includes("connections") ? await measureFleets(bench, sdks) : []),
+      ...(bench.parts.includes("faults") ? await measureFaults(bench) : []),
+    ];
     return {
       figures,
       notes: [
@@ -79,28 +77,19 @@ export const scenario: Scenario = {
   },
 };
 
-async function startInstances(bench: Bench, env = {}): Promise<Instance[]> {
-  const redis = await startRedis(bench);
-  return await Promise.all(Array.from({ length: 9 }, () => startInstance(bench, redis, env)));
-}
-
-async function startInstance(
-  bench: Bench,
-  redis: BenchRedis,
-  env: Record<string, string>,
-): Promise<Instance> {
+async function startInstance(bench: Bench, redis: BenchRedis): Promise<Instance> {
   const toRedis = await deploymentOf(bench).startProxy(redis);
   const limits = { store_wait_max: undefined };
-  return { ...(await startAuthority(bench, { url: toRedis.redisUrl }, { env, limits })), toRedis };
+  return { ...(await startAuthority(bench, { url: toRedis.redisUrl }, { limits })), toRedis };
 }
 
 /** grpc-js shares connections between equal targets. It ignores the authority part of this one. */
-function targetOf(instances: readonly Instance[], client: number): string {
+function targetOf(instances: readonly AuthorityProcess[], client: number): string {
   return `ipv4://client-${client}/${instances.map(({ address }) => address).join()}`;
 }
 
 /** Returns the number of established connections that each instance has accepted. */
-function connectionsOf(instances: readonly Instance[]): number[] {
+function connectionsOf(instances: readonly AuthorityProcess[]): number[] {
   const sockets = readFileSync("/proc/net/tcp", "utf8").matchAll(/^ *\d+: \w+:(\w+) (\S+) 01 /gm);
   // The kernel can list a socket twice if the table changes during the read.
   const unique = new Map([...sockets].map(([, port = "", peer]) => [`${port} ${peer}`, port]));
@@ -112,7 +101,11 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-async function measureFleets(bench: Bench, all: Instance[], sdks: number): Promise<Figure[]> {
+async function measureFleets(bench: Bench, sdks: number): Promise<Figure[]> {
+  const redis = await startRedis(bench);
+  const all = await Promise.all(
+    Array.from({ length: 9 }, () => startAuthority(bench, redis, { env: MAX_STALENESS_ENV })),
+  );
   const figures: Figure[] = [];
   for (const [name, { instances: size, subsetSize }] of Object.entries(FLEETS)) {
     bench.progress(name);
@@ -120,7 +113,11 @@ async function measureFleets(bench: Bench, all: Instance[], sdks: number): Promi
     const clients: SessionClient[] = [];
     try {
       await runConcurrently({ count: sdks, width: 4 }, async (index) => {
-        clients.push(await openSdk(targetOf(instances, index), subsetSize ? { subsetSize } : {}));
+        const options = { tenantId: TENANT, ...(subsetSize !== undefined && { subsetSize }) };
+        const client = createTestClient(targetOf(instances, index), options);
+        clients.push(client);
+        await client.ready({ signal: AbortSignal.timeout(60_000) });
+        if ((index + 1) % 100 === 0) bench.progress(`${name}: ${index + 1} clients`);
       });
       const expected = sdks * CONNECTIONS_PER_ADDRESS * (subsetSize ?? size);
       const counts = await eventually(
@@ -140,6 +137,7 @@ async function measureFleets(bench: Bench, all: Instance[], sdks: number): Promi
     }
     await eventually(() => sum(connectionsOf(instances)) === 0, { intervalMs: 500 });
   }
+  await Promise.all(all.map(({ child }) => child.kill()));
   const [meanOf3, , meanOf9, busiestOf9] = figures.slice(-4);
   assert(meanOf3 && meanOf9 && busiestOf9);
   return [
@@ -151,7 +149,9 @@ async function measureFleets(bench: Bench, all: Instance[], sdks: number): Promi
   ];
 }
 
-async function measureFaults(bench: Bench, instances: Instance[]): Promise<Figure[]> {
+async function measureFaults(bench: Bench): Promise<Figure[]> {
+  const redis = await startRedis(bench);
+  const instances = await Promise.all(Array.from({ length: 9 }, () => startInstance(bench, redis)));
   const figures: Figure[] = [];
   for (const [name, injectFault] of Object.entries(FAULTS)) {
     bench.progress(name);

@@ -74,7 +74,10 @@ describe("a client with subsetSize", () => {
     async (row) => {
       const { proxies, target } = await startProxies(6);
       const { subsetSize } = row;
-      const service = open(target, { ...(subsetSize && { subsetSize }), tenantIds: ["acme", "b"] });
+      const service = open(target, {
+        ...(subsetSize !== undefined && { subsetSize }),
+        tenantIds: ["acme", "b"],
+      });
       async function useBothTenants(): Promise<true> {
         await service.ready();
         for (const tenant of ["acme", "b"]) await service.tenant(tenant).create({ subject: "ada" });
@@ -84,6 +87,8 @@ describe("a client with subsetSize", () => {
       await useBothTenants();
       await eventually(() => dialled(proxies).length >= row.used);
       await untilConnections(dialled(proxies), 3);
+      // These round trips let the handshakes finish. A reset during one would add a stand-in.
+      await useBothTenants();
       for (const proxy of proxies) proxy.resetAll();
       await eventually(useBothTenants);
       await untilConnections(dialled(proxies), 3);
