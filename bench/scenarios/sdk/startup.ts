@@ -1,0 +1,121 @@
+import assert from "node:assert/strict";
+
+import { startProcess } from "../../../test/kit/process/child.js";
+import { SETUP_NOTE, startSetup } from "../../load/setup.js";
+import { startBuilt } from "../../runner/builds.js";
+import { interleave } from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { cleanEnvironment } from "../../runner/servers.js";
+import { cost, ratio } from "../../runner/statistics.js";
+
+const RELEASE = "e436f6c3";
+const ROUNDS = 11;
+const COMMAND = "server/src/cli/coatcheck.ts";
+const USER_AGENT = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0";
+
+const LABELS = {
+  help: "`coatcheck --help`",
+  list: "`coatcheck sessions list`",
+  sdk: "Importing the SDK and validating once",
+};
+
+interface Program {
+  readonly entry: string;
+  readonly args?: readonly string[];
+  readonly env?: Readonly<Record<string, string | undefined>>;
+}
+
+interface Case extends Program {
+  /** A part of the correct output. */
+  readonly expected: string;
+  readonly atMost: number;
+}
+
+export const scenario: Scenario = {
+  title: "Start-up time",
+  question: "How long does a short command take, or a process that validates one token?",
+  parts: Object.keys(LABELS),
+  tables: [
+    {
+      heading: "Process",
+      rows: { ...LABELS, node: "Node with an empty program" },
+      columns: { Time: "*: current", [`Release ${RELEASE}`]: `*: ${RELEASE}` },
+    },
+  ],
+  async run(bench) {
+    const { caller } = await startSetup(bench);
+    const created = await runProgram(bench, {
+      entry: COMMAND,
+      args: ["sessions", "create", "acme", "alice", "--user-agent", USER_AGENT, "--json"],
+      env: caller("login"),
+    });
+    const { token } = JSON.parse(created) as { token: string };
+    const cases: Record<keyof typeof LABELS, Case> = {
+      help: { entry: COMMAND, args: ["--help"], expected: "Exit codes: 0 success", atMost: 0.3 },
+      list: {
+        entry: COMMAND,
+        args: ["sessions", "list", "acme", "alice"],
+        env: caller("operator"),
+        expected: "Firefox 140 on Linux",
+        atMost: 0.5,
+      },
+      sdk: {
+        entry: "bench/load/processes/validate-once.ts",
+        env: { ...caller("orders"), TOKEN: token },
+        expected: "alice",
+        atMost: 0.8,
+      },
+    };
+    const figures: Figure[] = [];
+    for (const part of bench.parts as (keyof typeof LABELS)[]) {
+      figures.push(...(await compare(bench, part, cases[part])));
+    }
+    const { empty } = await interleave(bench, ROUNDS, {
+      empty: () => timeMs(() => startProcess(process.execPath, ["--eval", ""]).exited),
+    });
+    return {
+      figures: [...figures, cost("node: current", "ms", empty)],
+      notes: [
+        "Each time is that of a whole process, from its start to its exit, with the files in the page cache and without a compile cache. Every process printed the right result. Both versions call the same authority instance.",
+        SETUP_NOTE,
+      ],
+    };
+  },
+};
+
+async function compare(bench: Bench, part: keyof typeof LABELS, test: Case): Promise<Figure[]> {
+  async function run(build: "current" | typeof RELEASE): Promise<void> {
+    const output = await runProgram(bench, test, build);
+    assert(output.includes(test.expected), output);
+  }
+  // The first start of a build compiles it, and a quick run has no warm-up.
+  if (bench.quick) await run(RELEASE);
+  const rounds = await interleave(bench, ROUNDS, {
+    current: () => timeMs(() => run("current")),
+    release: () => timeMs(() => run(RELEASE)),
+  });
+  const times = [
+    cost(`${part}: current`, "ms", rounds.current),
+    cost(`${part}: ${RELEASE}`, "ms", rounds.release),
+  ] as const;
+  const name = `${LABELS[part]}: time relative to release ${RELEASE}`;
+  return [...times, ratio(name, times, { atMost: test.atMost })];
+}
+
+/** Runs a program to its end, and returns its output. */
+async function runProgram(
+  bench: Bench,
+  { entry, args = [], env }: Program,
+  build?: "current" | typeof RELEASE,
+): Promise<string> {
+  const variables = { ...cleanEnvironment(), NODE_COMPILE_CACHE: undefined, ...env };
+  const child = startBuilt(bench, entry, { args, build, env: variables });
+  assert.equal((await child.exited).code, 0, child.stderr);
+  return child.stdout;
+}
+
+async function timeMs(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  await work();
+  return performance.now() - startMs;
+}
