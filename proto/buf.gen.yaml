@@ -1,5 +1,6 @@
 version: v2
-# Empties src/gen first, so nothing hand-written may live there.
+# Empties src/gen first, so nothing hand-written may live there. scripts/contract.ts then joins the
+# files into one module.
 clean: true
 inputs:
   - directory: proto

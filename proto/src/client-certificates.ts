@@ -1,5 +1,3 @@
-import { X509Certificate } from "node:crypto";
-
 import {
   type ChannelCredentials,
   InterceptingCall,
@@ -14,6 +12,8 @@ import {
   connectionFailureOf,
 } from "./connection-failure.js";
 import { checkGrpcInternals } from "./grpc-internals.js";
+
+const { X509Certificate } = process.getBuiltinModule("node:crypto");
 
 /**
  * Returns TLS credentials that call `current` for every new connection. Open connections and their

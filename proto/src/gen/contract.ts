@@ -3,17 +3,17 @@
 import type * as grpc from "@grpc/grpc-js";
 
 import type { Added, ClientClass, MessageFns, ServiceMethod } from "../contract-support.js";
-import * as coatcheck_v1_revision from "./coatcheck/v1/revision.js";
-import * as google_protobuf_duration from "./google/protobuf/duration.js";
-import * as google_protobuf_timestamp from "./google/protobuf/timestamp.js";
-import * as coatcheck_v1_session from "./coatcheck/v1/session.js";
-import * as google_protobuf_any from "./google/protobuf/any.js";
-import * as google_rpc_status from "./google/rpc/status.js";
-import * as coatcheck_v1_session_service from "./coatcheck/v1/session_service.js";
-import * as coatcheck_v1_admin_service from "./coatcheck/v1/admin_service.js";
-import * as coatcheck_v1_error_reason from "./coatcheck/v1/error_reason.js";
-import * as coatcheck_v1_revocation_service from "./coatcheck/v1/revocation_service.js";
-import * as google_rpc_error_details from "./google/rpc/error_details.js";
+import * as coatcheck_v1_revision from "./messages.js";
+import * as google_protobuf_duration from "./messages.js";
+import * as google_protobuf_timestamp from "./messages.js";
+import * as coatcheck_v1_session from "./messages.js";
+import * as google_protobuf_any from "./messages.js";
+import * as google_rpc_status from "./messages.js";
+import * as coatcheck_v1_session_service from "./messages.js";
+import * as coatcheck_v1_admin_service from "./messages.js";
+import * as coatcheck_v1_error_reason from "./messages.js";
+import * as coatcheck_v1_revocation_service from "./messages.js";
+import * as google_rpc_error_details from "./messages.js";
 
 /**
  * A position in one partition's revocation log.
@@ -301,7 +301,7 @@ export interface Session {
 }
 export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
 
-export { Session_AttributesEntry } from "./coatcheck/v1/session.js";
+export { Session_AttributesEntry } from "./messages.js";
 
 /**
  * The claims of an OpenID Connect ID token or logout token that identify a login at the provider.
@@ -370,17 +370,17 @@ export interface SessionEnd {
 }
 export const SessionEnd = coatcheck_v1_session.SessionEnd as MessageFns<SessionEnd>;
 
-export { SessionState } from "./coatcheck/v1/session.js";
+export { SessionState } from "./messages.js";
 
-export { BindingMode } from "./coatcheck/v1/session.js";
+export { BindingMode } from "./messages.js";
 
-export { ValidationOutcome } from "./coatcheck/v1/session.js";
+export { ValidationOutcome } from "./messages.js";
 
-export { RevocationReason } from "./coatcheck/v1/session.js";
+export { RevocationReason } from "./messages.js";
 
-export { InitiatingEntity } from "./coatcheck/v1/session.js";
+export { InitiatingEntity } from "./messages.js";
 
-export { RotationTrigger } from "./coatcheck/v1/session.js";
+export { RotationTrigger } from "./messages.js";
 
 /**
  * `Any` contains an arbitrary serialized protocol buffer message along with a
@@ -564,9 +564,9 @@ export interface CreateSessionRequest extends Added<{
 }
 export const CreateSessionRequest = coatcheck_v1_session_service.CreateSessionRequest as MessageFns<CreateSessionRequest>;
 
-export { CreateSessionRequest_AttributesEntry } from "./coatcheck/v1/session_service.js";
+export { CreateSessionRequest_AttributesEntry } from "./messages.js";
 
-export { CreateSessionRequest_PrivateAttributesEntry } from "./coatcheck/v1/session_service.js";
+export { CreateSessionRequest_PrivateAttributesEntry } from "./messages.js";
 
 /**
  * A session of the same tenant and subject that was just revoked with the reason REPLACED and the
@@ -1160,7 +1160,7 @@ export interface PrivateAttributes {
 }
 export const PrivateAttributes = coatcheck_v1_session_service.PrivateAttributes as MessageFns<PrivateAttributes>;
 
-export { PrivateAttributes_EntriesEntry } from "./coatcheck/v1/session_service.js";
+export { PrivateAttributes_EntriesEntry } from "./messages.js";
 
 /** How long and how often a session was used. */
 export interface SessionUsage {
@@ -1192,7 +1192,7 @@ export interface AttributeHistory_Entry {
 }
 export const AttributeHistory_Entry = coatcheck_v1_session_service.AttributeHistory_Entry as MessageFns<AttributeHistory_Entry>;
 
-export { AttributeHistory_Entry_AttributesEntry } from "./coatcheck/v1/session_service.js";
+export { AttributeHistory_Entry_AttributesEntry } from "./messages.js";
 
 /** The subject whose sessions to list. */
 export interface ListSessionsRequest extends Added<{
@@ -1302,9 +1302,9 @@ export interface UpdateSessionRequest extends Added<{
 }
 export const UpdateSessionRequest = coatcheck_v1_session_service.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 
-export { UpdateSessionRequest_SetEntry } from "./coatcheck/v1/session_service.js";
+export { UpdateSessionRequest_SetEntry } from "./messages.js";
 
-export { UpdateSessionRequest_SetPrivateEntry } from "./coatcheck/v1/session_service.js";
+export { UpdateSessionRequest_SetPrivateEntry } from "./messages.js";
 
 /** The updated session. */
 export interface UpdateSessionResponse extends Added<{
@@ -1355,7 +1355,7 @@ export interface UpdateSubjectSessionsRequest {
 }
 export const UpdateSubjectSessionsRequest = coatcheck_v1_session_service.UpdateSubjectSessionsRequest as MessageFns<UpdateSubjectSessionsRequest>;
 
-export { UpdateSubjectSessionsRequest_SetEntry } from "./coatcheck/v1/session_service.js";
+export { UpdateSubjectSessionsRequest_SetEntry } from "./messages.js";
 
 /** The result of changing a subject's sessions. */
 export interface UpdateSubjectSessionsResponse {
@@ -1429,9 +1429,9 @@ export interface RotateSessionRequest extends Added<{
 }
 export const RotateSessionRequest = coatcheck_v1_session_service.RotateSessionRequest as MessageFns<RotateSessionRequest>;
 
-export { RotateSessionRequest_AttributesEntry } from "./coatcheck/v1/session_service.js";
+export { RotateSessionRequest_AttributesEntry } from "./messages.js";
 
-export { RotateSessionRequest_PrivateAttributesEntry } from "./coatcheck/v1/session_service.js";
+export { RotateSessionRequest_PrivateAttributesEntry } from "./messages.js";
 
 /** The result of a token rotation. */
 export interface RotateSessionResponse extends Added<{
@@ -1816,11 +1816,11 @@ export interface RevokeImportedSessionResponse {
 }
 export const RevokeImportedSessionResponse = coatcheck_v1_session_service.RevokeImportedSessionResponse as MessageFns<RevokeImportedSessionResponse>;
 
-export { Propagation } from "./coatcheck/v1/session_service.js";
+export { Propagation } from "./messages.js";
 
-export { TouchMode } from "./coatcheck/v1/session_service.js";
+export { TouchMode } from "./messages.js";
 
-export { ImportOutcome } from "./coatcheck/v1/session_service.js";
+export { ImportOutcome } from "./messages.js";
 
 export type SessionServiceService = {
   readonly beginLogin: ServiceMethod<"/coatcheck.v1.SessionService/BeginLogin", BeginLoginRequest, BeginLoginResponse, false>;
@@ -2723,7 +2723,7 @@ export interface AdminServiceClient extends grpc.Client {
 }
 export const AdminServiceClient = coatcheck_v1_admin_service.AdminServiceClient as ClientClass<AdminServiceClient, AdminServiceService>;
 
-export { ErrorReason } from "./coatcheck/v1/error_reason.js";
+export { ErrorReason } from "./messages.js";
 
 /** Selects the stream's starting position and tenants. */
 export interface WatchRevocationsRequest extends Added<{
@@ -3109,11 +3109,11 @@ export interface Expiry {
 }
 export const Expiry = coatcheck_v1_revocation_service.Expiry as MessageFns<Expiry>;
 
-export { ResetReason } from "./coatcheck/v1/revocation_service.js";
+export { ResetReason } from "./messages.js";
 
-export { RevocationEventKind } from "./coatcheck/v1/revocation_service.js";
+export { RevocationEventKind } from "./messages.js";
 
-export { ExpiryGap } from "./coatcheck/v1/revocation_service.js";
+export { ExpiryGap } from "./messages.js";
 
 export type RevocationServiceService = {
   readonly watchRevocations: ServiceMethod<"/coatcheck.v1.RevocationService/WatchRevocations", WatchRevocationsRequest, WatchRevocationsResponse, true>;
@@ -3231,7 +3231,7 @@ export interface ErrorInfo {
 }
 export const ErrorInfo = google_rpc_error_details.ErrorInfo as MessageFns<ErrorInfo>;
 
-export { ErrorInfo_MetadataEntry } from "./google/rpc/error_details.js";
+export { ErrorInfo_MetadataEntry } from "./messages.js";
 
 /**
  * Describes when the clients can retry a failed request. Clients could ignore
