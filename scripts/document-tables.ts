@@ -37,7 +37,9 @@ const WEIGHED: Readonly<Record<string, string>> = {
   days: "day",
 };
 
-type Command = ReturnType<typeof createProgram>;
+type Command = typeof PROGRAM;
+
+const PROGRAM = await createProgram();
 
 /** The generated tables of the docs, by the name in their `<!-- generated: name -->` marker. */
 export const TABLES: ReadonlyMap<string, () => string> = new Map([
@@ -261,7 +263,7 @@ function metricsTable(
 }
 
 function commandSections(): string {
-  return commandsUnder(createProgram(), "")
+  return commandsUnder(PROGRAM, "")
     .flatMap(([line, command]) => [
       `### ${code(line)}`,
       prose(command.description()).replace(/^./, (first) => first.toUpperCase()) + ".",
@@ -293,7 +295,7 @@ function commandsUnder(parent: Command, prefix: string): [string, Command][] {
 function optionsTable(): string {
   return table(
     ["Option", "Variable", "Default", "Meaning"],
-    createProgram().options.map((option) => [
+    PROGRAM.options.map((option) => [
       code(option.flags),
       option.envVar === undefined ? "" : code(option.envVar),
       option.defaultValueDescription === undefined ? "" : code(option.defaultValueDescription),

@@ -87,9 +87,10 @@ const TABLE = {
     "console/page": "",
     console: "base session/codec transport authority console/page",
     edge: "base transport telemetry configuration",
-    "cli/commands": `base session store session/codec store/redis/connection store/redis/doctor
-      store/redis transport telemetry configuration configuration/environment audit . cli/common
-      cli/import cli/init cli/load cli/probe cli/watch console edge`,
+    "cli/actions": `base session store store/redis/connection store/redis/doctor store/redis
+      configuration configuration/environment audit cli/common cli/import cli/init`,
+    "cli/commands": `base session/codec transport telemetry configuration configuration/environment
+      . cli/common cli/import cli/init cli/load cli/probe cli/watch console edge cli/actions`,
     cli: "base transport telemetry configuration/environment cli/common cli/commands",
   },
   client: {

@@ -38,9 +38,14 @@ export const scenario: Scenario = {
   tables: [
     {
       heading: "Process",
-      rows: { ...LABELS, node: "Node with an empty program" },
-      columns: { Time: "*: current", [`Release ${RELEASE}`]: `*: ${RELEASE}` },
+      rows: LABELS,
+      columns: {
+        Time: "*: current",
+        "Without the compile cache": "*: uncached",
+        [`Release ${RELEASE}`]: `*: ${RELEASE}`,
+      },
     },
+    { heading: "Baseline", rows: { node: "Node with an empty program" }, columns: { Time: "*" } },
   ],
   async run(bench) {
     const { caller } = await startSetup(bench);
@@ -74,9 +79,9 @@ export const scenario: Scenario = {
       empty: () => timeMs(() => startProcess(process.execPath, ["--eval", ""]).exited),
     });
     return {
-      figures: [...figures, cost("node: current", "ms", empty)],
+      figures: [...figures, cost("node", "ms", empty)],
       notes: [
-        "Each time is that of a whole process, from its start to its exit, with the files in the page cache and without a compile cache. Every process printed the right result. Both versions call the same authority instance.",
+        "Each time is that of a whole process, from its start to its exit, with the files in the page cache. Only the current command line uses Node's compile cache, and only from Node 22. Every process printed the right result. Both versions call the same authority instance.",
         SETUP_NOTE,
       ],
     };
@@ -84,14 +89,15 @@ export const scenario: Scenario = {
 };
 
 async function compare(bench: Bench, part: keyof typeof LABELS, test: Case): Promise<Figure[]> {
-  async function run(build: "current" | typeof RELEASE): Promise<void> {
-    const output = await runProgram(bench, test, build);
+  async function run(build: "current" | typeof RELEASE, env = {}): Promise<void> {
+    const output = await runProgram(bench, { ...test, env: { ...test.env, ...env } }, build);
     assert(output.includes(test.expected), output);
   }
   // The first start of a build compiles it, and a quick run has no warm-up.
   if (bench.quick) await run(RELEASE);
   const rounds = await interleave(bench, ROUNDS, {
     current: () => timeMs(() => run("current")),
+    uncached: () => timeMs(() => run("current", { NODE_DISABLE_COMPILE_CACHE: "1" })),
     release: () => timeMs(() => run(RELEASE)),
   });
   const times = [
@@ -99,7 +105,8 @@ async function compare(bench: Bench, part: keyof typeof LABELS, test: Case): Pro
     cost(`${part}: ${RELEASE}`, "ms", rounds.release),
   ] as const;
   const name = `${LABELS[part]}: time relative to release ${RELEASE}`;
-  return [...times, ratio(name, times, { atMost: test.atMost })];
+  const uncached = cost(`${part}: uncached`, "ms", rounds.uncached);
+  return [...times, uncached, ratio(name, times, { atMost: test.atMost })];
 }
 
 /** Runs a program to its end, and returns its output. */
@@ -108,7 +115,13 @@ async function runProgram(
   { entry, args = [], env }: Program,
   build?: "current" | typeof RELEASE,
 ): Promise<string> {
-  const variables = { ...cleanEnvironment(), NODE_COMPILE_CACHE: undefined, ...env };
+  const variables = {
+    ...cleanEnvironment(),
+    NODE_COMPILE_CACHE: undefined,
+    NODE_DISABLE_COMPILE_CACHE: undefined,
+    XDG_CACHE_HOME: bench.folder,
+    ...env,
+  };
   const child = startBuilt(bench, entry, { args, build, env: variables });
   assert.equal((await child.exited).code, 0, child.stderr);
   return child.stdout;

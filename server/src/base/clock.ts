@@ -1,4 +1,4 @@
-import { performance as realPerformance } from "node:perf_hooks";
+const { performance: realPerformance } = process.getBuiltinModule("node:perf_hooks");
 
 /** A pending timer. Cancelling it twice, or after it has fired, has no effect. */
 export interface Timer {

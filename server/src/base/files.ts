@@ -1,7 +1,7 @@
-import { existsSync, readFileSync, statSync } from "node:fs";
-import { open } from "node:fs/promises";
 import { dirname } from "node:path";
-import { getSystemErrorMap } from "node:util";
+
+const { existsSync, readFileSync, statSync } = process.getBuiltinModule("node:fs");
+const { getSystemErrorMap } = process.getBuiltinModule("node:util");
 
 /** The errors of a platform, file system or permission that does not allow the flush. */
 const UNSUPPORTED = ["EACCES", "EPERM", "EISDIR", "EINVAL", "ENOTSUP"];
@@ -9,7 +9,7 @@ const UNSUPPORTED = ["EACCES", "EPERM", "EISDIR", "EINVAL", "ENOTSUP"];
 /** Flushes a directory. A new or renamed file survives a power failure only after that. */
 export async function syncDirectory(path: string): Promise<void> {
   try {
-    const directory = await open(path);
+    const directory = await process.getBuiltinModule("node:fs").promises.open(path);
     await directory.sync().finally(() => directory.close());
   } catch (error) {
     if (!UNSUPPORTED.includes((error as NodeJS.ErrnoException).code ?? "")) throw error;

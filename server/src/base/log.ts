@@ -12,6 +12,11 @@ export interface Log {
   error(fields: LogFields, message: string): void;
 }
 
+/** The levels of the log, from everything to nothing. */
+export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
+
+export type LogLevel = (typeof LOG_LEVELS)[number];
+
 /** The structured fields of a log entry. */
 type LogFields = Readonly<Record<string, string | number | boolean | undefined>>;
 

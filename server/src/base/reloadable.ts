@@ -1,6 +1,6 @@
-import { statSync } from "node:fs";
-
 import { systemClock, type Timer } from "./clock.js";
+
+const { statSync } = process.getBuiltinModule("node:fs");
 
 const POLL_MS = 1000;
 

@@ -1,6 +1,6 @@
-import { TextDecoder } from "node:util";
-
 import { readSmallFile } from "./files.js";
+
+const { TextDecoder } = process.getBuiltinModule("node:util");
 
 /**
  * Decodes text as an editor or a shell saved it: UTF-8 or UTF-16, with or without a byte-order
@@ -24,7 +24,7 @@ export function readSecretFile(path: string, bytesMax: number): string {
 }
 
 /** Creates a text decoder for the encoding detected from a stream's first bytes. */
-export function decoderFor(start: Buffer): TextDecoder {
+export function decoderFor(start: Buffer): InstanceType<typeof TextDecoder> {
   return new TextDecoder(encodingOf(start));
 }
 

@@ -1,4 +1,6 @@
-import Bowser from "bowser";
+import type Bowser from "bowser";
+
+import { require } from "./require.js";
 
 /**
  * Summarizes a user agent, as in "Safari 17 on iOS (mobile)". An unrecognised one is returned
@@ -6,7 +8,7 @@ import Bowser from "bowser";
  */
 export function describeUserAgent(userAgent: string): string {
   if (userAgent === "") return "";
-  const { browser, os, platform } = Bowser.parse(userAgent);
+  const { browser, os, platform } = (require("bowser") as typeof Bowser).parse(userAgent);
   const { name = "", version = "" } = browser;
   const [system, kind] = [os.name ?? "", platform.type ?? ""];
   if (name === "" || system === "") return userAgent;

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
-import { runCommandLine } from "./program.js";
+import { enableCompileCache } from "./compile-cache.js";
 
 // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
 // and an operator cannot fix.
@@ -12,4 +12,8 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit(0);
 });
 
-process.exitCode = await runCommandLine(process.argv.slice(2));
+const args = process.argv.slice(2);
+// A server starts rarely, and writes only the files that its configuration names.
+if (!args.includes("serve") && !args.includes("edge")) enableCompileCache();
+const { runCommandLine } = await import("./program.js");
+process.exitCode = await runCommandLine(args);

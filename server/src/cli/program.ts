@@ -1,39 +1,24 @@
-import { Command, CommanderError, Option } from "commander";
+import { Command, CommanderError, Help, Option } from "commander";
 
 import { printable, redact } from "../base/sanitize.js";
 import { SERVER_VERSION } from "../base/version.js";
-import { DEFAULT_ADDRESS } from "../configuration/environment/variables.js";
+import { DEFAULT_ADDRESS } from "../configuration/environment/health-variables.js";
 import { writeFatal } from "../telemetry/output.js";
-import { addAdminCommands } from "./commands/admin.js";
-import { addArchiveCommands } from "./commands/archive.js";
-import { addAuditCommand } from "./commands/audit.js";
-import { addConfigurationCommands } from "./commands/config.js";
-import { addConsoleCommand } from "./commands/console.js";
-import { addDoctorCommand } from "./commands/doctor.js";
-import { addEdgeCommand } from "./commands/edge.js";
-import { addImportCommand } from "./commands/import.js";
-import { addIncidentCommands } from "./commands/incident.js";
-import { addInitCommand } from "./commands/init.js";
-import { addLoadTestCommand } from "./commands/load-test.js";
-import { addProbeCommand } from "./commands/probe.js";
-import { addRestoreCommand } from "./commands/restore.js";
-import { addServeCommand } from "./commands/serve.js";
-import { addBulkSessionCommands } from "./commands/sessions-bulk.js";
-import { addCreateSessionCommand } from "./commands/sessions-create.js";
-import { addSessionCommands } from "./commands/sessions.js";
-import { addSubjectCommands } from "./commands/subjects.js";
-import { addWatchCommand } from "./commands/watch.js";
-import { connect, type Runner } from "./common/connection.js";
+import type { Runner } from "./common/connection.js";
 import type { ConnectionOptions } from "./common/credentials.js";
 import { environmentFileOption } from "./common/environment-file.js";
 import { CommandError, EXIT, type ExitCode } from "./common/exit.js";
 import { HELP_FORMAT, paragraphs } from "./common/help.js";
 import { createPrinter, nonBlockingPrinter, type Printer } from "./common/print.js";
+import { SUMMARIES } from "./summaries.js";
 
 /*
  * The `coatcheck` command line. Most commands call the authority's gRPC API and print the result as
  * a table, or as JSON with --json. A secret is never an argument, because other users of the
  * machine can read a command's arguments.
+ *
+ * A run loads only the command that it names, and that module loads no library but Commander until
+ * its action runs. test/api/cli/loaded-modules.test.ts checks this.
  */
 
 interface GlobalOptions extends Omit<ConnectionOptions, "target"> {
@@ -61,7 +46,7 @@ const LOCAL_COMMANDS = new Set(["init", "serve", "doctor", "restore", "config", 
 /** Runs one command line and returns its exit code. Expected errors are printed on stderr. */
 export async function runCommandLine(args: readonly string[]): Promise<ExitCode> {
   try {
-    await createProgram().parseAsync(args, { from: "user" });
+    await (await createProgram(args)).parseAsync(args, { from: "user" });
     return EXIT.ok;
   } catch (error) {
     if (error instanceof CommanderError) {
@@ -127,37 +112,45 @@ function createRoot(): Command {
     .showHelpAfterError("(add --help for usage)");
 }
 
-export function createProgram(): Command {
+/** Creates the command line. Given `args`, a command that they do not name is only a placeholder. */
+export async function createProgram(args?: readonly string[]): Promise<Command> {
   const program = createRoot();
+  await addCommands(program, args);
+  for (const command of program.commands) {
+    command.description(SUMMARIES[usageOf(command)] ?? "");
+    if (LOCAL_COMMANDS.has(command.name())) continue;
+    command.addHelpText("afterAll", paragraphs(`${CONNECTION_HELP} ${SERVICE_KEY_HELP}`));
+  }
+  return program.configureHelp({ ...HELP_FORMAT, subcommandTerm: usageOf });
+}
+
+function usageOf(command: Command): string {
+  const usage = Object.keys(SUMMARIES).find((each) => each.split(" ")[0] === command.name());
+  return usage ?? new Help().subcommandTerm(command);
+}
+
+async function addCommands(program: Command, args?: readonly string[]): Promise<void> {
+  function wants(...names: string[]): boolean {
+    if (args === undefined || names.some((name) => args.includes(name))) return true;
+    for (const name of names) program.command(name);
+    return false;
+  }
   function authority(): ConnectionOptions {
     const { target: targets, ...options } = program.opts<GlobalOptions>();
     return { ...options, target: targets.at(-1) ?? DEFAULT_ADDRESS };
   }
+  function printer(): Printer {
+    return createPrinter(program.opts<GlobalOptions>().json === true);
+  }
   const run: Runner = async (work) => {
+    const { call, connect } = await import("./common/connection.js");
     const connection = connect(authority());
     try {
-      await work({ connection, print: printer() });
+      await work({ call: (name, request) => call(connection, name, request), print: printer() });
     } finally {
       connection.close();
     }
   };
-  addInitCommand(program, printer);
-  addServeCommand(program);
-  addEdgeCommand(program, authority);
-  const sessions = addSessionCommands(program, run);
-  addCreateSessionCommand(sessions, run);
-  addBulkSessionCommands(sessions, run);
-  addSubjectCommands(program, run);
-  addImportCommand(program, run);
-  addWatchCommand(program, authority, printer);
-  addAdminCommands(program, run);
-  addIncidentCommands(program, run);
-  addAuditCommand(program, run);
-  function printer(): Printer {
-    return createPrinter(program.opts<GlobalOptions>().json === true);
-  }
-  addDoctorCommand(program, printer);
-  addRestoreCommand(program, printer);
   function allAuthorities(): { authorities: ConnectionOptions[]; print: Printer } {
     const { target: targets, ...options } = program.opts<GlobalOptions>();
     return {
@@ -165,14 +158,35 @@ export function createProgram(): Command {
       print: nonBlockingPrinter(printer()),
     };
   }
-  addProbeCommand(program, allAuthorities);
-  addConsoleCommand(program, allAuthorities);
-  addLoadTestCommand(program, authority, printer);
-  addConfigurationCommands(program, printer);
-  addArchiveCommands(program);
-  for (const command of program.commands) {
-    if (LOCAL_COMMANDS.has(command.name())) continue;
-    command.addHelpText("afterAll", paragraphs(`${CONNECTION_HELP} ${SERVICE_KEY_HELP}`));
+  if (wants("init")) (await import("./commands/init.js")).addInitCommand(program, printer);
+  if (wants("serve")) (await import("./commands/serve.js")).addServeCommand(program);
+  if (wants("edge")) (await import("./commands/edge.js")).addEdgeCommand(program, authority);
+  if (wants("sessions")) {
+    const sessions = (await import("./commands/sessions.js")).addSessionCommands(program, run);
+    // The subcommands that are defined so far need none of their siblings.
+    const next = args?.includes("help") === false ? args[args.indexOf("sessions") + 1] : "";
+    if (!sessions.commands.some((command) => command.name() === next)) {
+      (await import("./commands/sessions-create.js")).addCreateSessionCommand(sessions, run);
+      (await import("./commands/sessions-bulk.js")).addBulkSessionCommands(sessions, run);
+    }
   }
-  return program;
+  if (wants("subjects")) (await import("./commands/subjects.js")).addSubjectCommands(program, run);
+  if (wants("import")) (await import("./commands/import.js")).addImportCommand(program, run);
+  if (wants("watch"))
+    (await import("./commands/watch.js")).addWatchCommand(program, authority, printer);
+  if (wants("stats", "reap", "watchers"))
+    (await import("./commands/admin.js")).addAdminCommands(program, run);
+  if (wants("incident")) (await import("./commands/incident.js")).addIncidentCommands(program, run);
+  if (wants("audit")) (await import("./commands/audit.js")).addAuditCommand(program, run);
+  if (wants("doctor")) (await import("./commands/doctor.js")).addDoctorCommand(program, printer);
+  if (wants("restore")) (await import("./commands/restore.js")).addRestoreCommand(program, printer);
+  if (wants("probe"))
+    (await import("./commands/probe.js")).addProbeCommand(program, allAuthorities);
+  if (wants("console"))
+    (await import("./commands/console.js")).addConsoleCommand(program, allAuthorities);
+  if (wants("load-test"))
+    (await import("./commands/load-test.js")).addLoadTestCommand(program, authority, printer);
+  if (wants("config"))
+    (await import("./commands/config.js")).addConfigurationCommands(program, printer);
+  if (wants("archive")) (await import("./commands/archive.js")).addArchiveCommands(program);
 }

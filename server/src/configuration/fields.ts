@@ -1,15 +1,12 @@
 import { z } from "zod";
 
 import { formatDuration, parseDuration } from "../base/duration.js";
+import { isTenantId, TENANT_ID_BOUND } from "./values.js";
 
 /*
  * The value types of the configuration file. Each describes its allowed values in a phrase that
  * completes "it must be …" in an error. The reference tables read that phrase from its metadata.
  */
-
-// The characters that rpc/validation/field-rules.ts rejects, plus lone surrogates, which cannot occur in
-// a request.
-const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\ufffd\p{Cs}]/u;
 
 /** An inclusive range of allowed values. */
 export interface Bounds {
@@ -49,11 +46,7 @@ export function name(): z.ZodType<string> {
     .meta({ bound: error });
 }
 
-/** A tenant id, with the same rules as in a request. */
 export function tenantId(): z.ZodType<string> {
-  const error = "1 to 128 bytes of UTF-8 without control characters";
-  return z
-    .string({ error })
-    .refine((id) => id !== "" && Buffer.byteLength(id) <= 128 && !UNPRINTABLE.test(id), { error })
-    .meta({ bound: error });
+  const error = TENANT_ID_BOUND;
+  return z.string({ error }).refine(isTenantId, { error }).meta({ bound: error });
 }

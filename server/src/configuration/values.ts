@@ -26,3 +26,14 @@ export function quoteValue(value: string): string {
   const shown = login < 0 ? value : `[redacted]${value.slice(login)}`;
   return JSON.stringify(redact(shown)).slice(0, SHOWN_CHARS_MAX);
 }
+
+// The characters that rpc/validation/field-rules.ts rejects, plus lone surrogates, which cannot occur in
+// a request.
+const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\ufffd\p{Cs}]/u;
+
+export const TENANT_ID_BOUND = "1 to 128 bytes of UTF-8 without control characters";
+
+/** Applies the same rules as to a tenant id in a request. */
+export function isTenantId(id: string): boolean {
+  return id !== "" && Buffer.byteLength(id) <= 128 && !UNPRINTABLE.test(id);
+}

@@ -1,15 +1,10 @@
 import { type DestinationStream, pino } from "pino";
 
 import { safeStackTrace } from "../base/error-trace.js";
-import type { Log } from "../base/log.js";
+import type { Log, LogLevel } from "../base/log.js";
 import { printableJson, redact } from "../base/sanitize.js";
 import { captureConsole } from "./library-console.js";
 import { prepareFatalOutput, stderr } from "./output.js";
-
-/** The levels of the log, from everything to nothing. */
-export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
-
-export type LogLevel = (typeof LOG_LEVELS)[number];
 
 /**
  * Creates the log of a process, on stderr, and sends the console output of libraries there too.

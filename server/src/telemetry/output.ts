@@ -1,8 +1,9 @@
-import { writeSync } from "node:fs";
 import { Writable } from "node:stream";
 
 import { systemClock } from "../base/clock.js";
 import { nativeHandleOf, redirectConsole } from "../transport/internals/node-streams.js";
+
+const { writeSync } = process.getBuiltinModule("node:fs");
 
 /*
  * Standard output and standard error for processes that must keep serving when nothing reads them.

@@ -17,7 +17,7 @@ const folder = suite.folder();
 
 /** Runs a command in this process, and returns the message of its error. */
 async function errorOf(...args: string[]): Promise<string> {
-  const program = createProgram();
+  const program = await createProgram();
   for (const command of program.commands)
     command.configureOutput({ writeErr: () => undefined, outputError: () => undefined });
   return await program.parseAsync(args, { from: "user" }).then(() => "accepted", String);

@@ -1,17 +1,12 @@
-import {
-  type GetStatsRequest,
-  type PeriodStats,
-  RevocationReason,
-  ValidationOutcome,
-  type Watcher,
-} from "@coatcheck/proto";
+import type { GetStatsRequest, PeriodStats, Watcher } from "@coatcheck/proto";
+import { RevocationReason, ValidationOutcome } from "@coatcheck/proto/internal/enums";
 import type { Command } from "commander";
 
+import { parseCount } from "../common/arguments.js";
 import { runBulk } from "../common/bulk.js";
-import { call, type CommandContext, type Runner } from "../common/connection.js";
+import type { CommandContext, Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { durationMs, enumName, instantText, revisionText, type Row } from "../common/print.js";
-import { parseCount } from "./audit.js";
 
 const WATCHER_COLUMNS = [
   "client",
@@ -39,9 +34,6 @@ const PERIOD_COLUMNS = [
 export function addAdminCommands(program: Command, run: Runner): void {
   program
     .command("stats")
-    .description(
-      "show the counters of one authority instance, or daily session statistics with --days or --tenant",
-    )
     .option(
       "--days <count>",
       "show statistics for this many days (UTC), including today; at most 31",
@@ -59,25 +51,17 @@ export function addAdminCommands(program: Command, run: Runner): void {
     });
   program
     .command("reap")
-    .description(
-      "record expiries and delete old session records now; authority instances also do this automatically",
-    )
     .option("--once", "run only one cleanup round, even if more work remains")
     .action(async ({ once = false }: { readonly once?: boolean }) => {
       await run((context) => reap(context, once));
     });
-  program
-    .command("watchers")
-    .description(
-      "list the clients that read the revocation log from one authority instance, and their lag",
-    )
-    .action(async () => {
-      await run(printWatchers);
-    });
+  program.command("watchers").action(async () => {
+    await run(printWatchers);
+  });
 }
 
-async function printStats({ connection, print }: CommandContext): Promise<void> {
-  const stats = await call(connection, "getStats", {});
+async function printStats({ call, print }: CommandContext): Promise<void> {
+  const stats = await call("getStats", {});
   const outcomes: Record<string, number> = {};
   for (const { outcome, count } of stats.outcomes) {
     outcomes[`outcome_${enumName(ValidationOutcome, outcome)}`] = Number(count);
@@ -99,10 +83,10 @@ async function printStats({ connection, print }: CommandContext): Promise<void> 
 }
 
 async function printPeriod(
-  { connection, print }: CommandContext,
+  { call, print }: CommandContext,
   request: GetStatsRequest,
 ): Promise<void> {
-  const { period, days, activeSessions } = await call(connection, "getStats", request);
+  const { period, days, activeSessions } = await call("getStats", request);
   if (period === undefined) {
     throw new CommandError(
       EXIT.failed,
@@ -155,12 +139,12 @@ function viewPeriod(stats: PeriodStats): Row {
   };
 }
 
-async function reap({ connection, print }: CommandContext, isOnce: boolean): Promise<void> {
+async function reap({ call, print }: CommandContext, isOnce: boolean): Promise<void> {
   let removed = 0;
   let more = true;
   await runBulk({
     step: async () => {
-      const round = await call(connection, "reapSessions", {});
+      const round = await call("reapSessions", {});
       removed += Number(round.removed);
       ({ more } = round);
       return more && !isOnce;
@@ -172,11 +156,11 @@ async function reap({ connection, print }: CommandContext, isOnce: boolean): Pro
   });
 }
 
-async function printWatchers({ connection, print }: CommandContext): Promise<void> {
+async function printWatchers({ call, print }: CommandContext): Promise<void> {
   const watchers: Watcher[] = [];
   let pageToken = "";
   do {
-    const page = await call(connection, "listWatchers", { pageToken });
+    const page = await call("listWatchers", { pageToken });
     watchers.push(...page.watchers);
     pageToken = page.nextPageToken;
   } while (pageToken !== "");

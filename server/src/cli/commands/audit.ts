@@ -1,15 +1,12 @@
-import {
-  type AuditEvent,
-  InitiatingEntity,
-  type ListAuditEventsRequest,
-  RevocationReason,
-} from "@coatcheck/proto";
-import { status } from "@grpc/grpc-js";
-import { type Command, InvalidArgumentError } from "commander";
+import type { AuditEvent, ListAuditEventsRequest } from "@coatcheck/proto";
+import { InitiatingEntity, RevocationReason } from "@coatcheck/proto/internal/enums";
+import type * as grpc from "@grpc/grpc-js";
+import type { Command } from "commander";
 
+import { require } from "../../base/require.js";
 import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
-import { echoInstant, INSTANT_HELP, parseTimeArgument } from "../common/arguments.js";
-import { call, type CommandContext, type Runner } from "../common/connection.js";
+import { echoInstant, INSTANT_HELP, parseCount, parseTimeArgument } from "../common/arguments.js";
+import type { CommandContext, Runner } from "../common/connection.js";
 import { enumName, instantText, revisionText, type Row } from "../common/print.js";
 
 /** An absolute time, or a maximum age that the authority measures on the store's clock. */
@@ -30,7 +27,6 @@ const PAGE_SIZE_MAX = 500;
 export function addAuditCommand(program: Command, run: Runner): void {
   program
     .command("audit")
-    .description("show the audit trail of changes and denied calls, newest first")
     .option("--tenant <tenant>", "show only entries for this tenant", "")
     .option("--subject <subject>", "show only entries for this subject (user)", "")
     .option("--session <session-id>", "show only entries for this session", "")
@@ -47,14 +43,11 @@ export function addAuditCommand(program: Command, run: Runner): void {
     });
 }
 
-async function printEvents(
-  { connection, print }: CommandContext,
-  options: AuditOptions,
-): Promise<void> {
+async function printEvents({ call, print }: CommandContext, options: AuditOptions): Promise<void> {
   const rows: Row[] = [];
   let pageToken = "";
   do {
-    const page = await call(connection, "listAuditEvents", {
+    const page = await call("listAuditEvents", {
       tenantId: options.tenant,
       subject: options.subject,
       sessionId: options.session,
@@ -86,6 +79,7 @@ function columnsOf({ tenant, subject, session }: AuditOptions): readonly string[
 export function viewEvent(event: AuditEvent): Row {
   const reason =
     event.reason === RevocationReason.UNSPECIFIED ? "" : enumName(RevocationReason, event.reason);
+  const { status } = require("@grpc/grpc-js") as typeof grpc;
   const statusName = status[event.statusCode] ?? String(event.statusCode);
   return {
     at: instantText(event.at),
@@ -113,12 +107,4 @@ function parseSince(text: string): Since {
   if ("agoMs" in moment) return { since: undefined, maxAge: millisToDuration(moment.agoMs) };
   echoInstant("--since", moment.atMs);
   return { since: millisToTimestamp(moment.atMs), maxAge: undefined };
-}
-
-export function parseCount(text: string): number {
-  const count = Number(text);
-  if (!Number.isInteger(count) || count < 1 || count > 100_000) {
-    throw new InvalidArgumentError("It must be a whole number from 1 to 100000.");
-  }
-  return count;
 }

@@ -3,8 +3,7 @@ import { once } from "node:events";
 import { type Command, InvalidArgumentError } from "commander";
 
 import type { ConsoleOptions } from "../../console/console.js";
-import { connect } from "../common/connection.js";
-import { type ConnectionOptions, readServiceKey, sdkOptions } from "../common/credentials.js";
+import type { ConnectionOptions } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { untilStopped } from "../common/long-running.js";
 import type { Printer } from "../common/print.js";
@@ -27,13 +26,11 @@ interface LaunchOptions extends Globals, Pick<ConsoleOptions, "port" | "tenant" 
 export function addConsoleCommand(program: Command, globals: () => Globals): void {
   program
     .command("console")
-    .description(
-      "serve a web console on loopback to find users, revoke sessions and inspect the deployment",
-    )
     .option("--port <port>", "port on 127.0.0.1; by default, any free port", portArgument)
     .option("--tenant <tenant>", "tenant that the console's forms start with")
     .option("--demo", "use a temporary in-memory authority with sample traffic, and no real one")
     .action(async ({ port = 0, tenant = "", demo = false }: ConsoleFlags) => {
+      const { readServiceKey } = await import("../common/credentials.js");
       const common = { ...globals(), port };
       await untilStopped(async (stop) => {
         if (demo) await runDemo(common, stop);
@@ -47,7 +44,6 @@ async function runDemo(
   stop: AbortSignal,
 ): Promise<void> {
   common.print.note("Starting a demo with sample data in memory. It uses no other authority.");
-  // The console's modules are imported lazily, so that other commands do not load them.
   const { startDemo } = await import("../../console/demo.js");
   const demo = await startDemo();
   try {
@@ -65,6 +61,8 @@ async function run(
 ): Promise<void> {
   const { startConsole } = await import("../../console/console.js");
   const { addressOf } = await import("../../console/instances.js");
+  const { connect } = await import("../common/connection.js");
+  const { sdkOptions } = await import("../common/credentials.js");
   const distinct = new Map(
     launch.authorities.flatMap(splitList).map((authority) => [addressOf(authority), authority]),
   );

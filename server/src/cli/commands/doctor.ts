@@ -1,64 +1,16 @@
 import type { Command } from "commander";
 
-import { systemClock } from "../../base/clock.js";
-import { ConfigurationFileError } from "../../configuration/read-file.js";
-import type { AuditLimits } from "../../store/audit-trail.js";
-import { inspectRedis } from "../../store/redis/doctor/inspect-redis.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { variableList } from "../common/help.js";
 import type { Printer } from "../common/print.js";
-import {
-  readLimits,
-  REDIS_VARIABLES,
-  type RedisSettings,
-  withRedisSettings,
-} from "../common/redis-settings.js";
+import { REDIS_VARIABLES, variableList } from "../common/variable-help.js";
 
 /** Adds `doctor`, which connects directly to Redis and checks that it stores sessions safely. */
 export function addDoctorCommand(program: Command, printer: () => Printer): void {
   program
     .command("doctor")
-    .description(
-      "check the Redis at COATCHECK_REDIS_URL for settings that could lose sessions or revocations",
-    )
     .option("--strict", "also exit with code 1 if there are warnings")
     .addHelpText("after", variableList([...REDIS_VARIABLES, "COATCHECK_CONFIG"]))
     .action(async (options: { readonly strict?: boolean }) => {
-      const findings = await withRedisSettings((settings) => {
-        const { url, credentials, namespace, noAudit, redisSafety } = settings;
-        return inspectRedis({
-          ...{ url, credentials, namespace, noAudit, ...redisSafety },
-          ...readAuditLimits(settings),
-          clock: systemClock,
-        });
-      });
-      printer().list(
-        ["level", "check", "detail"],
-        findings.map(({ level, check, detail }) => ({ level, check, detail })),
-      );
-      const failing = findings.filter(
-        ({ level }) => level === "refuse" || (level === "warn" && options.strict === true),
-      );
-      if (failing.length > 0) {
-        const names = [...new Set(failing.map(({ check }) => check))];
-        throw new CommandError(
-          EXIT.failed,
-          `Redis failed these checks: ${names.join(", ")}. See the findings for details.`,
-        );
-      }
+      const { examineRedis } = await import("../actions/doctor.js");
+      await examineRedis(options.strict === true, printer());
     });
-}
-
-/** The doctor must also work on a machine that lacks the authority's configuration files. */
-function readAuditLimits(settings: RedisSettings): Partial<AuditLimits> {
-  try {
-    const { auditEvents, auditRetentionMs } = readLimits(settings);
-    return { auditLength: auditEvents, auditRetentionMs };
-  } catch (error) {
-    if (!(error instanceof ConfigurationFileError)) throw error;
-    process.stderr.write(
-      "Warning: COATCHECK_CONFIG cannot be read, so the check history assumes the default limits\n",
-    );
-    return {};
-  }
 }

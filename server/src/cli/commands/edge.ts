@@ -3,10 +3,9 @@ import { once } from "node:events";
 import { type Command, Option } from "commander";
 
 import type { ListenAddress } from "../../base/address.js";
-import { ConfigurationFileError } from "../../configuration/read-file.js";
 import { queueConsole } from "../../telemetry/output.js";
-import { CertificateError, type TlsFiles } from "../../transport/certificate-files.js";
-import { type ConnectionOptions, sdkOptions } from "../common/credentials.js";
+import type { TlsFiles } from "../../transport/certificate-files.js";
+import type { ConnectionOptions } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { listenArgument, untilStopped } from "../common/long-running.js";
 
@@ -25,9 +24,6 @@ interface EdgeFlags {
 export function addEdgeCommand(program: Command, authority: () => ConnectionOptions): void {
   program
     .command("edge")
-    .description(
-      "run the edge, which checks sessions for a reverse proxy such as nginx, Caddy or Envoy",
-    )
     .argument("<file>", "YAML file with the edge's tenant and rules")
     .addOption(
       new Option("--http <address>", "port or host:port for the forward-auth and JSON endpoints")
@@ -73,8 +69,10 @@ async function run(
   const { dangerousPlaintext, check = false, http, grpc, metrics, health } = flags;
   const listen = check ? {} : { http, grpc, metrics, health };
   const tls = tlsFilesOf(flags);
+  const { sdkOptions } = await import("../common/credentials.js");
   const authority = sdkOptions(connection);
-  // These modules are imported lazily, so that other commands do not load them.
+  const { ConfigurationFileError } = await import("../../configuration/read-file.js");
+  const { CertificateError } = await import("../../transport/certificate-files.js");
   const { ListenError, startEdge } = await import("../../edge/edge.js");
   const { createProcessLog, stopOnUncaught } = await import("../../telemetry/logging.js");
   queueConsole();

@@ -1,9 +1,8 @@
-import { RevokeAllSessionsRequest, SetIncidentModeRequest } from "@coatcheck/proto";
-import { type Command, InvalidArgumentError } from "commander";
+import type { Command } from "commander";
 
-import { parseDuration } from "../../base/duration.js";
 import { millisToDuration } from "../../session/codec/convert.js";
-import { call, type CommandContext, type Runner } from "../common/connection.js";
+import { durationArgument } from "../common/arguments.js";
+import type { CommandContext, Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { durationMs, instantText } from "../common/print.js";
 import { causeFields, viewPropagation, withCauseOptions } from "./sessions.js";
@@ -17,14 +16,9 @@ interface IncidentOptions {
 }
 
 export function addIncidentCommands(program: Command, run: Runner): void {
-  const incident = program
-    .command("incident")
-    .description(
-      "show whether incident mode is on; its subcommands restrict caching or logins, or revoke all sessions",
-    )
-    .action(async () => {
-      await run(printIncident);
-    });
+  const incident = program.command("incident").action(async () => {
+    await run(printIncident);
+  });
   incident
     .command("set")
     .description(
@@ -76,17 +70,17 @@ function addRevokeAll(incident: Command, run: Runner): void {
       .description("revoke every session of every tenant, which logs out all users")
       .requiredOption("--confirm <phrase>", 'must be exactly "revoke all sessions" (required)'),
   ).action(async (options: Parameters<typeof causeFields>[0] & { readonly confirm: string }) => {
-    await run(async ({ connection, print }) => {
+    await run(async ({ call, print }) => {
       const { reason, reasonAdmin, reasonUser, requestId, propagation } = causeFields(options);
-      const request = RevokeAllSessionsRequest.create({
+      const request = {
         confirm: options.confirm,
         reason,
         reasonAdmin,
         reasonUser,
         requestId,
         propagation,
-      });
-      const reply = await call(connection, "revokeAllSessions", request);
+      };
+      const reply = await call("revokeAllSessions", request);
       print.one({
         partitions: reply.revisions.length,
         ...viewPropagation(reply),
@@ -99,8 +93,8 @@ function addRevokeAll(incident: Command, run: Runner): void {
  * Prints the incident mode of one authority instance. Other instances may see a change slightly
  * earlier or later.
  */
-async function printIncident({ connection, print }: CommandContext): Promise<void> {
-  const { incident } = await call(connection, "getStats", {});
+async function printIncident({ call, print }: CommandContext): Promise<void> {
+  const { incident } = await call("getStats", {});
   print.one({
     running: incident !== undefined,
     max_staleness_ms: durationMs(incident?.maxStaleness),
@@ -111,29 +105,20 @@ async function printIncident({ connection, print }: CommandContext): Promise<voi
 }
 
 async function setIncident(
-  { connection, print }: CommandContext,
+  { call, print }: CommandContext,
   options: IncidentOptions,
 ): Promise<void> {
-  const request = SetIncidentModeRequest.create({
+  const request = {
     maxStaleness:
       options.maxStaleness === undefined ? undefined : millisToDuration(options.maxStaleness),
     stopCaching: options.stopCaching === true,
     stopCreating: options.stopCreating === true,
     lasts: millisToDuration(options.lasts),
-  });
-  const reply = await call(connection, "setIncidentMode", request);
+  };
+  const reply = await call("setIncidentMode", request);
   print.one({
     running: reply.endsAt !== undefined,
     ends_at: instantText(reply.endsAt),
     effective_within_ms: durationMs(reply.effectiveWithin),
   });
-}
-
-/** Parses an option whose value is a duration, and returns milliseconds. */
-export function durationArgument(text: string): number {
-  const millis = parseDuration(text);
-  if (Number.isNaN(millis)) {
-    throw new InvalidArgumentError("It must be a duration with a unit, such as 30s, 15m or 1h30m.");
-  }
-  return millis;
 }

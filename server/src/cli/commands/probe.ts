@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import type { ListenAddress } from "../../base/address.js";
-import { type ConnectionOptions, readServiceKey, sdkOptions } from "../common/credentials.js";
+import { durationArgument } from "../common/arguments.js";
+import type { ConnectionOptions } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { listenArgument, untilStopped } from "../common/long-running.js";
 import type { Printer } from "../common/print.js";
-import { durationArgument } from "./incident.js";
 
 /** The options of `probe`. Durations are in ms. */
 interface ProbeOptions {
@@ -35,9 +35,6 @@ const INTERVAL_MIN_MS = 100;
 export function addProbeCommand(program: Command, settings: () => ProbeSettings): void {
   program
     .command("probe")
-    .description(
-      "measure how long SDK caches keep accepting a revoked session, and fail if that exceeds the staleness bound",
-    )
     .option("--tenant <tenant>", "tenant in which to create and revoke test sessions", PROBE)
     .option(
       "--subject <name>",
@@ -78,6 +75,7 @@ export function addProbeCommand(program: Command, settings: () => ProbeSettings)
 }
 
 async function probe(options: ProbeOptions, { authorities, print }: ProbeSettings): Promise<void> {
+  const { readServiceKey, sdkOptions } = await import("../common/credentials.js");
   // The key is read once for all targets, because it may come from a pipe.
   const serviceKey = readServiceKey();
   const services = authorities.map((authority) => ({
@@ -85,7 +83,6 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
     tenantId: options.tenant,
     clientName: PROBE,
   }));
-  // The SDK is imported lazily, so that other commands do not load it.
   const { isInvalidOption, runProbe } = await import("../probe/run-probe.js");
   const run = {
     ...options,

@@ -1,41 +1,14 @@
 import { type Command, Option } from "commander";
 
-import { ConfigurationFileError } from "../../configuration/read-file.js";
-import { MAX_STALENESS_MS } from "../../session/policy.js";
-import { DatabaseError } from "../../store/redis/connection/database.js";
-import {
-  applyJournals,
-  RestoreError,
-  type RestoreOptions,
-  revokeEverything,
-} from "../../store/redis/restore.js";
-import { StoreUnavailableError, UnsupportedSchemaError } from "../../store/store-error.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { variableList } from "../common/help.js";
-import type { Printer, Row } from "../common/print.js";
-import {
-  REDIS_VARIABLES,
-  readLimits,
-  type RedisSettings,
-  withRedisSettings,
-} from "../common/redis-settings.js";
-
-const CONFIRMATION = "revoke all sessions";
-const REVOKE_ALL = `coatcheck restore --revoke-all --confirm "${CONFIRMATION}"`;
-
-interface Flags {
-  readonly journal?: readonly string[];
-  readonly revokeAll?: boolean;
-  readonly confirm?: string;
-}
+import type { RestoreFlags } from "../actions/restore.js";
+import { CONFIRMATION } from "../common/arguments.js";
+import type { Printer } from "../common/print.js";
+import { REDIS_VARIABLES, variableList } from "../common/variable-help.js";
 
 /** Adds `restore`, which connects directly to a restored Redis and repeats its lost revocations. */
 export function addRestoreCommand(program: Command, printer: () => Printer): void {
   program
     .command("restore")
-    .description(
-      "after restoring Redis from a backup, and before starting any authority, apply the revocation journals or revoke all sessions",
-    )
     .option(
       "--journal <directory...>",
       "the journal directories of all instances that ran since the backup (default: COATCHECK_JOURNAL_DIR)",
@@ -50,65 +23,8 @@ export function addRestoreCommand(program: Command, printer: () => Printer): voi
       "after",
       variableList([...REDIS_VARIABLES, "COATCHECK_JOURNAL_DIR", "COATCHECK_CONFIG"]),
     )
-    .action(async (flags: Flags) => {
-      if ((flags.revokeAll === true) !== (flags.confirm === CONFIRMATION)) {
-        throw new CommandError(EXIT.usage, `To log out all users, run: ${REVOKE_ALL}`);
-      }
-      printer().one(
-        await withRedisSettings((settings) =>
-          restore(settings, flags).catch(rethrowAsCommandError),
-        ),
-      );
+    .action(async (flags: RestoreFlags) => {
+      const { restoreRedis } = await import("../actions/restore.js");
+      printer().one(await restoreRedis(flags));
     });
-}
-
-async function restore(settings: RedisSettings, flags: Flags): Promise<Row> {
-  const options = storeOptions(settings);
-  if (flags.revokeAll === true) {
-    return { revoked: "all sessions", replication: await revokeEverything(options) };
-  }
-  const { journalPath } = settings;
-  const journals = flags.journal ?? (journalPath === undefined ? [] : [journalPath]);
-  if (journals.length === 0) {
-    throw new CommandError(
-      EXIT.usage,
-      `Name the revocation journals with --journal. If you have none, run: ${REVOKE_ALL}`,
-    );
-  }
-  const { revocations, replication, newestEventsMs } = await applyJournals(options, journals);
-  const newest = newestEventsMs.map((atMs) => (atMs === 0 ? "none" : new Date(atMs).toISOString()));
-  return { journals, newest_events: newest, revocations_applied: revocations, replication };
-}
-
-/** Uses the authority's own limits, because lower ones would trim its log and audit trail. */
-function storeOptions(settings: RedisSettings): RestoreOptions {
-  const { url, credentials, namespace } = settings;
-  const limits = readLimits(settings);
-  return {
-    ...{ url, credentials, namespace, ...settings.redisSafety },
-    // Redis records the highest bound that was ever granted, and this command grants none.
-    maxStalenessMs: MAX_STALENESS_MS.min,
-    logRetention: limits.logEvents,
-    auditLength: settings.noAudit ? 0 : limits.auditEvents,
-    auditRetentionMs: limits.auditRetentionMs,
-  };
-}
-
-function rethrowAsCommandError(error: unknown): never {
-  if (error instanceof RestoreError && error.isIncomplete) {
-    throw new CommandError(
-      EXIT.failed,
-      `The revocation journal is incomplete: ${error.message}.\nThe backup may lack the same ` +
-        "events, so revoked sessions could be valid again. A newer backup helps only if Redis was not " +
-        `restarted or down around the time of the loss. Otherwise log out all users: ${REVOKE_ALL}`,
-    );
-  }
-  if (error instanceof RestoreError || error instanceof UnsupportedSchemaError) {
-    throw new CommandError(EXIT.failed, error.message);
-  }
-  if (error instanceof StoreUnavailableError) {
-    throw new CommandError(EXIT.unavailable, `${error.message}. Run the command again.`);
-  }
-  const isUsageError = error instanceof ConfigurationFileError || error instanceof DatabaseError;
-  throw isUsageError ? new CommandError(EXIT.usage, error.message) : error;
 }

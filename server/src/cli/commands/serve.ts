@@ -3,13 +3,13 @@ import type { Command } from "commander";
 import { type VariableName, VARIABLES } from "../../configuration/environment/variables.js";
 import type { LoadedFile } from "../common/environment-file.js";
 import { CommandError, EXIT } from "../common/exit.js";
-import { paragraphs, variableList } from "../common/help.js";
+import { paragraphs } from "../common/help.js";
+import { variableList } from "../common/variable-help.js";
 
 /** Adds `serve`, which runs an authority instance as `npm start` does and never returns. */
 export function addServeCommand(program: Command): void {
   program
     .command("serve")
-    .description("run an authority instance, configured by environment variables")
     .showSuggestionAfterError(false)
     .showHelpAfterError(
       "(serve reads variables such as COATCHECK_LISTEN from the environment or from --env <file>; --help lists them)",

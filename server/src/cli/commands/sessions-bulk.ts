@@ -1,25 +1,22 @@
-import {
-  FindSessionsRequest,
-  RevokeTenantSessionsRequest,
-  type RevokeTenantSessionsResponse,
-  type Session,
-  SessionState,
-  type Timestamp,
-} from "@coatcheck/proto";
+import type { RevokeTenantSessionsResponse, Session, Timestamp } from "@coatcheck/proto";
+import { SessionState } from "@coatcheck/proto/internal/enums";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
 import { isMalformedRange, parseRange, RANGE_FORMAT } from "../../session/codec/address-search.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
-import { readSearchPage } from "../../session/codec/search-filter.js";
-import { echoInstant, INSTANT_HELP, parseTimeArgument } from "../common/arguments.js";
+import {
+  echoInstant,
+  INSTANT_HELP,
+  parseCount,
+  parseNonEmpty,
+  parseTimeArgument,
+} from "../common/arguments.js";
 import { runBulk, showProgress } from "../common/bulk.js";
-import { call, type CommandContext, type Runner } from "../common/connection.js";
+import type { CommandContext, Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { confirmCount } from "../common/input.js";
 import { instantText, warn, warnNoMatch } from "../common/print.js";
-import { readSessionIds } from "../common/session-list.js";
-import { parseCount } from "./audit.js";
 import {
   acceptAnySpelling,
   causeFields,
@@ -192,7 +189,7 @@ function addReencrypt(sessions: Command, run: Runner): void {
 }
 
 async function reencrypt(
-  { connection, print }: CommandContext,
+  { call, print }: CommandContext,
   options: ReencryptOptions,
 ): Promise<void> {
   const total = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
@@ -200,7 +197,7 @@ async function reencrypt(
   let pages = 0;
   await runBulk({
     step: async () => {
-      const page = await call(connection, "reencryptSessions", {
+      const page = await call("reencryptSessions", {
         keyId: options.to ?? "",
         pageToken,
       });
@@ -235,7 +232,9 @@ async function reencrypt(
   }
 }
 
-async function find({ connection, print }: CommandContext, options: FindOptions): Promise<void> {
+async function find({ call, print }: CommandContext, options: FindOptions): Promise<void> {
+  const { FindSessionsRequest } = await import("@coatcheck/proto");
+  const { readSearchPage } = await import("../../session/codec/search-filter.js");
   const states: Readonly<Record<string, SessionState>> = SessionState;
   const found = new Map<string, Session>();
   if (options.address !== "" && parseRange(options.address) === undefined) {
@@ -255,7 +254,7 @@ async function find({ connection, print }: CommandContext, options: FindOptions)
       pageSize: Math.min(BATCH_MAX, options.limit - found.size),
       pageToken,
     });
-    const page = await readSearchPage(request, (sent) => call(connection, "findSessions", sent));
+    const page = await readSearchPage(request, (sent) => call("findSessions", sent));
     for (const session of page.sessions) found.set(session.sessionId, session);
     pageToken = page.nextPageToken;
     showProgress(
@@ -298,22 +297,22 @@ function columnsOf({ tenant, subject, client, state }: FindOptions): readonly st
 }
 
 async function revokeTenant(
-  { connection, print }: CommandContext,
+  { call, print }: CommandContext,
   tenantId: string,
   options: TenantOptions,
 ): Promise<void> {
-  const request = RevokeTenantSessionsRequest.create({
+  const request = {
     tenantId,
     clientId: options.client,
     createdBefore: options.createdBefore,
     ...causeFields(options),
-  });
+  };
   const dryRun = { ...request, dryRun: true };
   // A filtered count can come from a sample, and only a dry run reports whether it does.
   const isFiltered = options.client !== "" || options.createdBefore !== undefined;
   let counted: RevokeTenantSessionsResponse | undefined;
   if (options.dryRun === true || options.yes !== true) {
-    counted = await call(connection, "revokeTenantSessions", dryRun);
+    counted = await call("revokeTenantSessions", dryRun);
     const { matchedEstimate, sampled } = counted;
     if (options.dryRun === true) {
       print.one({ tenant_id: tenantId, matched: Number(matchedEstimate), is_estimate: sampled });
@@ -325,9 +324,9 @@ async function revokeTenant(
     });
   } else if (isFiltered) {
     // A failed count must not prevent the revocation.
-    counted = await call(connection, "revokeTenantSessions", dryRun).catch(() => undefined);
+    counted = await call("revokeTenantSessions", dryRun).catch(() => undefined);
   }
-  const reply = await call(connection, "revokeTenantSessions", request);
+  const reply = await call("revokeTenantSessions", request);
   print.one({
     tenant_id: tenantId,
     revoked_estimate: Number(reply.matchedEstimate),
@@ -350,7 +349,7 @@ async function revokeTenant(
 }
 
 async function revokeListed(
-  { connection, print }: CommandContext,
+  { call, print }: CommandContext,
   file: string,
   options: ListedOptions,
 ): Promise<void> {
@@ -360,6 +359,7 @@ async function revokeListed(
       "Cannot ask for confirmation while reading session ids from standard input. Pass --yes, or put the ids in a file.",
     );
   }
+  const { readSessionIds } = await import("../common/session-list.js");
   const sessionIds = readSessionIds(file);
   if (options.yes !== true) await confirmCount(BigInt(sessionIds.length));
   const { reason, reasonUser, reasonAdmin, propagation, requestId } = causeFields(options);
@@ -372,7 +372,7 @@ async function revokeListed(
       const batch = sessionIds.slice(processedCount, processedCount + BATCH_MAX);
       if (batch.length === 0) return false;
       const request = { tenantId: options.tenant, sessionIds: batch, ...cause };
-      const reply = await call(connection, "batchRevokeSessions", request);
+      const reply = await call("batchRevokeSessions", request);
       total.revoked += reply.revoked;
       total.already_revoked += reply.alreadyRevoked;
       total.not_found += reply.notFound;
@@ -396,15 +396,6 @@ async function revokeListed(
     const inTenant = options.tenant === "" ? "" : ` in tenant ${JSON.stringify(options.tenant)}`;
     warn(`${total.not_found} of ${sessionIds.length} session ids matched no session${inTenant}.`);
   }
-}
-
-/**
- * Rejects an empty value, such as an unset shell variable, which as a filter would match all
- * sessions.
- */
-export function parseNonEmpty(text: string): string {
-  if (text === "") throw new InvalidArgumentError("It must not be empty.");
-  return text;
 }
 
 function parseAddressFilter(text: string): string {

@@ -1,17 +1,12 @@
-import { randomBytes } from "node:crypto";
-
-import {
-  connectionFailureOf,
-  CreateSessionRequest,
-  type CreateSessionResponse,
-} from "@coatcheck/proto";
-import { type ServiceError, status } from "@grpc/grpc-js";
+import type { CreateSessionResponse } from "@coatcheck/proto";
+import type { ServiceError } from "@grpc/grpc-js";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { sleep, systemClock } from "../../base/clock.js";
 import { parseDuration } from "../../base/duration.js";
 import { randomBase62 } from "../../base/random.js";
-import { call, type Connection, type Runner } from "../common/connection.js";
+import type { RequestOf } from "../../transport/unary-methods.js";
+import type { CommandContext, Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { viewSession } from "./sessions.js";
 
@@ -48,8 +43,8 @@ export function addCreateSessionCommand(sessions: Command, run: Runner): void {
     )
     .action(async (tenantId: string, subject: string, flags: CreateFlags) => {
       const request = toRequest(tenantId, subject, flags);
-      await run(async ({ connection, print }) => {
-        const reply = await createWhenReady(connection, request, flags.wait);
+      await run(async ({ call, print }) => {
+        const reply = await createWhenReady(call, request, flags.wait);
         print.one({
           ...(reply.session && viewSession(reply.session)),
           evicted: reply.evicted,
@@ -60,11 +55,15 @@ export function addCreateSessionCommand(sessions: Command, run: Runner): void {
     });
 }
 
-function toRequest(tenantId: string, subject: string, flags: CreateFlags): CreateSessionRequest {
+function toRequest(
+  tenantId: string,
+  subject: string,
+  flags: CreateFlags,
+): RequestOf<"createSession"> {
   // The API would create an anonymous session, but an unset shell variable is the likely cause.
   if (subject === "") throw new CommandError(EXIT.usage, "The subject must not be empty.");
   const { device: id, deviceName: name, ip: ipAddress, userAgent, policy, clientId } = flags;
-  return CreateSessionRequest.create({
+  return {
     tenantId,
     subject,
     policy,
@@ -73,21 +72,21 @@ function toRequest(tenantId: string, subject: string, flags: CreateFlags): Creat
     origin: "coatcheck sessions create",
     // With these two, a retry returns the session and the token of the first attempt.
     requestId: randomBase62(22),
-    retrySecret: randomBytes(32),
-  });
+    retrySecret: Buffer.from(crypto.getRandomValues(new Uint8Array(32))),
+  };
 }
 
 async function createWhenReady(
-  connection: Connection,
-  request: CreateSessionRequest,
+  call: CommandContext["call"],
+  request: RequestOf<"createSession">,
   waitMs: number,
 ): Promise<CreateSessionResponse> {
   const endsAtMs = systemClock.monotonicMs() + waitMs;
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await call(connection, "createSession", request);
+      return await call("createSession", request);
     } catch (error) {
-      if (!mayBeStarting(error) || systemClock.monotonicMs() >= endsAtMs) throw error;
+      if (!(await mayBeStarting(error)) || systemClock.monotonicMs() >= endsAtMs) throw error;
     }
     if (attempt === 1) process.stderr.write("Waiting for the authority to become ready\n");
     await sleep(RETRY_MS);
@@ -95,7 +94,9 @@ async function createWhenReady(
 }
 
 /** False for a failure that waiting does not fix, such as a rejected certificate. */
-function mayBeStarting(error: unknown): boolean {
+async function mayBeStarting(error: unknown): Promise<boolean> {
+  const { connectionFailureOf } = await import("@coatcheck/proto");
+  const { status } = await import("@grpc/grpc-js");
   const { cause } = error as { cause?: ServiceError };
   if (cause?.code !== status.UNAVAILABLE) return false;
   const failure = connectionFailureOf(cause.details);

@@ -1,18 +1,20 @@
+import type {
+  RevokeSessionRequest,
+  RevokeSessionResponse,
+  RevokeSubjectSessionsRequest,
+  Session,
+} from "@coatcheck/proto";
 import {
   InitiatingEntity,
   Propagation,
   RevocationReason,
-  type RevokeSessionRequest,
-  type RevokeSessionResponse,
-  type RevokeSubjectSessionsRequest,
-  type Session,
   SessionState,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/enums";
 import { type Command, Option } from "commander";
 
 import { randomBase62 } from "../../base/random.js";
 import { describeUserAgent } from "../../base/user-agent.js";
-import { call, type Runner } from "../common/connection.js";
+import type { Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import {
   durationMs,
@@ -70,9 +72,7 @@ const REASONS = Object.entries(RevocationReason).flatMap(([name, number]) =>
 
 /** Adds `sessions list|get|revoke|revoke-subject`, and returns `sessions`. */
 export function addSessionCommands(program: Command, run: Runner): Command {
-  const sessions = program
-    .command("sessions")
-    .description("list, search, revoke and re-encrypt sessions");
+  const sessions = program.command("sessions");
   sessions
     .command("list")
     .description("list the active sessions of a subject (user), oldest first")
@@ -80,12 +80,12 @@ export function addSessionCommands(program: Command, run: Runner): Command {
     .argument(...SUBJECT)
     .option("--device <device-id>", "list only sessions with this device id", "")
     .action(async (tenantId: string, subject: string, { device }: { readonly device: string }) => {
-      await run(async ({ connection, print }) => {
+      await run(async ({ call, print }) => {
         const rows: Row[] = [];
         let pageToken = "";
         do {
           const request = { tenantId, subject, deviceId: device, pageSize: PAGE_SIZE, pageToken };
-          const page = await call(connection, "listSessions", request);
+          const page = await call("listSessions", request);
           rows.push(...page.sessions.map(viewSession));
           pageToken = page.nextPageToken;
         } while (pageToken !== "");
@@ -97,8 +97,8 @@ export function addSessionCommands(program: Command, run: Runner): Command {
     .description("show the details of one session, even if it has ended")
     .argument(...SESSION_ID)
     .action(async (sessionId: string) => {
-      await run(async ({ connection, print }) => {
-        const { session, usage } = await call(connection, "getSession", {
+      await run(async ({ call, print }) => {
+        const { session, usage } = await call("getSession", {
           sessionId: sessionId.trim(),
         });
         if (session === undefined) return;
@@ -122,8 +122,8 @@ function addRevoke(sessions: Command, run: Runner): void {
       .argument(...SESSION_ID),
   ).action(async (text: string, options: CauseOptions) => {
     const sessionId = text.trim();
-    await run(async ({ connection, print }) => {
-      const reply = await call(connection, "revokeSession", {
+    await run(async ({ call, print }) => {
+      const reply = await call("revokeSession", {
         target: { $case: "sessionId", value: sessionId },
         ...causeFields(options),
       });
@@ -155,8 +155,8 @@ function addRevokeSubject(sessions: Command, run: Runner): void {
       )
       .option("--device <device-id>", "revoke only sessions with this device id"),
   ).action(async (tenantId: string, subject: string, options: SubjectOptions) => {
-    await run(async ({ connection, print }) => {
-      const reply = await call(connection, "revokeSubjectSessions", {
+    await run(async ({ call, print }) => {
+      const reply = await call("revokeSubjectSessions", {
         tenantId,
         subject,
         scope: scopeOf(options),

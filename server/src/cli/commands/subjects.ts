@@ -1,16 +1,11 @@
-import {
-  EraseSubjectRequest,
-  EraseSubjectResponse,
-  type ExportedSession,
-  Propagation,
-  type Session,
-} from "@coatcheck/proto";
+import type { EraseSubjectResponse, ExportedSession, Session } from "@coatcheck/proto";
+import { Propagation } from "@coatcheck/proto/internal/enums";
 import type { Command } from "commander";
 
 import { randomBase62 } from "../../base/random.js";
 import { printable, printableJson } from "../../base/sanitize.js";
 import { runBulk, showProgress } from "../common/bulk.js";
-import { call, type CommandContext, type Runner } from "../common/connection.js";
+import type { CommandContext, Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { confirm } from "../common/input.js";
 import { instantText, revisionText, type Row } from "../common/print.js";
@@ -33,9 +28,7 @@ const TENANT = ["<tenant>", "id of the tenant"] as const;
 const SUBJECT = ["<subject>", "id of the user"] as const;
 
 export function addSubjectCommands(program: Command, run: Runner): void {
-  const subjects = program
-    .command("subjects")
-    .description("export or erase the data that is stored about a subject (user)");
+  const subjects = program.command("subjects");
   subjects
     .command("export")
     .description("print a subject's active and ended sessions and audit events as JSON")
@@ -62,13 +55,13 @@ export function addSubjectCommands(program: Command, run: Runner): void {
     });
 }
 
-async function exportSubject({ connection }: CommandContext, user: Subject): Promise<void> {
+async function exportSubject({ call }: CommandContext, user: Subject): Promise<void> {
   const sessions = new Map<string | undefined, ExportedSession>();
   const events: Row[] = [];
   let pageToken = "";
   try {
     do {
-      const page = await call(connection, "exportSubject", { ...user, pageToken });
+      const page = await call("exportSubject", { ...user, pageToken });
       for (const exported of page.sessions) sessions.set(exported.session?.sessionId, exported);
       events.push(...page.auditEvents.map(viewEvent));
       pageToken = page.nextPageToken;
@@ -128,22 +121,22 @@ function viewPersonalData({ device, provider, ...session }: Session): object {
 }
 
 async function eraseSubject(
-  { connection, print }: CommandContext,
+  { call, print }: CommandContext,
   user: Subject,
   reasonAdmin: string,
 ): Promise<void> {
-  const request = EraseSubjectRequest.create({
+  const request = {
     ...{ ...user, reasonAdmin, requestId: randomBase62(22), pageSize: ERASE_PAGE_SIZE },
     // A failover to a Redis replica that lacks the deletions would bring the records back.
     propagation: Propagation.REPLICATED,
-  });
+  };
   const total = { sessions_erased: 0, newer_sessions: 0 };
-  let page = EraseSubjectResponse.create();
+  let page: EraseSubjectResponse | undefined;
   await runBulk({
     step: async () => {
-      page = await call(connection, "eraseSubject", {
+      page = await call("eraseSubject", {
         ...request,
-        pageToken: page.nextPageToken ?? "",
+        pageToken: page?.nextPageToken ?? "",
       });
       total.sessions_erased += Number(page.sessionsErased);
       total.newer_sessions += Number(page.newerSessions);
@@ -154,7 +147,7 @@ async function eraseSubject(
       print.one({
         subject: user.subject,
         ...total,
-        ...(page.completeAt && {
+        ...(page?.completeAt && {
           revision: revisionText(page.revision),
           ...viewPropagation(page),
           complete_at: instantText(page.completeAt),
@@ -175,6 +168,6 @@ async function eraseSubject(
     );
   }
   print.note(
-    `The audit trail and the revocation log may name the subject until ${instantText(page.completeAt)}. Exported files, backups and Redis's append-only file are not changed.`,
+    `The audit trail and the revocation log may name the subject until ${instantText(page?.completeAt)}. Exported files, backups and Redis's append-only file are not changed.`,
   );
 }

@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 
-import { RENEWAL_LOGGER } from "../../configuration/renewal.js";
-import { type ConnectionOptions, sdkOptions } from "../common/credentials.js";
+import type { ConnectionOptions } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import type { Printer } from "../common/print.js";
 
@@ -19,7 +18,6 @@ export function addWatchCommand(
 ): void {
   program
     .command("watch")
-    .description("print revocations and session changes as they happen, until interrupted")
     .option("--tenant <tenant>", "print only events for this tenant; repeatable", collect, [])
     .option("--expiries", "also print the sessions that time out")
     .option("--limit <count>", "exit after this many events")
@@ -28,9 +26,10 @@ export function addWatchCommand(
       "save the position in this file, and resume from it if it exists",
     )
     .action(async (flags: WatchFlags) => {
+      const { sdkOptions } = await import("../common/credentials.js");
       const connection = sdkOptions(authority());
       const limit = parseLimit(flags.limit);
-      // This module is imported lazily, so that other commands do not load the SDK.
+      const { RENEWAL_LOGGER } = await import("../../configuration/renewal.js");
       const { printEvents } = await import("../watch/watch-feed.js");
       await printEvents(
         {

@@ -2,7 +2,7 @@ import { InvalidArgumentError } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
 import { InstantError, parseInstant } from "../../base/instant.js";
-import { tenantId } from "../../configuration/fields.js";
+import { isTenantId, TENANT_ID_BOUND } from "../../configuration/values.js";
 import { paragraphs } from "./help.js";
 
 export const INSTANT_HELP = paragraphs(
@@ -11,6 +11,9 @@ export const INSTANT_HELP = paragraphs(
     "as 2026-01-31 00:00, is local time. The command prints a date in UTC on standard error, so " +
     "that you can check how it was interpreted.",
 );
+
+/** The phrase that `--confirm` takes. */
+export const CONFIRMATION = "revoke all sessions";
 
 /** The last instant of the year 9999, which is the limit of a protobuf Timestamp. */
 const LATEST_MS = 253_402_300_799_999;
@@ -46,7 +49,32 @@ export function parseWholeNumber(text: string, max: number): number {
 }
 
 export function tenantArgument(text: string): string {
-  const { error } = tenantId().safeParse(text);
-  if (error === undefined) return text;
-  throw new InvalidArgumentError(`It must be ${String(error.issues[0]?.message)}.`);
+  if (isTenantId(text)) return text;
+  throw new InvalidArgumentError(`It must be ${TENANT_ID_BOUND}.`);
+}
+
+export function parseCount(text: string): number {
+  const count = Number(text);
+  if (!Number.isInteger(count) || count < 1 || count > 100_000) {
+    throw new InvalidArgumentError("It must be a whole number from 1 to 100000.");
+  }
+  return count;
+}
+
+/**
+ * Rejects an empty value, such as an unset shell variable, which as a filter would match all
+ * sessions.
+ */
+export function parseNonEmpty(text: string): string {
+  if (text === "") throw new InvalidArgumentError("It must not be empty.");
+  return text;
+}
+
+/** Parses an option whose value is a duration, and returns milliseconds. */
+export function durationArgument(text: string): number {
+  const millis = parseDuration(text);
+  if (Number.isNaN(millis)) {
+    throw new InvalidArgumentError("It must be a duration with a unit, such as 30s, 15m or 1h30m.");
+  }
+  return millis;
 }

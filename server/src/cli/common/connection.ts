@@ -126,7 +126,11 @@ interface CallResult<Name extends UnaryName> {
 }
 
 export interface CommandContext {
-  readonly connection: Connection;
+  /** Is `call` on the command's connection. */
+  readonly call: <Name extends UnaryName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ) => Promise<ResponseOf<Name>>;
   readonly print: Printer;
 }
 

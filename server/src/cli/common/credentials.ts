@@ -1,11 +1,9 @@
-import { statSync } from "node:fs";
-
 import { omitIpServerName, renewableCredentials } from "@coatcheck/proto";
 import { type ChannelCredentials, credentials, Metadata } from "@grpc/grpc-js";
 
 import { isLoopback } from "../../base/address.js";
 import type { Reloadable } from "../../base/reloadable.js";
-import { readServiceKeySource } from "../../configuration/environment/read-environment.js";
+import { readServiceKeySource } from "../../configuration/environment/command-variables.js";
 import { watchCredentials } from "../../configuration/renewal.js";
 import {
   CertificateError,
@@ -16,6 +14,8 @@ import {
 import { redactTarget } from "./call-error.js";
 import { CommandError, EXIT } from "./exit.js";
 import { readInput } from "./input.js";
+
+const { statSync } = process.getBuiltinModule("node:fs");
 
 /** The authority's address and the paths of the TLS files. No secret is a command argument. */
 export interface ConnectionOptions {

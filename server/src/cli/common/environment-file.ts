@@ -4,7 +4,7 @@ import { Option } from "commander";
 
 import { nameOfSecretFile } from "../../base/files.js";
 import { printable } from "../../base/sanitize.js";
-import { setVariables } from "../../configuration/environment/read-environment.js";
+import { setVariables } from "../../configuration/environment/command-variables.js";
 import { cleanValue } from "../../configuration/values.js";
 import { CommandError, EXIT } from "./exit.js";
 import { readInput } from "./input.js";

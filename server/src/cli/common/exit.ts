@@ -1,5 +1,3 @@
-import { status } from "@grpc/grpc-js";
-
 /**
  * The exit codes: 0 for success, 1 for a failure or a negative result, 2 for a usage error, and 3
  * if the authority or Redis is unreachable.
@@ -19,9 +17,13 @@ export class CommandError extends Error {
   }
 }
 
-export function exitCodeOf(code: status): ExitCode {
-  if (code === status.UNAVAILABLE || code === status.DEADLINE_EXCEEDED) {
-    return EXIT.unavailable;
-  }
-  return code === status.INVALID_ARGUMENT ? EXIT.usage : EXIT.failed;
+/** The exit codes of INVALID_ARGUMENT, DEADLINE_EXCEEDED and UNAVAILABLE, by gRPC status. */
+const EXIT_OF_STATUS: Readonly<Record<number, ExitCode>> = {
+  3: EXIT.usage,
+  4: EXIT.unavailable,
+  14: EXIT.unavailable,
+};
+
+export function exitCodeOf(status: number): ExitCode {
+  return EXIT_OF_STATUS[status] ?? EXIT.failed;
 }

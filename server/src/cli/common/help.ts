@@ -1,11 +1,5 @@
 import { Help, type HelpConfiguration } from "commander";
 
-import {
-  type VariableDefinition,
-  type VariableName,
-  VARIABLES,
-} from "../../configuration/environment/variables.js";
-
 /** The width of help that is not printed to a terminal, as in Commander. */
 const DEFAULT_WIDTH = 80;
 const WIDTH_MIN = 20;
@@ -22,23 +16,7 @@ export function paragraphs(...texts: readonly string[]): () => string {
   return () => texts.map((text) => `\n${wrap(text, 0)}`).join("\n");
 }
 
-/** Lists environment variables for `addHelpText`, from the table that also generates the manual. */
-export function variableList(names: readonly VariableName[]): () => string {
-  return () => `\nEnvironment variables:\n${names.map(describeVariable).join("\n\n")}`;
-}
-
-function describeVariable(name: VariableName): string {
-  const { meaning, bound, default: value }: VariableDefinition = VARIABLES[name];
-  const lines = [meaning.replace(/\.?$/, "."), `Allowed values: ${bound}`];
-  const heading = value === undefined ? name : `${name} (default: ${value})`;
-  return [`  ${heading}`, ...lines.map((line) => wrap(withoutMarkdown(line), 6))].join("\n");
-}
-
-function withoutMarkdown(text: string): string {
-  return text.replace(/\[([^[\]]+)\]\([^()]*\)/g, "$1").replaceAll("`", "");
-}
-
-function wrap(text: string, indent: number): string {
+export function wrap(text: string, indent: number): string {
   const width = process.stdout.isTTY ? process.stdout.columns : DEFAULT_WIDTH;
   const help = Object.assign(new Help(), { minWidthToWrap: WIDTH_MIN });
   return help.boxWrap(text, width - indent).replace(/^/gm, " ".repeat(indent));

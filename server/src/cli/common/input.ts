@@ -1,8 +1,8 @@
-import { closeSync, openSync, readSync } from "node:fs";
-
 import { describeFileError } from "../../base/files.js";
 import { decoderFor, decodeText } from "../../base/text.js";
 import { CommandError, EXIT } from "./exit.js";
+
+const { closeSync, openSync, readSync } = process.getBuiltinModule("node:fs");
 
 export const STDIN = 0;
 

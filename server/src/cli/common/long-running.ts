@@ -1,11 +1,7 @@
 import { InvalidArgumentError } from "commander";
 
-import type { ListenAddress } from "../../base/address.js";
+import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/address.js";
 import { systemClock } from "../../base/clock.js";
-import {
-  EnvironmentError,
-  parseHttpListen,
-} from "../../configuration/environment/read-environment.js";
 
 /** Under npm or npx, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
 const SIGNAL_DEBOUNCE_MS = 1000;
@@ -33,12 +29,9 @@ export async function untilStopped<Result>(
 
 /** Parses an option whose value is `host:port`, or a port on the loopback address. */
 export function listenArgument(text: string): ListenAddress {
-  try {
-    return parseHttpListen("the address", text);
-  } catch (error) {
-    if (!(error instanceof EnvironmentError)) throw error;
-    throw new InvalidArgumentError(
-      "It must be a port up to 65535, or host:port such as 127.0.0.1:9464 or [::1]:9464.",
-    );
-  }
+  const address = parseAddress(withDefaultHost(text));
+  if (address !== undefined) return address;
+  throw new InvalidArgumentError(
+    "It must be a port up to 65535, or host:port such as 127.0.0.1:9464 or [::1]:9464.",
+  );
 }

@@ -1,6 +1,7 @@
 import type { Duration, Revision, Timestamp } from "@coatcheck/proto";
-import Table from "cli-table3";
+import type Table from "cli-table3";
 
+import { require } from "../../base/require.js";
 import { printable, printableJson } from "../../base/sanitize.js";
 import { queueConsole, stderr, stdout } from "../../telemetry/output.js";
 
@@ -139,7 +140,7 @@ function fitTerminal(
     detailCount -= 1
   ) {
     const table = tableOf(columns, rows, details.slice(0, detailCount));
-    if (table.width > process.stdout.columns) continue;
+    if (table.indexOf("\n") > process.stdout.columns) continue;
     const hidden = details.slice(detailCount).join(", ");
     const hint = hidden === "" ? "" : `\nWiden the terminal or pass --json to see ${hidden}.`;
     return render(table) + hint;
@@ -155,27 +156,37 @@ function fitTerminal(
 }
 
 function renderRecord(row: Row): string {
-  const table = new Table(BORDERLESS);
-  for (const [name, value] of Object.entries(row)) {
-    if (formatCell(value) !== "-") table.push([name, formatCell(value, "\n")]);
-  }
-  return render(table);
+  const fields = Object.entries(row).filter(([, value]) => formatCell(value) !== "-");
+  return render(layOut(fields.map(([name, value]) => [name, formatCell(value, "\n")])));
 }
 
 function tableOf(
   columns: readonly string[],
   rows: readonly Row[],
   details: readonly string[],
-): Table.Table {
-  const head = [...columns, ...details].map((column) => column.toUpperCase());
-  const table = new Table({ ...BORDERLESS, head });
-  for (const row of rows) {
-    table.push([
+): string {
+  return layOut([
+    [...columns, ...details].map((column) => column.toUpperCase()),
+    ...rows.map((row) => [
       ...columns.map((column) => formatCell(row[column])),
       ...details.map((column) => shorten(row[column])),
-    ]);
+    ]),
+  ]);
+}
+
+/** Pads the cells. The library is slow to load, so it handles only line breaks and non-ASCII text. */
+function layOut(rows: readonly string[][]): string {
+  if (rows.flat().some((cell) => /[^ -~]/.test(cell))) {
+    const table = new (require("cli-table3") as typeof Table)(BORDERLESS);
+    for (const row of rows) table.push(row);
+    return table.toString();
   }
-  return table;
+  const widths = rows[0]?.map((_, at) =>
+    rows.reduce((max, row) => Math.max(max, row[at]?.length ?? 0), 0),
+  );
+  return rows
+    .map((row) => row.map((cell, at) => cell.padEnd(widths?.[at] ?? 0)).join("  "))
+    .join("\n");
 }
 
 // Forty characters hold any IPv6 address.
@@ -195,8 +206,8 @@ function formatCell(value: Cell, separator = ", "): string {
 // Tables show times in whole seconds, because milliseconds would make rows too wide.
 const INSTANT = /^(\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)\.\d{3}Z$/;
 
-function render(table: { toString(): string }): string {
-  const lines = table.toString().split("\n");
+function render(table: string): string {
+  const lines = table.split("\n");
   return lines.map((line) => line.trimEnd()).join("\n");
 }
 

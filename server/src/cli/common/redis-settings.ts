@@ -6,9 +6,6 @@ import {
   readEnvironment,
   readEnvironmentWarnings,
 } from "../../configuration/environment/read-environment.js";
-import { REDIS_LOGIN_VARIABLES } from "../../configuration/environment/redis-login.js";
-import { REDIS_SAFETY_VARIABLES } from "../../configuration/environment/redis-safety.js";
-import type { VariableName } from "../../configuration/environment/variables.js";
 import type { Limits } from "../../configuration/limits.js";
 import { openSettings } from "../../configuration/live-settings.js";
 import { PasswordFileError, redisCredentials } from "../../configuration/redis-credentials.js";
@@ -18,14 +15,6 @@ import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
 import { InspectionError } from "../../store/redis/connection/with-client.js";
 import { CertificateError } from "../../transport/certificate-files.js";
 import { CommandError, EXIT } from "./exit.js";
-
-/** The variables that a command reads to connect directly to Redis, for its help. */
-export const REDIS_VARIABLES: readonly VariableName[] = [
-  "COATCHECK_REDIS_URL",
-  ...(Object.keys({ ...REDIS_LOGIN_VARIABLES, ...REDIS_SAFETY_VARIABLES }) as VariableName[]),
-  "COATCHECK_NAMESPACE",
-  "COATCHECK_NO_AUDIT",
-];
 
 /** The authority's settings, for a command that connects directly to its Redis. */
 export interface RedisSettings extends EnvironmentSettings {

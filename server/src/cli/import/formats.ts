@@ -1,4 +1,5 @@
 import type { Fields } from "./fields.js";
+import type { FORMAT_NAMES } from "./names.js";
 import type { KeyFilter } from "./record-reader.js";
 import { type Login, type LoginRules, springLogin } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
@@ -49,7 +50,7 @@ export const FORMATS = {
     login: springLogin,
     expiry: springExpiry,
   },
-} as const satisfies Record<string, Format>;
+} as const satisfies Record<(typeof FORMAT_NAMES)[number], Format>;
 
 function userIdLogin(fields: Fields, { map }: LoginRules): Login {
   const paths = map?.subject === undefined ? ["user_id", "userId"] : [map.subject];

@@ -3,21 +3,10 @@ import { ForeignSession, type Timestamp } from "@coatcheck/proto";
 import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
 import { Fields } from "./fields.js";
 import { type Format, FORMATS } from "./formats.js";
+import type { MAPPABLE_FIELDS } from "./names.js";
 import type { ForeignRecord } from "./record-reader.js";
 import type { LoginRules } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
-
-/** The session fields that `--map` can set. */
-export const MAPPABLE_FIELDS = [
-  "subject",
-  "actor",
-  "authenticated_at",
-  "not_after",
-  "device.id",
-  "device.name",
-  "device.ip_address",
-  "device.user_agent",
-] as const;
 
 type MappableField = (typeof MAPPABLE_FIELDS)[number];
 

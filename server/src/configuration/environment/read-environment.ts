@@ -1,16 +1,15 @@
-import { existsSync } from "node:fs";
-
 import { z } from "zod";
 
 import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/address.js";
 import { parseDuration } from "../../base/duration.js";
+import { LOG_LEVELS, type LogLevel } from "../../base/log.js";
 import { MAX_STALENESS_MS } from "../../session/policy.js";
-import { LOG_LEVELS, type LogLevel } from "../../telemetry/logging.js";
 import type { OtlpSettings } from "../../telemetry/otlp-export.js";
 import type { TlsFiles } from "../../transport/certificate-files.js";
 import { missingProtections } from "../../transport/exposure.js";
 import type { RedisCredentialFiles } from "../redis-credentials.js";
 import { cleanValue, parseBoolean, quoteValue } from "../values.js";
+import { cleanPath } from "./command-variables.js";
 import { readOtlp } from "./read-otlp.js";
 import { readRedisLogin, REDIS_LOGIN_VARIABLES, type RedisLoginVariable } from "./redis-login.js";
 import { readRedisSafety, type RedisSafety } from "./redis-safety.js";
@@ -239,11 +238,6 @@ function isServiceLink(name: string, value: string): boolean {
   return SERVICE_LINKS.some(([names, values]) => names.test(name) && values.test(value));
 }
 
-/** Leaves the path of an existing file unchanged, because its name may really end in a space. */
-function cleanPath(value: string): string {
-  return existsSync(value) ? value : cleanValue(value);
-}
-
 function isPathVariable(name: string): boolean {
   const fields: Readonly<Record<string, z.ZodType>> = schema.shape;
   return fields[name] === path;
@@ -251,34 +245,6 @@ function isPathVariable(name: string): boolean {
 
 function invalidValue(name: string, value = "", bound = allowedValuesOf(name)): EnvironmentError {
   return new EnvironmentError(`Cannot set ${name} to ${quoteValue(value)}: it must be ${bound}`);
-}
-
-/** The service key of the command line. It is not a flag, because other users can see arguments. */
-interface ServiceKeySource {
-  readonly key: string | undefined;
-  /** The path of a file that contains the key. It takes precedence over `key`. */
-  readonly path: string | undefined;
-}
-
-export function readServiceKeySource(
-  environment: NodeJS.ProcessEnv = process.env,
-): ServiceKeySource {
-  const file = environment["COATCHECK_SERVICE_KEY_FILE"];
-  return {
-    key: environment["COATCHECK_SERVICE_KEY"],
-    path: file === undefined ? undefined : cleanPath(file),
-  };
-}
-
-/** Sets variables in this process, replacing inherited values. */
-export function setVariables(variables: Readonly<Record<string, string>>): void {
-  Object.assign(process.env, variables);
-}
-
-/** Reads the variables that show how a shell or a package manager started this process. */
-export function readLaunchVariables(): NodeJS.ProcessEnv {
-  const { PATH, INIT_CWD, npm_config_user_agent } = process.env;
-  return { PATH, INIT_CWD, npm_config_user_agent };
 }
 
 /** Reads the three TLS variables, which only make sense together. */
@@ -332,20 +298,13 @@ function parseListen(name: string, text: string): ListenAddress {
   return address;
 }
 
+/** A port without a host means 127.0.0.1, so that it is exposed to the network only on request. */
 function readEndpoint(
   name: "COATCHECK_METRICS_LISTEN" | "COATCHECK_HEALTH_LISTEN",
   variables: z.output<typeof schema>,
 ): ListenAddress | undefined {
   const text = variables[name];
-  return text === undefined ? undefined : parseHttpListen(name, text);
-}
-
-/**
- * Parses the address of a metrics or health endpoint. `name` identifies the setting in errors. A
- * port without a host means 127.0.0.1, so that it is exposed to the network only on request.
- */
-export function parseHttpListen(name: string, text: string): ListenAddress {
-  return parseListen(name, withDefaultHost(text));
+  return text === undefined ? undefined : parseListen(name, withDefaultHost(text));
 }
 
 function parseRedisUrl(text: string | undefined): string | undefined {

@@ -1,6 +1,6 @@
-import { isIP } from "node:net";
-
 import type { RedisCredentialFiles } from "../redis-credentials.js";
+
+const { isIP } = process.getBuiltinModule("node:net");
 
 /** The variables that say how to log in to Redis. Their values are paths or names. */
 export const REDIS_LOGIN_VARIABLES = {

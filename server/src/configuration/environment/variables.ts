@@ -1,6 +1,6 @@
 import { formatDuration } from "../../base/duration.js";
+import { LOG_LEVELS } from "../../base/log.js";
 import { MAX_STALENESS_MS } from "../../session/policy.js";
-import { LOG_LEVELS } from "../../telemetry/logging.js";
 import { DEFAULT_ADDRESS } from "./health-variables.js";
 import { REDIS_LOGIN_VARIABLES } from "./redis-login.js";
 import { REDIS_SAFETY_VARIABLES } from "./redis-safety.js";

@@ -2,7 +2,7 @@ import { createProgram } from "#server/cli/program.js";
 import { type VariableDefinition, VARIABLES } from "#server/configuration/environment/variables.js";
 import { describe, expect, it } from "vitest";
 
-type Command = ReturnType<typeof createProgram>;
+type Command = Awaited<ReturnType<typeof createProgram>>;
 
 function withSubcommands(command: Command, line: string): [string, Command][] {
   return [
@@ -11,7 +11,7 @@ function withSubcommands(command: Command, line: string): [string, Command][] {
   ];
 }
 
-const COMMANDS = new Map(withSubcommands(createProgram(), "coatcheck"));
+const COMMANDS = new Map(withSubcommands(await createProgram(), "coatcheck"));
 
 function helpOf(line: string): string {
   let text = "";
@@ -29,8 +29,8 @@ function wordsOf(text: string): string {
     .trim();
 }
 
-it("points to the environment variables if serve is given an unknown option", () => {
-  const program = createProgram();
+it("points to the environment variables if serve is given an unknown option", async () => {
+  const program = await createProgram();
   let text = "";
   program.commands
     .find((command) => command.name() === "serve")

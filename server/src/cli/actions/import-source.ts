@@ -1,5 +1,3 @@
-import type { Command } from "commander";
-
 import { silentLog } from "../../base/log.js";
 import { readRedisLogin } from "../../configuration/environment/redis-login.js";
 import { redisCredentials } from "../../configuration/redis-credentials.js";
@@ -17,22 +15,6 @@ export interface SourceOptions {
   readonly fromServerName?: string;
   readonly fromSentinelUser?: string;
   readonly fromSentinelPasswordFile?: string;
-}
-
-/** Each option is named after the authority's variable for the same purpose. */
-export function withConnectionOptions(command: Command): Command {
-  return command
-    .requiredOption("--from <url>", "URL of the source Redis, without a password (required)")
-    .option("--from-password-file <file>", "file that contains the password of the source Redis")
-    .option("--from-ca <file>", "CA certificates (PEM) for verifying the source Redis")
-    .option("--from-cert <file>", "client certificate (PEM) for the source Redis")
-    .option("--from-key <file>", "private key for --from-cert")
-    .option("--from-server-name <name>", "name to require in the certificates of the source Redis")
-    .option("--from-sentinel-user <user>", "user for the source's Sentinels, if it differs")
-    .option(
-      "--from-sentinel-password-file <file>",
-      "file that contains the password of the source's Sentinels, if it differs",
-    );
 }
 
 /** Creates the client for the source Redis. Throws a `CommandError` if an option is unusable. */

@@ -1,0 +1,46 @@
+import { systemClock } from "../../base/clock.js";
+import { ConfigurationFileError } from "../../configuration/read-file.js";
+import type { AuditLimits } from "../../store/audit-trail.js";
+import { inspectRedis } from "../../store/redis/doctor/inspect-redis.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import type { Printer } from "../common/print.js";
+import { readLimits, type RedisSettings, withRedisSettings } from "../common/redis-settings.js";
+
+export async function examineRedis(isStrict: boolean, print: Printer): Promise<void> {
+  const findings = await withRedisSettings((settings) => {
+    const { url, credentials, namespace, noAudit, redisSafety } = settings;
+    return inspectRedis({
+      ...{ url, credentials, namespace, noAudit, ...redisSafety },
+      ...readAuditLimits(settings),
+      clock: systemClock,
+    });
+  });
+  print.list(
+    ["level", "check", "detail"],
+    findings.map(({ level, check, detail }) => ({ level, check, detail })),
+  );
+  const failing = findings.filter(
+    ({ level }) => level === "refuse" || (level === "warn" && isStrict),
+  );
+  if (failing.length > 0) {
+    const names = [...new Set(failing.map(({ check }) => check))];
+    throw new CommandError(
+      EXIT.failed,
+      `Redis failed these checks: ${names.join(", ")}. See the findings for details.`,
+    );
+  }
+}
+
+/** The doctor must also work on a machine that lacks the authority's configuration files. */
+function readAuditLimits(settings: RedisSettings): Partial<AuditLimits> {
+  try {
+    const { auditEvents, auditRetentionMs } = readLimits(settings);
+    return { auditLength: auditEvents, auditRetentionMs };
+  } catch (error) {
+    if (!(error instanceof ConfigurationFileError)) throw error;
+    process.stderr.write(
+      "Warning: COATCHECK_CONFIG cannot be read, so the check history assumes the default limits\n",
+    );
+    return {};
+  }
+}
