@@ -32,7 +32,8 @@ export function openIdentity(
       throw key.unusable("it has no private key in PEM");
     let certificate: X509Certificate;
     try {
-      createSecureContext({ cert: certificateChain, key: privateKey });
+      // An empty `ca` saves loading the public root certificates.
+      createSecureContext({ cert: certificateChain, key: privateKey, ca: [] });
       certificate = new X509Certificate(certificateChain);
       // OpenSSL compares the key only with a certificate of the same key type.
       if (!certificate.checkPrivateKey(createPrivateKey(privateKey))) throw new RangeError();

@@ -1,12 +1,12 @@
-import { createPrivateKey, X509Certificate } from "node:crypto";
-import tls from "node:tls";
-import { isDeepStrictEqual } from "node:util";
-
 import { systemClock } from "../base/clock.js";
 import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.js";
 import type { Log } from "../base/log.js";
 import { PemError, readPem } from "../base/pem.js";
 import { Reloadable } from "../base/reloadable.js";
+
+const { createPrivateKey, X509Certificate } = process.getBuiltinModule("node:crypto");
+const tls = process.getBuiltinModule("node:tls");
+const { isDeepStrictEqual } = process.getBuiltinModule("node:util");
 
 /*
  * Loads a server's TLS certificates from files, and reloads them when they change.
@@ -106,7 +106,8 @@ export function readIdentity(certPath: string, keyPath: string): { cert: Buffer;
   const cert = readCertificates(certPath);
   const key = readPemFile(keyPath, "PRIVATE KEY");
   try {
-    tls.createSecureContext({ cert, key });
+    // An empty `ca` saves loading the public root certificates.
+    tls.createSecureContext({ cert, key, ca: [] });
     // OpenSSL compares the key only with a certificate of the same key type.
     if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) throw new RangeError();
   } catch {

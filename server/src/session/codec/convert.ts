@@ -1,15 +1,17 @@
+import type {
+  BindingPolicy,
+  Duration,
+  Revision as WireRevision,
+  SessionEnd as WireSessionEnd,
+  Timestamp,
+} from "@coatcheck/proto";
 import {
   BindingMode as WireBindingMode,
-  type BindingPolicy,
-  type Duration,
   InitiatingEntity as WireEntity,
-  type Revision as WireRevision,
   RevocationReason as WireReason,
   RotationTrigger as WireTrigger,
-  type SessionEnd as WireSessionEnd,
-  type Timestamp,
   ValidationOutcome as WireOutcome,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/enums";
 
 import type {
   InitiatingEntity,
