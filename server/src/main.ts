@@ -1,3 +1,5 @@
+import { setFlagsFromString } from "node:v8";
+
 import { formatBanner, logStartWarnings } from "./authority/banner.js";
 import {
   type Authority,
@@ -35,6 +37,10 @@ import { CertificateError } from "./transport/certificate-files.js";
 // Without a listener, Node opens a debugger on SIGUSR1. Anyone who can send that signal could then
 // read every token that passes through the process (S-30).
 process.on("SIGUSR1", () => undefined);
+
+// After a burst, V8 would allocate the objects of all later calls in the old generation, where they
+// retain each call's other objects until a full collection.
+setFlagsFromString("--no-allocation-site-pretenuring");
 
 await main();
 

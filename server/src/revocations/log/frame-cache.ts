@@ -8,10 +8,14 @@ const FRAMES_MAX = 32;
 export class FrameCache {
   /** Oldest first. Searching from the end is cheaper than building a key for a map. */
   readonly #frames: { request: FrameRequest; through: Revision; frame: EventFrame }[] = [];
+  #newest: Revision | undefined;
 
   /** Returns the cached frame for this request up to `through`, and calls `make` on a miss. */
   get(request: FrameRequest, through: Revision, make: () => EventFrame): EventFrame {
-    const known = this.#frames.findLast(
+    // With a single watcher, nearly every request is for new events, and needs no search.
+    const isNew = this.#newest === undefined || compareRevisions(through, this.#newest) > 0;
+    if (isNew) this.#newest = through;
+    const known = (isNew ? [] : this.#frames).findLast(
       (cached) =>
         compareRevisions(cached.through, through) === 0 &&
         compareRevisions(cached.request.announced, request.announced) === 0 &&
