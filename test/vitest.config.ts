@@ -33,6 +33,7 @@ const SLOW = [
   ...within("api/rpc/", "admin callers backpressure watch-backpressure privacy provider-logout"),
   ...within("api/rpc/", "connection-failure connection-age analytics"),
   ...within("api/", "cli/ console/ sdk/commonjs sdk/sdk-context edge/configuration edge/health"),
+  ...within("api/sdk/", "sdk-subset"),
   ...within("adapters/", "web/tabs oidc/refresh-processes oidc/provider-logout rpc/recipes"),
   ...within("adapters/oidc/", "manual refused-renewals"),
   ...within("unit/", "bench/report client/unexpected-input"),
@@ -134,7 +135,11 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
       globalSetup: (name === "tests" ? MODE_SETUP[mode] : undefined) ?? [],
       setupFiles: ["kit/random/property-setup.ts", "kit/process/worker-setup.ts"],
       provide: { isModelDeep: mode === "model" },
-      env: mode === "stores" ? { COATCHECK_TEST_STEPS: "100000" } : {},
+      env: {
+        // Otherwise each temporary build of the command line would leave files in the home directory.
+        NODE_DISABLE_COMPILE_CACHE: "1",
+        ...(mode === "stores" && { COATCHECK_TEST_STEPS: "100000" }),
+      },
       // A larger young generation means fewer garbage collections.
       execArgv: ["--max-semi-space-size=64"],
       // The files of a project share their modules, which saves loading them for each file. So a

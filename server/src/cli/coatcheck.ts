@@ -13,7 +13,11 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 });
 
 const args = process.argv.slice(2);
+const isServer = args.includes("serve") || args.includes("edge");
 // A server starts rarely, and writes only the files that its configuration names.
-if (!args.includes("serve") && !args.includes("edge")) enableCompileCache();
+if (!isServer) enableCompileCache();
 const { runCommandLine } = await import("./program.js");
 process.exitCode = await runCommandLine(args);
+// Otherwise Node would first finish a garbage collection, which can add a tenth to a short command.
+if (!isServer && process.stdout.writableLength + process.stderr.writableLength === 0)
+  process.exit();
