@@ -14,7 +14,7 @@ import { type App, logIn, startApp, visit } from "./apps.js";
 const COATCHECK_APPS = ["express-adapter", "replacement"];
 
 /** An application and the processes of its stores. */
-export interface Site {
+interface Site {
   readonly app: App;
   readonly store?: Processes;
 }
@@ -51,11 +51,11 @@ export async function startSite(
 ): Promise<SiteWithStore> {
   const redis = options.redis ?? (await startRedis(bench, APPEND_ONLY));
   const setup = COATCHECK_APPS.includes(name)
-    ? await startSetup(bench, { build, name: `authority-of-${name}${build ?? ""}` })
+    ? await startSetup(bench, { build, name: `authority-of-${name}${variant}` })
     : undefined;
   const env = setup ? sdkEnvironment(bench, setup) : {};
   const app = await startApp(bench, name, { args: [redis.url, variant], build, env });
-  assert.equal(await visit(app, ""), 401);
+  if (name !== "no-sessions") assert.equal(await visit(app, ""), 401);
   const store: Processes = setup
     ? { server: setup.child.pid, Redis: [setup.redis.pid, redis.pid] }
     : { Redis: redis.pid };

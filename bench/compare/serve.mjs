@@ -12,7 +12,7 @@ export async function work(request) {
   await sleep(Number(request.query.ms));
 }
 
-/** Applies the optimization of client/src/web/node-http.ts, if the variant asks for it. */
+/** Makes the switch of client/src/web/node-http.ts on any Node version, if the variant asks for it. */
 export function useVariant(app) {
   if (variant !== "dictionary-mode") return;
   const scratch = Symbol("scratch");

@@ -1,15 +1,14 @@
 import type { GhzReport } from "#server/cli/load/ghz.js";
 import { latencyOf } from "#server/cli/load/latencies.js";
 import { runLoad } from "#server/cli/load/run-load.js";
-import { type LoadTarget, seedLoad } from "#server/cli/load/seed-load.js";
+import type { LoadTarget } from "#server/cli/load/seed-load.js";
 
 import { pathWithGhz } from "../../test/kit/process/ghz.js";
 import { endedChildrenUs, type Processes } from "../runner/cpu.js";
-import { interleave, measure, type Throughput, throughputFigures } from "../runner/rounds.js";
+import { measure, type Throughput, throughputFigures } from "../runner/rounds.js";
 import type { Bench, Figure } from "../runner/scenario.js";
-import type { BenchRedis } from "../runner/servers.js";
 import { cost } from "../runner/statistics.js";
-import { roundSeconds, seedHotSet, type BenchInstance, startInstance } from "./instance.js";
+import { roundSeconds } from "./instance.js";
 
 interface GhzRound extends Throughput {
   readonly p50: number;
@@ -74,24 +73,4 @@ export function ghzFigures(sides: Readonly<Record<string, readonly GhzRound[]>>)
       ),
     ),
   ]);
-}
-
-/** Runs `validate-hot` in nine rounds on instances that share a Redis but differ in settings. */
-export async function compareInstances<Name extends string>(
-  bench: Bench,
-  redis: BenchRedis,
-  instances: Readonly<Record<Name, BenchInstance>>,
-): Promise<Record<Name, GhzRound[]>> {
-  // Seed through a separate instance: creating sessions changes how V8 optimizes an instance,
-  // which would make the comparison unfair.
-  const seeder = await startInstance(bench, { name: "seeder", redis });
-  const sessions = await seedHotSet(bench, seeder);
-  await seeder.child.kill();
-  const sides = {} as Record<Name, (round: { isWarmUp: boolean }) => Promise<GhzRound>>;
-  for (const [name, instance] of Object.entries(instances) as [Name, BenchInstance][]) {
-    await seedLoad(instance, "validate-hot", { sessions });
-    sides[name] = async (round) =>
-      await ghzRound(instance, "validate-hot", durationFlags(bench, round));
-  }
-  return await interleave(bench, 9, sides);
 }

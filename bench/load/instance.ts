@@ -22,8 +22,6 @@ export interface BenchInstance extends LoadTarget, Awaited<ReturnType<typeof sta
 interface InstanceOptions extends AuthorityOptions {
   /** @default a Redis of its own */
   readonly redis?: BenchRedis;
-  /** The path of the certificate to trust, if it speaks TLS. */
-  readonly ca?: string;
 }
 
 /** Starts an authority instance and connects to it. */
@@ -33,10 +31,7 @@ export async function startInstance(
 ): Promise<BenchInstance> {
   const redis = settings.redis ?? (await startRedis(bench));
   const authority = await startAuthority(bench, redis, { name: "server", ...settings });
-  const options =
-    settings.ca === undefined
-      ? { target: authority.address }
-      : { target: `localhost:${authority.port}`, ca: settings.ca };
+  const options = { target: authority.address };
   const connection = connect(options);
   bench.defer(() => {
     connection.close();

@@ -53,13 +53,15 @@ function headlineTable(results: Results): string {
       `${figure("sdk/cached", "validate")} per second`,
     ],
     ["Time for a revocation to reach all of 1,000 SDK clients", delays.join(", ")],
-    ...Object.entries({
-      reads: "Pages that read the session",
-      changes: "Pages that change one key",
-      logins: "Logins",
-    }).map(([part, label]) => [
-      `${label}, per second, relative to express-session`,
-      `${figure("sdk/replacement", `Rate of ${part} with the replacement, relative to express-session`)} ×`,
+    ...[
+      ["reads", "Pages that read the session"],
+      ["reads", "The same with V8's dictionary mode on both sides", " in dictionary mode"],
+      ["moved-reads", "Pages that read a session which moved from the old store"],
+      ["changes", "Pages that change one key"],
+      ["logins", "Logins"],
+    ].map(([part = "", label = "", mode = ""]) => [
+      label,
+      `${figure("sdk/replacement", `Rate of ${part} with the replacement${mode}, relative to express-session${mode}`)} × express-session's rate`,
     ]),
   ];
   return `${markdownTable(["Measurement", "Result"], rows)}\n\nMeasured on ${[...machines].join("; ")}.`;

@@ -75,7 +75,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         `The same application runs with each library and its own Redis. With Coatcheck, the middleware has default options and \`require()\` guards the page. The page is only a status line, so a real page dilutes the cost of every library. wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn, also to the baseline. No request failed, each library rejected a page request without a cookie, and every login stored a session. ${SETUP_NOTE}`,
-        "The adapter switches Express's request and response objects to V8's dictionary mode, which also speeds up Express itself and so offsets part of the cost of sessions. The ratio to the baseline in dictionary mode shows that cost alone.",
+        "Before Node 24, the adapter switches Express's request and response objects to V8's dictionary mode, which there also speeds up Express itself. On those versions, the ratio to the baseline in dictionary mode shows the cost of sessions alone.",
       ],
     };
   },

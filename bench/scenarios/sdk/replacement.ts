@@ -16,15 +16,31 @@ import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario, Table } from "../../runner/scenario.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
-const LIBRARIES = {
-  "the replacement": "Coatcheck's replacement",
-  "express-session": "express-session with connect-redis",
-  "express-session in dictionary mode": "The same in dictionary mode",
-};
+/** The applications, each with its label, file and variant. The first two run every workload. */
+const APPS = {
+  "the replacement": ["Coatcheck's replacement", "replacement"],
+  "express-session": ["express-session with connect-redis", "express-session"],
+  "the replacement in dictionary mode": [
+    "The replacement in dictionary mode",
+    "replacement",
+    "dictionary-mode",
+  ],
+  "express-session in dictionary mode": [
+    "express-session in dictionary mode",
+    "express-session",
+    "dictionary-mode",
+  ],
+  "no sessions": ["Floor: no sessions", "no-sessions"],
+  "only the old store's calls": ["Floor: only the old store's two calls", "old-store-calls"],
+} as const;
+
+type AppName = keyof typeof APPS;
 
 interface Workload {
   readonly label: string;
   readonly atLeast: number;
+  /** Further pairs of applications to compare. */
+  readonly pairs?: readonly (readonly [AppName, AppName])[];
   /** `oldSite` has express-session and the replacement's old store. */
   readonly prepare: (bench: Bench, site: SiteWithStore, oldSite: SiteWithStore) => Promise<Round>;
 }
@@ -33,6 +49,10 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   reads: {
     label: "Pages that read the session",
     atLeast: 1.5,
+    pairs: [
+      ["the replacement in dictionary mode", "express-session in dictionary mode"],
+      ["no sessions", "express-session"],
+    ],
     prepare: async (bench, site) => pagesOf(bench, site, await logUsersIn(bench, site)),
   },
   "large-reads": {
@@ -43,6 +63,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   "moved-reads": {
     label: "Pages that read a moved session",
     atLeast: 1,
+    pairs: [["only the old store's calls", "express-session"]],
     async prepare(bench, site, oldSite) {
       const cookies = await logUsersIn(bench, oldSite);
       const isReplacement = "server" in site.store;
@@ -61,6 +82,12 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   },
 };
 
+const MAIN_PAIR = ["the replacement", "express-session"] as const;
+
+function appsOf({ pairs = [] }: Workload): AppName[] {
+  return [...new Set([...MAIN_PAIR, ...pairs.flat()])];
+}
+
 const WORKLOAD_LABELS = Object.fromEntries(
   Object.entries(WORKLOADS).map(([key, { label }]) => [key, label]),
 );
@@ -75,7 +102,7 @@ export const scenario: Scenario = {
       type: "boolean",
       description: "give the applications one core, and all else another",
     },
-    release: { type: "boolean", description: "also run the replacement of release e436f6c3" },
+    release: { type: "boolean", description: "run the replacement of release e436f6c3 instead" },
   },
   tables: [
     {
@@ -84,8 +111,6 @@ export const scenario: Scenario = {
       columns: {
         "Relative to express-session":
           "Rate of * with the replacement, relative to express-session",
-        "Relative to it in dictionary mode":
-          "Rate of * with the replacement, relative to express-session in dictionary mode",
       },
       chart: "Requests per second through the replacement, relative to express-session",
     },
@@ -97,9 +122,9 @@ export const scenario: Scenario = {
         "express-session": "* with express-session: latency alone",
       },
     },
-    ...Object.entries(WORKLOADS).map(([key, { label }]): Table => ({
-      heading: label,
-      rows: LIBRARIES,
+    ...Object.entries(WORKLOADS).map(([key, workload]): Table => ({
+      heading: workload.label,
+      rows: Object.fromEntries(appsOf(workload).map((name) => [name, APPS[name][0]])),
       columns: {
         "Requests per second": `${key} with *`,
         "Application CPU": `${key} with *: CPU of app`,
@@ -109,47 +134,44 @@ export const scenario: Scenario = {
     })),
   ],
   async run(bench) {
+    const workloads = Object.entries(WORKLOADS).filter(([part]) => bench.parts.includes(part));
     const oldSite = await startSite(bench, "express-session");
-    const { redis } = oldSite;
-    const sites: Record<string, SiteWithStore> = {
-      "the replacement": await startSite(bench, "replacement", { redis }),
-      "express-session": oldSite,
-      "express-session in dictionary mode": await startSite(bench, "express-session", {
-        redis,
-        variant: "dictionary-mode",
-      }),
-    };
-    if (bench.options["release"] === true) {
-      const options = { redis, build: "e436f6c3" } as const;
-      sites["the replacement at e436f6c3"] = await startSite(bench, "replacement", options);
+    const sites = new Map<AppName, SiteWithStore>([["express-session", oldSite]]);
+    const build = bench.options["release"] === true ? "e436f6c3" : "current";
+    for (const name of workloads.flatMap(([, workload]) => appsOf(workload))) {
+      const [, file, variant = ""] = APPS[name];
+      if (!sites.has(name))
+        sites.set(name, await startSite(bench, file, { redis: oldSite.redis, variant, build }));
     }
     const pinning =
-      bench.options["pinned"] === true ? pin(Object.values(sites)) : "No process is pinned.";
+      bench.options["pinned"] === true ? pin([...sites.values()]) : "No process is pinned.";
     const figures: Figure[] = [];
-    for (const [part, { prepare, atLeast }] of Object.entries(WORKLOADS)) {
-      if (!bench.parts.includes(part)) continue;
+    for (const [part, workload] of workloads) {
+      const { prepare, atLeast, pairs = [] } = workload;
       const sides: Record<string, Round> = {};
-      for (const [name, site] of Object.entries(sites)) {
-        sides[`${part} with ${name}`] = await prepare(bench, site, oldSite);
+      for (const name of appsOf(workload)) {
+        sides[`${part} with ${name}`] = await prepare(bench, sites.get(name) ?? oldSite, oldSite);
       }
-      const rounds = await interleave(bench, 7, sides);
-      for (const other of Object.keys(sites).slice(1)) {
-        figures.push(
-          ratio(
-            `Rate of ${part} with the replacement, relative to ${other}`,
-            rates(rounds, `${part} with the replacement`, `${part} with ${other}`),
-            other === "express-session" ? { atLeast } : undefined,
-          ),
-        );
-      }
-      figures.push(...throughputFigures(rounds), ...(await latenciesAlone(bench, sides)));
+      const rounds = await interleave(bench, 9, sides);
+      const ratios = [MAIN_PAIR, ...pairs].map(([name, other], index) =>
+        ratio(
+          `Rate of ${part} with ${name}, relative to ${other}`,
+          rates(rounds, `${part} with ${name}`, `${part} with ${other}`),
+          index === 0 ? { atLeast } : {},
+        ),
+      );
+      figures.push(
+        ...ratios,
+        ...throughputFigures(rounds),
+        ...(await latenciesAlone(bench, sides)),
+      );
     }
     return {
       figures,
       notes: [
         `The same handlers run with each library. express-session uses a Redis with an append-only file, which is also the replacement's old store. The replacement is set up as the migration guide shows. ${SETUP_NOTE} ${pinning}`,
         `wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn over 50 connections, or over one for the latency. Logins carry no cookie. A moved session was created by express-session, and its requests carry both cookies. The page is only a status line. No request failed, every change was saved and every login stored a session.`,
-        "The replacement switches Express's request and response objects to V8's dictionary mode, which also speeds up Express itself. The targets compare with unmodified express-session, and the third application gives express-session the same switch.",
+        "Before Node 24, the replacement switches Express's request and response objects to V8's dictionary mode, which there also speeds up Express itself. The targets compare with unmodified express-session. The rows in dictionary mode make that switch on both sides, on any Node version.",
       ],
     };
   },
