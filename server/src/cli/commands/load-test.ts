@@ -14,9 +14,6 @@ export function addLoadTestCommand(
 ): void {
   program
     .command("load-test")
-    .description(
-      "load the authority with ghz, check its counters, and revoke the test sessions; needs the roles issuer, validator, revoker and auditor for all tenants",
-    )
     .addArgument(new Argument("<workload>", "the calls to send").choices(WORKLOAD_NAMES))
     .argument("[ghz-flags...]", "flags for each ghz process, after --")
     .option("--tenant <id>", "tenant of the test sessions", tenantArgument, TENANT)
