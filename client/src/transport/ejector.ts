@@ -81,8 +81,8 @@ interface EjectorOptions<Client extends ChannelClient> {
   readonly openAll: () => Client;
   /** Opens a channel with one new connection, to `address` or else to the target. */
   readonly openOne: (address: string | undefined) => Client;
-  /** Called with the result of each health check. */
-  readonly onSurvey: (survey: InstanceSurvey) => void;
+  /** True if the channel has only some of the target's addresses. */
+  readonly isSubset: boolean;
   /** Called after the channel was replaced. */
   readonly onMoved?: (() => void) | undefined;
 }
@@ -156,10 +156,10 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
   }
 
   async #findHealthy(): Promise<Outcome> {
-    const { channel, clock, randomness, dials, openOne } = this.#options;
+    const { channel, clock, randomness, dials, openOne, isSubset } = this.#options;
     const failing = new Set<string>();
     for (let dial = 1; dial <= DIALS_MAX; dial += 1) {
-      const current = await this.#probe(channel.client);
+      const current = await probeInstances(channel.client, clock);
       if (current.failing.length === 0) return "stayed";
       if (current.isProxied) return current.healthy.length > 0 ? "mixed" : "stayed";
       if (channel.client === this.#singleConnection) {
@@ -167,7 +167,8 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
         this.#reopenAll();
         continue;
       }
-      for (const instance of current.failing) failing.add(instance);
+      // A subset counts as one instance, because its failure says little about the other addresses.
+      for (const instance of isSubset ? ["subset"] : current.failing) failing.add(instance);
       const address = current.healthy[Math.floor(randomness.fraction() * current.healthy.length)];
       if (address === undefined && !dials.take(failing.size)) return "stayed";
       await sleep(clock, randomness.fraction() * DIAL_STEP_MS * dial);
@@ -187,12 +188,6 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
       if (address !== undefined && dial > 1) return "unreachable";
     }
     return "stayed";
-  }
-
-  async #probe(client: Client): Promise<InstanceSurvey> {
-    const survey = await probeInstances(client, this.#options.clock);
-    this.#options.onSurvey(survey);
-    return survey;
   }
 
   #restoreAfter(delayMs: number): void {
@@ -240,10 +235,10 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
 
   /** Probes a candidate. It replaces the channel if `accept` returns true, and is closed if not. */
   async #adoptIf(candidate: Client, accept: (survey: InstanceSurvey) => boolean): Promise<boolean> {
-    const { channel, onMoved } = this.#options;
+    const { channel, clock, onMoved } = this.#options;
     let isAdopted = false;
     try {
-      isAdopted = accept(await this.#probe(candidate)) && channel.adopt(candidate);
+      isAdopted = accept(await probeInstances(candidate, clock)) && channel.adopt(candidate);
     } finally {
       this.#candidates.delete(candidate);
       if (!isAdopted) candidate.close();

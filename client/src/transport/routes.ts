@@ -234,7 +234,7 @@ class RouteFactory {
           if (other !== ejector) other.suspect()?.catch(() => undefined);
         }
       },
-      onSurvey: (survey) => subset?.record(survey),
+      isSubset: subset !== undefined,
       openAll: () => dialAll(DEDICATED_CHANNEL),
       openOne: (address) =>
         address === undefined ? dial(target, single) : dial(`dns:///${address}`, direct),

@@ -27,8 +27,6 @@ interface ProbeResult {
 export interface InstanceSurvey {
   /** The ids of the instances that have lost the store. */
   readonly failing: readonly string[];
-  /** The addresses of those instances. */
-  readonly failingAddresses: readonly string[];
   /** The addresses of the instances that can use the store. */
   readonly healthy: readonly string[];
   /** True if one connection led to several instances, as it does through an HTTP/2 proxy. */
@@ -57,7 +55,6 @@ export async function probeInstances(client: ProbeClient, clock: Clock): Promise
 function summarize(probes: readonly ProbeResult[]): InstanceSurvey {
   return {
     failing: probes.filter(({ hasStore }) => !hasStore).map(({ instance }) => instance),
-    failingAddresses: probes.filter(({ hasStore }) => !hasStore).map(({ peer }) => peer),
     healthy: probes.filter(({ hasStore }) => hasStore).map(({ peer }) => peer),
     isProxied: probes.some((a) =>
       probes.some((b) => a.peer === b.peer && a.instance !== b.instance),

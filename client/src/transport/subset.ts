@@ -15,7 +15,6 @@ import { createHash, randomUUID } from "node:crypto";
 import { type ChannelOptions, connectivityState, experimental } from "@grpc/grpc-js";
 
 import type { Clock, Timer } from "../base/clock.js";
-import type { InstanceSurvey } from "./store-probe.js";
 
 /** An address that has not completed a handshake within this time is down, in ms. */
 const HANDSHAKE_MS = 2_000;
@@ -42,8 +41,8 @@ interface ChannelRole {
 export class Subset {
   readonly options: { readonly size: number; readonly seed: string; readonly clock: Clock };
   readonly balancers = new Set<SubsetBalancer>();
-  /** The addresses whose latest check found no store, with the oldest check first. */
-  readonly #withoutStore = new Set<string>();
+  /** The addresses that searches have dialled, with the latest last. */
+  readonly searched = new Set<string>();
 
   constructor(options: Subset["options"]) {
     this.options = options;
@@ -59,11 +58,6 @@ export class Subset {
     };
   }
 
-  record({ healthy, failingAddresses }: InstanceSurvey): void {
-    for (const address of [...healthy, ...failingAddresses]) this.#withoutStore.delete(address);
-    for (const address of failingAddresses) this.#withoutStore.add(address);
-  }
-
   rank(endpoints: readonly experimental.Endpoint[]): Ranking {
     const hashed = endpoints.map((endpoint) => {
       const address = endpoint.addresses.map(experimental.subchannelAddressToString).join();
@@ -72,16 +66,8 @@ export class Subset {
     });
     hashed.sort((a, b) => a.hash.compare(b.hash));
     const ranking = new Map(hashed.map(({ address, endpoint }) => [address, endpoint]));
-    for (const address of this.#withoutStore) {
-      if (!ranking.has(address)) this.#withoutStore.delete(address);
-    }
+    for (const address of this.searched) if (!ranking.has(address)) this.searched.delete(address);
     return ranking;
-  }
-
-  /** Moves the addresses without the store to the end, so that each search tries another one. */
-  searchOrder(ranking: Ranking): string[] {
-    const others = [...ranking.keys()].filter((address) => !this.#withoutStore.has(address));
-    return [...others, ...this.#withoutStore];
   }
 }
 
@@ -131,9 +117,16 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
   }
 
   override destroy(): void {
-    this.#latest?.role.subset.balancers.delete(this);
+    const { subset, isSingle } = this.#latest?.role ?? {};
+    subset?.balancers.delete(this);
     this.#latest = undefined;
-    for (const { handshake } of this.#members.values()) handshake?.cancel();
+    for (const [address, { connection, handshake }] of this.#members) {
+      handshake?.cancel();
+      if (isSingle !== true || connection?.getConnectivityState() === connectivityState.IDLE)
+        continue;
+      subset?.searched.delete(address);
+      subset?.searched.add(address);
+    }
     this.#members.clear();
     super.destroy();
   }
@@ -164,16 +157,19 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
     }
   }
 
-  #isDown({ balancers }: Subset, address: string): boolean {
-    return [...balancers].some((each) => each.#members.get(address)?.isDown === true);
+  /** Returns the state of an address in each channel that dials it. */
+  #statesOf({ balancers }: Subset, address: string): Member[] {
+    return [...balancers].flatMap((each) => each.#members.get(address) ?? []);
   }
 
   /** Returns the addresses to dial. A new one counts as down if another channel has found it so. */
-  #select(subset: Subset): Map<string, Member> {
+  #select({ subset, isSingle }: ChannelRole): Map<string, Member> {
     const selected = new Map<string, Member>();
-    let missing = subset.options.size;
-    for (const address of this.#ranking.keys()) {
-      const member = this.#members.get(address) ?? { isDown: this.#isDown(subset, address) };
+    let missing = isSingle === true ? Infinity : subset.options.size;
+    for (const address of isSingle === true ? this.#searchOrder(subset) : this.#ranking.keys()) {
+      const member = this.#members.get(address) ?? {
+        isDown: this.#statesOf(subset, address).some(({ isDown }) => isDown),
+      };
       selected.set(address, member);
       if (!member.isDown) missing -= 1;
       if (missing === 0) break;
@@ -181,10 +177,17 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
     return selected;
   }
 
+  /** Each search tries another address. Those in use come last, because they have just failed a check. */
+  #searchOrder(subset: Subset): string[] {
+    const untried = [...this.#ranking.keys()].filter((each) => !subset.searched.has(each));
+    const isInUse = (address: string): number => Math.sign(this.#statesOf(subset, address).length);
+    return [...untried, ...subset.searched].sort((a, b) => isInUse(a) - isInUse(b));
+  }
+
   /** Returns true if the selection has changed. The child cannot be updated from its callback. */
   #applySoon(): boolean {
     if (this.#latest === undefined || this.#latest.role.isSingle === true) return false;
-    const selected = [...this.#select(this.#latest.role.subset).keys()];
+    const selected = [...this.#select(this.#latest.role).keys()];
     const isSame =
       selected.length === this.#members.size && selected.every((each) => this.#members.has(each));
     if (!isSame) queueMicrotask(() => this.#apply());
@@ -194,20 +197,17 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
   #apply(): boolean {
     if (this.#latest === undefined) return false;
     const { role, options, note } = this.#latest;
-    const selected = role.isSingle === true ? undefined : this.#select(role.subset);
+    const selected = this.#select(role);
     let hasDropped = false;
     for (const [address, { connection, handshake }] of this.#members) {
-      if (selected?.has(address) === true) continue;
+      if (selected.has(address)) continue;
       hasDropped ||= connection?.getConnectivityState() === connectivityState.READY;
       handshake?.cancel();
       this.#members.delete(address);
     }
-    for (const [address, member] of selected ?? []) this.#members.set(address, member);
-    const addresses = selected
-      ? [...selected.keys()]
-      : role.subset.searchOrder(this.#ranking).filter((each) => !this.#isDown(role.subset, each));
+    for (const [address, member] of selected) this.#members.set(address, member);
     const list = experimental.statusOrFromValue(
-      addresses.flatMap((address) => this.#ranking.get(address) ?? []),
+      [...selected.keys()].flatMap((address) => this.#ranking.get(address) ?? []),
     );
     const isAccepted = super.updateAddressList(list, childOf(role), options, note);
     if (hasDropped) role.onDropped?.();
