@@ -1,3 +1,5 @@
+import { X509Certificate } from "node:crypto";
+
 import {
   type ChannelCredentials,
   InterceptingCall,
@@ -12,8 +14,6 @@ import {
   connectionFailureOf,
 } from "./connection-failure.js";
 import { checkGrpcInternals } from "./grpc-internals.js";
-
-const { X509Certificate } = process.getBuiltinModule("node:crypto");
 
 /**
  * Returns TLS credentials that call `current` for every new connection. Open connections and their

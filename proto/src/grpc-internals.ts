@@ -5,10 +5,9 @@
  * later version ignored an override, a client could keep trusting a CA that was removed, or verify
  * the certificate against another name.
  */
+import { createSecureContext } from "node:tls";
 
 import type { ChannelCredentials } from "@grpc/grpc-js";
-
-const { createSecureContext } = process.getBuiltinModule("node:tls");
 
 /** The private part of a grpc-js connector that it passes to `tls.connect`. */
 export interface Connector {

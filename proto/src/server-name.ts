@@ -1,8 +1,8 @@
+import { isIP } from "node:net";
+
 import type { ChannelCredentials } from "@grpc/grpc-js";
 
 import { checkGrpcInternals, type Connector } from "./grpc-internals.js";
-
-const { isIP } = process.getBuiltinModule("node:net");
 
 /**
  * Changes TLS credentials so that they send no server name (SNI) to an IP address, and returns them.

@@ -89,7 +89,8 @@ export function coatcheck(
 
   function guard(rule?: Rule): Middleware {
     async function pass(request: Marked, response: Response, next: NextFunction) {
-      const visit = request[ownerKey] === request ? (request[key] as Visit) : await open(request, response);
+      const visit =
+        request[ownerKey] === request ? (request[key] as Visit) : await open(request, response);
       request.coatcheck = visit.coatcheck;
       const refusal = isKnownToPass(visit, rule) ? undefined : await refusalOf(visit, rule);
       if (refusal === undefined) next();

@@ -1,9 +1,6 @@
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { type IncomingMessage, ServerResponse } from "node:http";
 
 import onHeaders from "on-headers";
-
-// An import of node:http would also load Node's WebSocket client.
-const http = process.getBuiltinModule("node:http");
 
 /** The methods that send something to the client. */
 export type Output = "writeHead" | "flushHeaders" | "write" | "end";
@@ -115,7 +112,7 @@ export class HeldOutput {
     const response = this.#response;
     for (const name of HEADER_METHODS) this.#delegate(name, surrogate);
     // HTTP/1 derives `headersSent` from `_header`, which older middleware reads. HTTP/2 does the reverse.
-    if (response instanceof http.ServerResponse)
+    if (response instanceof ServerResponse)
       this.#replace(response, "_header", Reflect.get(surrogate, "_header"));
     if (!response.headersSent) this.#define("headersSent", () => true);
     for (const name of ["statusCode", "statusMessage"] as const) {
@@ -143,7 +140,7 @@ export class HeldOutput {
   #showEnd(surrogate: ServerResponse): void {
     const response = this.#response;
     // Node refuses writes once `finished` is set, and earlier middleware may still have some to make.
-    const isWrapped = this.#original.write !== Reflect.get(http.ServerResponse.prototype, "write");
+    const isWrapped = this.#original.write !== Reflect.get(ServerResponse.prototype, "write");
     if (!isWrapped) this.#replace(response, "finished", true);
     if (!response.writableEnded) this.#define("writableEnded", () => true);
     this.#define("writableFinished", () => false);
@@ -151,7 +148,7 @@ export class HeldOutput {
     // A real response would have reached the socket by now. Express closes it for an error after the
     // response, and `server.close()` closes it as idle.
     const { socket } = response;
-    if (socket === null || !(response instanceof http.ServerResponse)) return;
+    if (socket === null || !(response instanceof ServerResponse)) return;
     this.#delayClose(response, "destroy", () => socket.writable);
     this.#delayClose(socket, "end", () => socket.readable);
     this.#delayClose(socket, "destroy", ([error]) => error === undefined && socket.readable);
@@ -206,7 +203,7 @@ export function refuseLate(output: "write" | "end", args: unknown[], onError: Ca
 function createSurrogate(method: string | undefined): ServerResponse {
   const request = { method, httpVersionMajor: 1, httpVersionMinor: 1 };
   // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- Node reads only these fields
-  return new http.ServerResponse(request as IncomingMessage);
+  return new ServerResponse(request as IncomingMessage);
 }
 
 function surrogateFor(response: ServerResponse): ServerResponse {
@@ -215,7 +212,7 @@ function surrogateFor(response: ServerResponse): ServerResponse {
   surrogate.statusCode = response.statusCode;
   surrogate.strictContentLength = response.strictContentLength;
   // Reading the message of an HTTP/2 response emits a warning.
-  if (response instanceof http.ServerResponse) surrogate.statusMessage = response.statusMessage;
+  if (response instanceof ServerResponse) surrogate.statusMessage = response.statusMessage;
   for (const name of FRAMING_HEADERS) {
     const value = response.getHeader(name);
     if (value !== undefined) surrogate.setHeader(name, value);

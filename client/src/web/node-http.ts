@@ -1,5 +1,5 @@
 import { EventEmitter } from "node:events";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import { type ParsedUrlQueryInput, stringify } from "node:querystring";
 import { type Duplex, Readable } from "node:stream";
 
@@ -9,9 +9,6 @@ import { needsRelay, relayResponse } from "./form-post.js";
 import type { GateRequest, ResponseHeaders } from "./gate-context.js";
 import type { SessionRefusal } from "./refusal.js";
 import type { Visit } from "./session-gate.js";
-
-// An import of node:http would also load Node's WebSocket client.
-const { STATUS_CODES } = process.getBuiltinModule("node:http");
 
 const SCRATCH = Symbol("scratch");
 /** True before Node 24. */
