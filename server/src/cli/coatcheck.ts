@@ -18,6 +18,8 @@ const isServer = args.includes("serve") || args.includes("edge");
 if (!isServer) enableCompileCache();
 const { runCommandLine } = await import("./program.js");
 process.exitCode = await runCommandLine(args);
-// Otherwise Node would first finish a garbage collection, which can add a tenth to a short command.
+// A failed write reports its error later. After that, exit without the garbage collection that Node
+// would first finish, which can add a tenth to a short command.
+await new Promise(setImmediate);
 if (!isServer && process.stdout.writableLength + process.stderr.writableLength === 0)
   process.exit();

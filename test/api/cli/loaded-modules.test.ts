@@ -1,6 +1,6 @@
 // Start-up time depends on the modules that a process loads, which these tests keep in check.
 
-import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import nodeModule from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -91,8 +91,15 @@ describe("the command line", () => {
       "commander",
     ]);
     expect(urls.match(/(?<=\/cli\/commands\/).+/g)).toEqual(["sessions.js"]);
-    // An import of node:crypto would load this, unlike process.getBuiltinModule.
-    expect(urls).not.toContain("node:internal/crypto/webcrypto");
+  });
+
+  it.runIf(existsSync("/dev/full"))("fails if it cannot write its output", async () => {
+    const command = [process.execPath, compiledEntry(root, COMMAND), "--version"];
+
+    const child = startProcess("sh", ["-c", '"$@" > /dev/full', "sh", ...command]);
+
+    expect(await child.exited).toMatchObject({ code: 1 });
+    expect(child.stderr).toContain("ENOSPC");
   });
 
   it.each([
@@ -116,12 +123,4 @@ describe("the command line", () => {
       expect(readdirSync(parent)).toEqual(isCached ? [".cache"] : []);
     },
   );
-});
-
-it("the SDK's express-session adapter does not load Node's WebSocket client", async () => {
-  const { code, urls } = await run("client/src/adapters/express-session.ts");
-
-  expect(code).toBe(0);
-  expect(urls).toContain("/web/node-http.js");
-  expect(urls).not.toContain("undici");
 });

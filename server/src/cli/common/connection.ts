@@ -68,7 +68,10 @@ export function connect(options: ConnectionOptions, serviceKey = readServiceKey(
     tls.credentials,
     channel,
   );
-  const admin = new (rebuildWithServerGrpc(AdminServiceClient))(target, tls.credentials, channel);
+  const admin = new (rebuildWithServerGrpc(AdminServiceClient))(target, tls.credentials, {
+    ...channel,
+    channelOverride: sessions.getChannel(),
+  });
   return {
     sessions,
     admin,
@@ -76,7 +79,7 @@ export function connect(options: ConnectionOptions, serviceKey = readServiceKey(
     isPlaintext: !usesTls(options),
     metadata: key.current,
     close: () => {
-      for (const client of [sessions, admin]) client.close();
+      sessions.close();
       for (const watch of [tls, key]) watch.stop();
     },
   };
