@@ -264,6 +264,7 @@ describe("the flags of coatcheck load-test", () => {
     { args: "batch --subjects=2 -- -n 7 --connections=20", sent: [7] },
     { args: "rotate -- --rps=20 --duration=500ms", sent: [10] },
     { args: "revoke --subjects=5 -- -z1m", sent: [5] },
+    { args: "revoke --subjects=5 -- -n0 -z1m", sent: [5] },
     { args: "mixed --subjects=3 -- -n3 -c1 --timeout=3s", sent: [3, 3, 3, 3, 3] },
   ])("take precedence over the workload in $args", async ({ args, sent }) => {
     const { loadTest } = await start();
@@ -279,7 +280,19 @@ describe("the flags of coatcheck load-test", () => {
 
     const [result] = await resultsOf(loadTest(["validate-hot", "--subjects=2", "--", ...flags]));
 
-    expect(result?.sent).toBeLessThan(100_000);
+    expect(result?.sent).toBeLessThanOrEqual(25);
+  });
+
+  it.each([
+    { flags: "-n5 foo", code: 2, message: "an argument after -- is not a flag" },
+    { flags: "-n100 -x1ms", code: 1, message: "its duration ended before it had started" },
+  ])("name the cause if ghz cannot run with $flags", async ({ flags, code, message }) => {
+    const { loadTest } = await start();
+
+    const child = loadTest(["validate-hot", "--subjects=2", "--", ...flags.split(" ")]);
+
+    expect(await child.exited).toMatchObject({ code });
+    expect(child.stderr).toContain(message);
   });
 
   it("write ghz's HTML report for each process, without secrets", async () => {

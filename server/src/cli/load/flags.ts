@@ -41,7 +41,9 @@ export function planOf(part: WorkloadPart, flags: readonly string[], forced: obj
   const rate = /step|line/i.test(given["load-schedule"] ?? "") ? 0 : (rps ?? config.rps ?? 0);
   const maxMs = read(given, "max-duration", 0) ?? 0;
   const durationMs = maxMs > 0 ? maxMs : read(given, "duration", 0);
-  let total = read(given, "total", 1);
+  // ghz ignores a total of 0 if it has a duration.
+  let total =
+    durationMs !== undefined && given["total"] === "0" ? undefined : read(given, "total", 1);
   let workers = concurrency ?? Math.max(config.concurrency, connections ?? 0);
   let limitMs: number | undefined;
   given["duration"] = total === undefined ? undefined : "0s";

@@ -101,7 +101,11 @@ export async function runGhz(
       .replace(/Bearer .*/g, "[redacted]")
       .replace(", try --help", "")
       .slice(0, 500);
-    throw new CommandError(EXIT.failed, `ghz failed: ${child.signalCode ?? cause}`);
+    const isTooSoon = limitMs !== undefined && child.signalCode === "SIGINT";
+    const reason = isTooSoon
+      ? "its duration ended before it had started. Pass a longer one"
+      : cause;
+    throw new CommandError(EXIT.failed, `ghz failed: ${reason || child.signalCode}`);
   }
   const json = (hasHtml ? readHtml(stdout) : JSON.parse(stdout)) as GhzJson;
   return {

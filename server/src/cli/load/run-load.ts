@@ -86,15 +86,15 @@ export async function runLoad(
     const mayFail = isOverload || (allowsRefusals && hasOnlyRefusals(statuses, status));
     checkStatuses(report, status, mayFail);
   }
-  // A rejected token is a wrong result, and never a failed item.
-  const hasRejections = Object.keys(ValidationOutcome).some(
-    (name) => name !== "VALID" && after[name] !== before[name],
-  );
   // A batch has the status OK even if its items fail, and the authority does not count those.
   const missing =
     (effectOf(reports)["VALID"] ?? 0) - (after["VALID"] ?? 0) + (before["VALID"] ?? 0);
-  const mayLackItems = load === "batch" && allowsRefusals && !hasRejections;
-  if (mayLackItems && missing > 0 && (await seesAllCalls(jobs, instances, options))) {
+  if (
+    load === "batch" &&
+    allowsRefusals &&
+    missing > 0 &&
+    (await seesAllCalls(jobs, instances, options))
+  ) {
     reports = withFailedItems(reports, missing);
   }
   const hasFailures = reports.some(({ count, succeeded }) => succeeded < count);
@@ -121,7 +121,7 @@ function withFailedItems(reports: JobReport[], items: number): JobReport[] {
   });
 }
 
-/** An instance that `--instance` omits also leaves items uncounted, but it does so in every run. */
+/** A rejected token or an omitted `--instance` also leaves items uncounted, but does so in every run. */
 async function seesAllCalls(
   jobs: Job[],
   instances: readonly Connection[],

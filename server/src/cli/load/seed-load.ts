@@ -112,7 +112,9 @@ export async function checkFlags(
     const stop = AbortSignal.timeout(TRIAL_MS);
     await runGhz(config, [...flags, `unix:${config}.none`], { stop }).catch((error: unknown) => {
       const hint = "invalid schedule. A load schedule needs a --load-start above 0.";
-      const message = (error as Error).message.replace(/panic: [^]*/, hint);
+      const message = (error as Error).message
+        .replace(/panic: [^]*/, hint)
+        .replace(/unexpected unix:.*/, "an argument after -- is not a flag.");
       if (!stop.aborted) throw new CommandError(EXIT.usage, message);
     });
   }
