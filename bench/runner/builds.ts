@@ -1,4 +1,4 @@
-import { cpSync, existsSync, readdirSync, symlinkSync } from "node:fs";
+import { cpSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
 import { type Child, ROOT, type startChild, startProcess } from "../../test/kit/process/child.js";
@@ -11,22 +11,8 @@ import {
 import { compileRelease } from "../../test/kit/process/release.js";
 import type { Bench } from "./scenario.js";
 
-const COMMITS = {
-  "88e20c3d": "88e20c3dac8bcaa1fad62cbd52257ad0d0afe65c",
-  e436f6c3: "e436f6c33314214806cc9bc635a85883d0c2f972",
-};
-
-/**
- * The release that the rate of unary validations is compared with. To run a release's authority or SDK,
- * pass its name as `build` to `startAuthority`, `startInstance`, `startRemote` or `startBuilt`.
- */
-export const RELEASE = "88e20c3d";
-
-/** The target for a rate that must not fall below that of the release, and a note that explains it. */
-export const NO_SLOWER = {
-  target: { atLeast: 0.95 },
-  note: `The goal is to be no slower than release ${RELEASE}. The target allows 5% for measurement noise.`,
-};
+/** The releases that a scenario can compare with, by passing one as `build` when it starts a process. */
+const COMMITS = { e436f6c3: "e436f6c33314214806cc9bc635a85883d0c2f972" };
 
 /** Compiles a build into a temporary directory, and returns the directory. */
 function compileBuild(build: Build): string {
@@ -73,9 +59,6 @@ function rootOf(build: Build): string {
 
 function addBenchmarks(root: string): string {
   for (const folder of ["bench", "test/kit"]) compile(ROOT + folder, join(root, folder));
-  // The benchmarks use the workloads of `coatcheck load-test`, which older releases lack.
-  const load = "server/dist/cli/load";
-  if (!existsSync(join(root, load))) symlinkSync(join(rootOf("current"), load), join(root, load));
   // The comparison apps are JavaScript already, and have their own dependencies.
   for (const name of readdirSync(`${ROOT}bench/compare`).filter((each) => each.endsWith(".mjs"))) {
     cpSync(`${ROOT}bench/compare/${name}`, join(root, "bench/compare", name));

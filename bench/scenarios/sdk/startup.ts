@@ -9,7 +9,7 @@ import { cleanEnvironment } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
 const RELEASE = "e436f6c3";
-const ROUNDS = 11;
+const ROUNDS = 21;
 const COMMAND = "server/src/cli/coatcheck.ts";
 const USER_AGENT = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0";
 
@@ -29,7 +29,11 @@ interface Case extends Program {
   /** A part of the correct output. */
   readonly expected: string;
   readonly atMost: number;
+  /** Another way to do the same, which is also compared with the release. */
+  readonly variant: Partial<Program> & { readonly label: string };
 }
+
+const UNCACHED = { label: "without the compile cache", env: { NODE_DISABLE_COMPILE_CACHE: "1" } };
 
 export const scenario: Scenario = {
   title: "Start-up time",
@@ -41,7 +45,6 @@ export const scenario: Scenario = {
       rows: LABELS,
       columns: {
         Time: "*: current",
-        "Without the compile cache": "*: uncached",
         [`Release ${RELEASE}`]: `*: ${RELEASE}`,
       },
     },
@@ -56,19 +59,30 @@ export const scenario: Scenario = {
     });
     const { token } = JSON.parse(created) as { token: string };
     const cases: Record<keyof typeof LABELS, Case> = {
-      help: { entry: COMMAND, args: ["--help"], expected: "Exit codes: 0 success", atMost: 0.3 },
+      help: {
+        entry: COMMAND,
+        args: ["--help"],
+        expected: "Exit codes: 0 success",
+        atMost: 0.3,
+        variant: UNCACHED,
+      },
       list: {
         entry: COMMAND,
         args: ["sessions", "list", "acme", "alice"],
         env: caller("operator"),
         expected: "Firefox 140 on Linux",
         atMost: 0.5,
+        variant: UNCACHED,
       },
       sdk: {
         entry: "bench/load/processes/validate-once.ts",
         env: { ...caller("orders"), TOKEN: token },
         expected: "alice",
         atMost: 0.8,
+        variant: {
+          label: "with the generated gRPC client instead (the floor)",
+          entry: "bench/load/processes/call-once.ts",
+        },
       },
     };
     const figures: Figure[] = [];
@@ -89,15 +103,19 @@ export const scenario: Scenario = {
 };
 
 async function compare(bench: Bench, part: keyof typeof LABELS, test: Case): Promise<Figure[]> {
-  async function run(build: "current" | typeof RELEASE, env = {}): Promise<void> {
-    const output = await runProgram(bench, { ...test, env: { ...test.env, ...env } }, build);
+  async function run(
+    build: "current" | typeof RELEASE,
+    variant: Partial<Program> = {},
+  ): Promise<void> {
+    const env = { ...test.env, ...variant.env };
+    const output = await runProgram(bench, { ...test, ...variant, env }, build);
     assert(output.includes(test.expected), output);
   }
   // The first start of a build compiles it, and a quick run has no warm-up.
   if (bench.quick) await run(RELEASE);
   const rounds = await interleave(bench, ROUNDS, {
     current: () => timeMs(() => run("current")),
-    uncached: () => timeMs(() => run("current", { NODE_DISABLE_COMPILE_CACHE: "1" })),
+    variant: () => timeMs(() => run("current", test.variant)),
     release: () => timeMs(() => run(RELEASE)),
   });
   const times = [
@@ -105,8 +123,13 @@ async function compare(bench: Bench, part: keyof typeof LABELS, test: Case): Pro
     cost(`${part}: ${RELEASE}`, "ms", rounds.release),
   ] as const;
   const name = `${LABELS[part]}: time relative to release ${RELEASE}`;
-  const uncached = cost(`${part}: uncached`, "ms", rounds.uncached);
-  return [...times, uncached, ratio(name, times, { atMost: test.atMost })];
+  const variant = cost(`${part}: variant`, "ms", rounds.variant);
+  return [
+    ...times,
+    variant,
+    ratio(name, times, { atMost: test.atMost }),
+    ratio(`${name}, ${test.variant.label}`, [variant, times[1]], {}),
+  ];
 }
 
 /** Runs a program to its end, and returns its output. */
