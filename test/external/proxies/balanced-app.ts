@@ -8,6 +8,7 @@ import { createSessionClient } from "@coatcheck/client";
 import { coatcheck } from "@coatcheck/client/express";
 import { session } from "@coatcheck/client/express-session";
 import express, { type RequestHandler } from "express";
+import { Server } from "socket.io";
 
 const sessions = createSessionClient({
   target: process.argv[2] ?? "",
@@ -50,3 +51,4 @@ await sessions.ready();
 const server = app.listen(0, "127.0.0.1", () => {
   console.log(`listens on ${(server.address() as AddressInfo).port}`);
 });
+new Server().attach(server);

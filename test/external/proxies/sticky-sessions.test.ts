@@ -1,6 +1,7 @@
 // The nginx block of docs/operations/sticky-sessions.md, in front of three application processes.
 
-import { describe, expect, it } from "vitest";
+import { io } from "socket.io-client";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import { startBalancer } from "../../kit/reverse-proxies/balancer.js";
@@ -83,6 +84,22 @@ describe("the nginx recipe that hashes on the session", () => {
     }
     expect(processesOf(browsers).size).toBe(3);
   });
+
+  it.each(["polling", "websocket"] as const)(
+    "connects Socket.IO clients without a session by %s",
+    async (transport) => {
+      const { origin } = await startService();
+
+      for (let client = 0; client < 10; client += 1) {
+        const socket = io(origin, { transports: [transport], reconnection: false, forceNew: true });
+        onTestFinished(() => void socket.close());
+        await new Promise<void>((resolve, reject) => {
+          socket.once("connect", resolve).once("connect_error", reject);
+        });
+        expect(socket.connected).toBe(true);
+      }
+    },
+  );
 
   it("spreads requests without a token, and moves only a lost process's sessions", async () => {
     const { origin, apps } = await startService();
