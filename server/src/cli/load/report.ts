@@ -30,8 +30,11 @@ export function printReports(reports: readonly JobReport[], print: Printer): voi
   for (const [message, count] of commonest.slice(0, ERRORS_SHOWN)) {
     print.note(`${count} calls failed with: ${redact(message)}`);
   }
-  const verdict = warnOfOverload(reports) ? "The target was overloaded, but" : "The run is valid:";
-  print.note(`${verdict} the authority's counters match the calls that ghz sent.`);
+  print.note(
+    warnOfOverload(reports)
+      ? "The target was overloaded or could not reach Redis. Its counters show no wrong result."
+      : "The run is valid: the authority's counters match the calls that ghz sent.",
+  );
 }
 
 /** Warns on standard error, which `--json` leaves in use, and returns whether it did. */
