@@ -11,7 +11,7 @@ import { APPEND_ONLY, type BenchRedis, startRedis } from "../runner/servers.js";
 import { type App, logIn, startApp, visit } from "./apps.js";
 
 /** The applications whose store is an authority. */
-const COATCHECK_APPS = ["express-adapter", "replacement"];
+const COATCHECK_APPS = ["express-adapter", "replacement", "sdk-calls"];
 
 /** An application and the processes of its stores. */
 interface Site {

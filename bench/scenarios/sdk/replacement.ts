@@ -32,6 +32,7 @@ const APPS = {
   ],
   "no sessions": ["Floor: no sessions", "no-sessions"],
   "only the old store's calls": ["Floor: only the old store's two calls", "old-store-calls"],
+  "only the SDK's calls": ["Floor: only the SDK's calls", "sdk-calls"],
 } as const;
 
 type AppName = keyof typeof APPS;
@@ -73,11 +74,13 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   changes: {
     label: "Pages that change one key",
     atLeast: 0.4,
+    pairs: [["only the SDK's calls", "express-session"]],
     prepare: async (bench, site) => viewsOf(bench, site, await logUsersIn(bench, site)),
   },
   logins: {
     label: "Logins with `regenerate`",
     atLeast: 0.4,
+    pairs: [["only the SDK's calls", "express-session"]],
     prepare: (bench, site) => Promise.resolve(loginsOf(bench, site)),
   },
 };

@@ -49,6 +49,6 @@ function mount(path: string, middleware: RequestHandler): void {
 
 await sessions.ready();
 const server = app.listen(0, "127.0.0.1", () => {
-  console.log(`listens on ${(server.address() as AddressInfo).port}`);
+  process.stdout.write(`listens on ${(server.address() as AddressInfo).port}\n`);
 });
 new Server().attach(server);

@@ -14,8 +14,6 @@ export interface VariableDefinition {
   readonly meaning: string;
 }
 
-export { DEFAULT_ADDRESS };
-
 const ADDRESS_DESCRIPTION =
   "host:port, with a port from 0 to 65535 and an IPv6 address in brackets";
 const PEM_PATH_DESCRIPTION = "the path of a PEM file";
