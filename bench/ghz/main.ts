@@ -11,7 +11,7 @@ import { bySecond, latencyOf } from "#server/cli/load/latencies.js";
 import { warnOfOverload } from "#server/cli/load/report.js";
 import { runLoad } from "#server/cli/load/run-load.js";
 import { addressesOf, jobsOf, seedLoad } from "#server/cli/load/seed-load.js";
-import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "#server/cli/load/settings.js";
+import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "#server/cli/load/workloads.js";
 
 import { installedGhz, pathWithGhz } from "../../test/kit/process/ghz.js";
 import { runCommand } from "../runner/command.js";

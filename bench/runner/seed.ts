@@ -1,11 +1,6 @@
 import { connect } from "#server/cli/common/connection.js";
-import {
-  createSessions,
-  newSubjects,
-  type SeededSession,
-  SESSION_DATA,
-  TENANT,
-} from "#server/cli/load/sessions.js";
+import { createSessions, newSubjects } from "#server/cli/load/sessions.js";
+import { type SeededSession, SESSION_DATA, TENANT } from "#server/cli/load/workloads.js";
 
 export { newSubjects, type SeededSession, SESSION_DATA, TENANT };
 

@@ -1,8 +1,6 @@
 #!/usr/bin/env node
 // The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
-import { enableCompileCache } from "./compile-cache.js";
-
 // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
 // and an operator cannot fix.
 process.noDeprecation = true;
@@ -23,3 +21,25 @@ process.exitCode = await runCommandLine(args);
 await new Promise(setImmediate);
 if (!isServer && process.stdout.writableLength + process.stderr.writableLength === 0)
   process.exit();
+
+/**
+ * Lets Node 22 and later cache compiled code in the user's cache directory. Node's default is the
+ * temporary directory, where another user could plant code.
+ */
+function enableCompileCache(): void {
+  // eslint-disable-next-line no-restricted-syntax -- this runs before any other module is loaded
+  const { HOME = "", XDG_CACHE_HOME = "" } = process.env;
+  const isXdg = XDG_CACHE_HOME.startsWith("/");
+  const base = isXdg ? XDG_CACHE_HOME : HOME;
+  try {
+    // Under sudo, the directory may be another user's. Windows has no user ids.
+    if (process.getBuiltinModule("node:fs").statSync(base).uid !== process.getuid?.()) return;
+  } catch {
+    return;
+  }
+  const { enableCompileCache: enable } = process.getBuiltinModule("node:module") as {
+    enableCompileCache?: (directory: string) => unknown;
+  };
+  // Node ignores a directory that it cannot write to.
+  enable?.(`${base}${isXdg ? "" : "/.cache"}/coatcheck`);
+}

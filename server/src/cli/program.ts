@@ -178,15 +178,14 @@ async function addCommands(program: Command, args?: readonly string[]): Promise<
     (await import("./commands/admin.js")).addAdminCommands(program, run);
   if (wants("incident")) (await import("./commands/incident.js")).addIncidentCommands(program, run);
   if (wants("audit")) (await import("./commands/audit.js")).addAuditCommand(program, run);
-  if (wants("doctor")) (await import("./commands/doctor.js")).addDoctorCommand(program, printer);
-  if (wants("restore")) (await import("./commands/restore.js")).addRestoreCommand(program, printer);
+  if (wants("doctor", "restore"))
+    (await import("./commands/redis.js")).addRedisCommands(program, printer);
   if (wants("probe"))
     (await import("./commands/probe.js")).addProbeCommand(program, allAuthorities);
   if (wants("console"))
     (await import("./commands/console.js")).addConsoleCommand(program, allAuthorities);
   if (wants("load-test"))
     (await import("./commands/load-test.js")).addLoadTestCommand(program, authority, printer);
-  if (wants("config"))
+  if (wants("config", "archive"))
     (await import("./commands/config.js")).addConfigurationCommands(program, printer);
-  if (wants("archive")) (await import("./commands/archive.js")).addArchiveCommands(program);
 }

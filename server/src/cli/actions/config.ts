@@ -1,14 +1,19 @@
+import { pipeline } from "node:stream/promises";
+
+import { decryptLine } from "../../audit/archive-line.js";
 import { silentLog } from "../../base/log.js";
+import { printableJson } from "../../base/sanitize.js";
 import { openLiveFile } from "../../configuration/live-file.js";
 import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.js";
 import type { ConfigurationFile } from "../../configuration/schema.js";
 import { buildSettings, limitsOf } from "../../configuration/settings.js";
 import { noticesOf, warningsOf } from "../../configuration/warnings.js";
 import { CommandError, EXIT } from "../common/exit.js";
+import { standardInputLines } from "../common/input.js";
 import type { Printer } from "../common/print.js";
 
 export function checkConfiguration(path: string, isStrict: boolean, print: Printer): void {
-  const { file, text } = readWithText(path);
+  const { file, text } = readConfiguration(path);
   const { policies, tenants, callers = [] } = file;
   const warnings = warningsOf(file, text);
   print.one({
@@ -27,17 +32,13 @@ export function checkConfiguration(path: string, isStrict: boolean, print: Print
   }
 }
 
-/** Reads a configuration file as the authority does. Throws a `CommandError` if it is invalid. */
-export function readConfiguration(path: string): ConfigurationFile {
-  return readWithText(path).file;
-}
-
 interface ParsedFile {
   readonly file: ConfigurationFile;
   readonly text: string;
 }
 
-function readWithText(path: string): ParsedFile {
+/** Reads a configuration file as the authority does. Throws a `CommandError` if it is invalid. */
+function readConfiguration(path: string): ParsedFile {
   function build(text: string): ParsedFile {
     const file = parseConfigurationFile(text);
     limitsOf(buildSettings(file, undefined));
@@ -48,5 +49,30 @@ function readWithText(path: string): ParsedFile {
   } catch (error) {
     if (!(error instanceof ConfigurationFileError)) throw error;
     throw new CommandError(EXIT.failed, error.message);
+  }
+}
+
+export async function decrypt(path: string): Promise<void> {
+  const { keyring } = buildSettings(readConfiguration(path).file, undefined);
+  let [lineNumber, failures, firstFailedLine] = [0, 0, 0];
+  async function* lines(): AsyncGenerator<string> {
+    for await (const line of standardInputLines()) {
+      lineNumber += 1;
+      if (line.trim() === "") continue;
+      const decrypted = decryptLine(keyring, line);
+      if (decrypted === undefined) {
+        failures += 1;
+        firstFailedLine ||= lineNumber;
+      }
+      yield `${printableJson(decrypted ?? line)}\n`;
+    }
+  }
+  await pipeline(lines, process.stdout, { end: false });
+  if (failures > 0) {
+    throw new CommandError(
+      EXIT.failed,
+      `Could not decrypt ${failures} of ${lineNumber} lines, which were printed unchanged. ` +
+        `The first is line ${firstFailedLine}. Such a line is damaged, or its key is missing from ${path}.`,
+    );
   }
 }

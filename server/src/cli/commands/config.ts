@@ -1,7 +1,9 @@
 import type { Command } from "commander";
 
+import { paragraphs } from "../common/help.js";
 import type { Printer } from "../common/print.js";
 
+/** Adds `config check` and `archive decrypt`, which need a configuration file but no authority. */
 export function addConfigurationCommands(program: Command, printer: () => Printer): void {
   program
     .command("config")
@@ -14,5 +16,22 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
     .action(async (path: string, options: { readonly strict?: boolean }) => {
       const { checkConfiguration } = await import("../actions/config.js");
       checkConfiguration(path, options.strict === true, printer());
+    });
+  program
+    .command("archive")
+    .command("decrypt")
+    .description("read archive lines from standard input and print them with decrypted attributes")
+    .argument("<config>", "configuration file that lists the encryption keys")
+    .addHelpText(
+      "after",
+      paragraphs(
+        "The configuration file must list the key for every key_id in the input, including keys " +
+          "that the authority no longer uses.",
+        "Example:\n  coatcheck archive decrypt keys.yaml < ended.jsonl",
+      ),
+    )
+    .action(async (path: string) => {
+      const { decrypt } = await import("../actions/config.js");
+      await decrypt(path);
     });
 }

@@ -4,8 +4,9 @@ import { parseWholeNumber, tenantArgument } from "../common/arguments.js";
 import type { ConnectionOptions } from "../common/credentials.js";
 import { paragraphs } from "../common/help.js";
 import type { Printer } from "../common/print.js";
+import { GHZ_FLAGS } from "../load/flags.js";
 import type { LoadTestFlags } from "../load/load-test.js";
-import { GHZ_FLAGS, SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "../load/settings.js";
+import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "../load/workloads.js";
 
 export function addLoadTestCommand(
   program: Command,

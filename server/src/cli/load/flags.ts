@@ -1,7 +1,16 @@
 import { parseDuration } from "../../base/duration.js";
 import { CommandError, EXIT } from "../common/exit.js";
-import { GHZ_FLAGS } from "./settings.js";
 import type { WorkloadPart } from "./workloads.js";
+
+/**
+ * The ghz flags that shape the load. The others would change the requests, which the check and the
+ * cleanup depend on, or write tokens and the service key to a file.
+ */
+export const GHZ_FLAGS = [
+  ...["async", "rps", "total", "timeout", "duration", "max-duration", "load-*", "concurrency"],
+  ...["concurrency-*", "connections", "connect-timeout", "keepalive", "cpus", "lb-strategy"],
+  ...["enable-compression", "no-async"],
+].map((name) => `--${name}`);
 
 const GHZ_FLAG = new RegExp(`^(${GHZ_FLAGS.join("|").replaceAll("*", ".+")}|-[rntzxc].*)$`);
 

@@ -7,15 +7,8 @@ import { type ConnectionOptions, usesTls } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { planOf } from "./flags.js";
 import { runGhz } from "./ghz.js";
-import {
-  createSessions,
-  newSubjects,
-  type SeededSession,
-  type Supervision,
-  type TestTenant,
-} from "./sessions.js";
-import { SUBJECTS_MAX } from "./settings.js";
-import { partsOf, type WorkloadPart } from "./workloads.js";
+import { createSessions, newSubjects, type Supervision, type TestTenant } from "./sessions.js";
+import { partsOf, type SeededSession, SUBJECTS_MAX, type WorkloadPart } from "./workloads.js";
 
 const PROTOSET = createRequire(import.meta.url).resolve("@coatcheck/proto/descriptors.binpb");
 /** ghz refuses flags at once, but a valid schedule may delay its first call. */

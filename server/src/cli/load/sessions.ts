@@ -5,21 +5,7 @@ import { CreateSessionRequest, RevocationReason, RevokeSessionRequest } from "@c
 import { sleep } from "../../base/clock.js";
 import { call, type Connection } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
-
-export { TENANT } from "./settings.js";
-
-/** The data of each test session, in protobuf's JSON format. */
-export const SESSION_DATA = {
-  clientId: "web",
-  device: { id: "phone" },
-  attributes: { locale: "en" },
-};
-
-export interface SeededSession {
-  readonly token: string;
-  readonly sessionId: string;
-  readonly subject: string;
-}
+import { type SeededSession, SESSION_DATA } from "./workloads.js";
 
 /** The authority and the tenant that hold the test sessions. */
 export interface TestTenant {

@@ -3,8 +3,25 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { DEFAULT_POLICY } from "../../session/policy.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import type { Counts } from "./outcomes.js";
-import { type SeededSession, SESSION_DATA } from "./sessions.js";
-import { WORKLOAD_NAMES } from "./settings.js";
+
+/** The default tenant of test sessions. */
+export const TENANT = "bench";
+
+/** The limit for `--subjects`. All requests are in one JSON file, which ghz holds in memory. */
+export const SUBJECTS_MAX = 500_000;
+
+/** The data of each test session, in protobuf's JSON format. */
+export const SESSION_DATA = {
+  clientId: "web",
+  device: { id: "phone" },
+  attributes: { locale: "en" },
+};
+
+export interface SeededSession {
+  readonly token: string;
+  readonly sessionId: string;
+  readonly subject: string;
+}
 
 export const BATCH_ITEMS = 64;
 
@@ -122,6 +139,8 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     status: "DeadlineExceeded",
   },
 };
+
+export const WORKLOAD_NAMES = [...Object.keys(WORKLOADS), "mixed"];
 
 /** The parts of `mixed`, and their changes to the configuration. */
 const MIXED = {

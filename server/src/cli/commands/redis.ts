@@ -5,8 +5,16 @@ import { CONFIRMATION } from "../common/arguments.js";
 import type { Printer } from "../common/print.js";
 import { REDIS_VARIABLES, variableList } from "../common/variable-help.js";
 
-/** Adds `restore`, which connects directly to a restored Redis and repeats its lost revocations. */
-export function addRestoreCommand(program: Command, printer: () => Printer): void {
+/** Adds `doctor` and `restore`, which connect directly to Redis. */
+export function addRedisCommands(program: Command, printer: () => Printer): void {
+  program
+    .command("doctor")
+    .option("--strict", "also exit with code 1 if there are warnings")
+    .addHelpText("after", variableList([...REDIS_VARIABLES, "COATCHECK_CONFIG"]))
+    .action(async (options: { readonly strict?: boolean }) => {
+      const { examineRedis } = await import("../actions/doctor.js");
+      await examineRedis(options.strict === true, printer());
+    });
   program
     .command("restore")
     .option(
