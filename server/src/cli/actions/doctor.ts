@@ -3,7 +3,7 @@ import { ConfigurationFileError } from "../../configuration/read-file.js";
 import type { AuditLimits } from "../../store/audit-trail.js";
 import { inspectRedis } from "../../store/redis/doctor/inspect-redis.js";
 import { CommandError, EXIT } from "../common/exit.js";
-import type { Printer } from "../common/print.js";
+import { type Printer, warn } from "../common/print.js";
 import { readLimits, type RedisSettings, withRedisSettings } from "../common/redis-settings.js";
 
 export async function examineRedis(isStrict: boolean, print: Printer): Promise<void> {
@@ -38,9 +38,7 @@ function readAuditLimits(settings: RedisSettings): Partial<AuditLimits> {
     return { auditLength: auditEvents, auditRetentionMs };
   } catch (error) {
     if (!(error instanceof ConfigurationFileError)) throw error;
-    process.stderr.write(
-      "Warning: COATCHECK_CONFIG cannot be read, so the check history assumes the default limits\n",
-    );
+    warn("COATCHECK_CONFIG cannot be read, so the check history assumes the default limits");
     return {};
   }
 }

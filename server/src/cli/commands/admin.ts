@@ -8,18 +8,6 @@ import type { CommandContext, Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { durationMs, enumName, instantText, revisionText, type Row } from "../common/print.js";
 
-const WATCHER_COLUMNS = [
-  "client",
-  "instance",
-  "sdk_version",
-  "streaming",
-  "lag_events",
-  "last_sync_ms",
-  "stale_allowed",
-  "stale_accepts",
-  "caller",
-];
-
 const PERIOD_COLUMNS = [
   "day",
   "created",
@@ -164,20 +152,18 @@ async function printWatchers({ call, print }: CommandContext): Promise<void> {
     watchers.push(...page.watchers);
     pageToken = page.nextPageToken;
   } while (pageToken !== "");
-  print.list(
-    WATCHER_COLUMNS,
-    watchers.toSorted(byLag).map((watcher) => ({
-      client: watcher.clientName,
-      instance: watcher.instanceId,
-      sdk_version: watcher.sdkVersion,
-      streaming: watcher.streaming,
-      lag_events: Number(watcher.lagEvents),
-      last_sync_ms: durationMs(watcher.lastSyncAge),
-      stale_allowed: watcher.staleAllowed,
-      stale_accepts: Number(watcher.staleAccepts),
-      caller: watcher.caller,
-    })),
-  );
+  const rows = watchers.toSorted(byLag).map((watcher) => ({
+    client: watcher.clientName,
+    instance: watcher.instanceId,
+    sdk_version: watcher.sdkVersion,
+    streaming: watcher.streaming,
+    lag_events: Number(watcher.lagEvents),
+    last_sync_ms: durationMs(watcher.lastSyncAge),
+    stale_allowed: watcher.staleAllowed,
+    stale_accepts: Number(watcher.staleAccepts),
+    caller: watcher.caller,
+  }));
+  print.list(Object.keys(rows[0] ?? {}), rows);
 }
 
 /** Sorts watchers by lag, largest first, and then by the time since their last Sync. */

@@ -135,8 +135,7 @@ function parseFieldMapping(text: string, previous: Paths | undefined): Paths {
 }
 
 function parseList(text: string, previous: string | readonly string[] = []): readonly string[] {
-  if (text === "") throw new InvalidArgumentError("It must not be empty.");
-  return [previous, text].flat();
+  return [previous, parseNonEmpty(text)].flat();
 }
 
 /** A single path stays a string, because existing checkpoints hold a hash of the options. */

@@ -71,15 +71,7 @@ function addRevokeAll(incident: Command, run: Runner): void {
       .requiredOption("--confirm <phrase>", 'must be exactly "revoke all sessions" (required)'),
   ).action(async (options: Parameters<typeof causeFields>[0] & { readonly confirm: string }) => {
     await run(async ({ call, print }) => {
-      const { reason, reasonAdmin, reasonUser, requestId, propagation } = causeFields(options);
-      const request = {
-        confirm: options.confirm,
-        reason,
-        reasonAdmin,
-        reasonUser,
-        requestId,
-        propagation,
-      };
+      const request = { confirm: options.confirm, ...causeFields(options) };
       const reply = await call("revokeAllSessions", request);
       print.one({
         partitions: reply.revisions.length,

@@ -362,8 +362,7 @@ async function revokeListed(
   const { readSessionIds } = await import("../common/session-list.js");
   const sessionIds = readSessionIds(file);
   if (options.yes !== true) await confirmCount(BigInt(sessionIds.length));
-  const { reason, reasonUser, reasonAdmin, propagation, requestId } = causeFields(options);
-  const cause = { reason, reasonUser, reasonAdmin, propagation, requestId };
+  const cause = causeFields(options);
   const total = { revoked: 0, already_revoked: 0, not_found: 0 };
   let propagationFields = {};
   let processedCount = 0;

@@ -106,8 +106,6 @@ function viewPersonalData({ device, provider, ...session }: Session): object {
     actor: session.actor,
     device_id: device?.id ?? "",
     device_name: device?.name ?? "",
-    ip_address: device?.ipAddress ?? "",
-    user_agent: device?.userAgent ?? "",
     replaces_session_id: session.replacesSessionId,
     provider: provider && {
       issuer: provider.issuer,

@@ -1,5 +1,4 @@
 import { silentLog } from "../../base/log.js";
-import { printable } from "../../base/sanitize.js";
 import {
   EnvironmentError,
   type EnvironmentSettings,
@@ -15,6 +14,7 @@ import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
 import { InspectionError } from "../../store/redis/connection/with-client.js";
 import { CertificateError } from "../../transport/certificate-files.js";
 import { CommandError, EXIT } from "./exit.js";
+import { warn } from "./print.js";
 
 /** The authority's settings, for a command that connects directly to its Redis. */
 export interface RedisSettings extends EnvironmentSettings {
@@ -28,9 +28,7 @@ export async function withRedisSettings<Result>(
 ): Promise<Result> {
   try {
     const settings = readEnvironment();
-    for (const warning of readEnvironmentWarnings()) {
-      process.stderr.write(`Warning: ${printable(warning)}\n`);
-    }
+    for (const warning of readEnvironmentWarnings()) warn(warning);
     const url = readUrl(settings.redisUrl);
     const credentials = redisCredentials(settings.redisLogin, silentLog);
     return await work({ ...settings, url, credentials });
