@@ -1,5 +1,3 @@
-import { X509Certificate } from "node:crypto";
-
 import {
   type ChannelCredentials,
   InterceptingCall,
@@ -76,6 +74,8 @@ export function explainExpiredCertificate(
 
 function expiryMsOf(certificate: Buffer | undefined): number {
   try {
+    // An import would also load Web Crypto, which slows down every command.
+    const { X509Certificate } = process.getBuiltinModule("node:crypto");
     return certificate ? Date.parse(new X509Certificate(certificate).validTo) : Infinity;
   } catch {
     return Infinity;

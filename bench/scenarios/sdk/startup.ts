@@ -9,7 +9,7 @@ import { cleanEnvironment } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
 const RELEASE = "e436f6c3";
-const ROUNDS = 21;
+const ROUNDS = 41;
 const COMMAND = "server/src/cli/coatcheck.ts";
 const USER_AGENT = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0";
 

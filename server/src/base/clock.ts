@@ -1,5 +1,3 @@
-const { performance: realPerformance } = process.getBuiltinModule("node:perf_hooks");
-
 /** A pending timer. Cancelling it twice, or after it has fired, has no effect. */
 export interface Timer {
   cancel(): void;
@@ -56,7 +54,7 @@ export function setRealTimer(delayMs: number, run: () => void, keepsAlive?: "kee
 
 /** Like `systemClock.monotonicMs`, but it also advances while a test runner fakes `performance`. */
 export function realMonotonicMs(): number {
-  return realPerformance.now();
+  return process.getBuiltinModule("node:perf_hooks").performance.now();
 }
 
 /**
