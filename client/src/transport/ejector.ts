@@ -168,7 +168,10 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
         continue;
       }
       // A subset counts as one instance, because its failure says little about the other addresses.
-      for (const instance of isSubset ? ["subset"] : current.failing) failing.add(instance);
+      const counted = isSubset
+        ? current.failing.slice(0, failing.size === 0 ? 1 : 0)
+        : current.failing;
+      for (const instance of counted) failing.add(instance);
       const address = current.healthy[Math.floor(randomness.fraction() * current.healthy.length)];
       if (address === undefined && !dials.take(failing.size)) return "stayed";
       await sleep(clock, randomness.fraction() * DIAL_STEP_MS * dial);

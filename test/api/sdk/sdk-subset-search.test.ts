@@ -65,7 +65,7 @@ async function connect(modes: readonly string[]) {
   onTestFinished(() => {
     routes.close();
   });
-  return { ejector: routes.calls.retries.ejector, others: ranked.slice(3) };
+  return { ejector: routes.calls.retries.ejector, ranked, others: ranked.slice(3) };
 }
 
 describe("a client whose subset has lost the store", () => {
@@ -92,5 +92,18 @@ describe("a client whose subset has lost the store", () => {
     });
 
     expect(others.slice(0, 2).map(({ sockets }) => sockets.length)).toEqual([1, 1]);
+  });
+
+  it("keeps its burst of dials if the only address may be a load balancer", async () => {
+    const { ejector, ranked } = await connect(["cut"]);
+    const sockets = ranked[0]?.sockets ?? [];
+
+    await eventually(async () => {
+      await ejector.suspect();
+      return sockets.length > 1;
+    });
+
+    // The channel's own connection, and more than the two dials that a failed subset allows.
+    expect(sockets.length).toBeGreaterThan(3);
   });
 });
