@@ -374,11 +374,12 @@ describe("coatcheck load-test on a failing target", () => {
 
   it("does not take rejected tokens in a batch for failed items", async () => {
     const { api, loadTest, liveSubjects } = await start();
-    const flags = ["--rps=20", "--duration=3s"];
-    const child = loadTest(["batch", "--subjects=2", "--shared", "--", ...flags]);
+    const flags = ["--rps=20", "--duration=6s"];
+    const child = loadTest(["batch", `--subjects=${17 * 64}`, "--shared", "--", ...flags]);
     await eventually(async () => (await api.validCount()) > 64);
 
-    const subject = (await liveSubjects()).find((name) => name !== "ada") ?? "";
+    // It is in the last batch, which a short control run would not reach.
+    const subject = (await liveSubjects()).sort().at(-1) ?? "";
     await api.revokeSubject({ tenantId: "bench", subject });
 
     expect(await child.exited).toMatchObject({ code: 1 });

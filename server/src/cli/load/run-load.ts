@@ -20,12 +20,13 @@ import {
 } from "./outcomes.js";
 import { type Job, jobsOf, type LoadTarget } from "./seed-load.js";
 import { withRetries } from "./sessions.js";
+import { BATCH_ITEMS } from "./workloads.js";
 
 /** Enough tokens to notice data that has expired, is used up or belongs to another authority. */
 const SAMPLE_TOKENS = 8;
 const POLL_MS = 250;
-/** A few calls on enough connections to reach every instance behind a load balancer. */
-const CONTROL_FLAGS = ["--total=16", "--concurrency=16", "--connections=16"];
+/** Enough connections to reach every instance behind a load balancer. */
+const CONTROL_FLAGS = ["--concurrency=16", "--connections=16"];
 
 interface RunOptions {
   /** Flags for each ghz process. */
@@ -127,9 +128,11 @@ async function seesAllCalls(
   instances: readonly Connection[],
   options: RunOptions,
 ): Promise<boolean> {
+  const batches = jobs.map(({ files }) => Math.ceil(readTokens(files.data).length / BATCH_ITEMS));
+  const flags = [...CONTROL_FLAGS, `--total=${Math.max(16, ...batches)}`];
   const control = withRetries(async () => {
     const { VALID: before = 0 } = await readCounts(instances);
-    const reports = await runJobs(jobs, { ...options, flags: CONTROL_FLAGS });
+    const reports = await runJobs(jobs, { ...options, flags });
     const { VALID: after = 0 } = await readCounts(instances);
     if (after - before >= (effectOf(reports)["VALID"] ?? 0) && after > before) return true;
     throw new CommandError(EXIT.unavailable, "The counters missed calls.");
