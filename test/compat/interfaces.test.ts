@@ -110,7 +110,13 @@ function load(build: Build) {
 
 async function commandsOf(build: Build): Promise<Command[]> {
   const hook = `--import=${join(import.meta.dirname, "support/print-commands.mjs")}`;
-  return JSON.parse(await outputOf(startProcess(process.execPath, [hook, build.cli]))) as Command[];
+  async function definedFor(args: readonly string[]): Promise<Command[]> {
+    const child = startProcess(process.execPath, [hook, build.cli, ...args]);
+    return JSON.parse(await outputOf(child)) as Command[];
+  }
+  // The command line defines the options of only those commands that its arguments name.
+  const names = (await definedFor([])).flatMap(({ path }) => path.split(" ").slice(1));
+  return await definedFor(["help", ...names]);
 }
 
 /** The variables that the server's code names outside comments. */

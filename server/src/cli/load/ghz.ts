@@ -104,8 +104,8 @@ export async function runGhz(
     const isTooSoon = limitMs !== undefined && child.signalCode === "SIGINT";
     const reason = isTooSoon
       ? "its duration ended before it had started. Pass a longer one"
-      : cause;
-    throw new CommandError(EXIT.failed, `ghz failed: ${reason || child.signalCode}`);
+      : (child.signalCode ?? cause);
+    throw new CommandError(EXIT.failed, `ghz failed: ${reason}`);
   }
   const json = (hasHtml ? readHtml(stdout) : JSON.parse(stdout)) as GhzJson;
   return {
