@@ -6,6 +6,7 @@ import { describe, expect, it, vi } from "vitest";
 
 import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { freePort } from "../../kit/process/free-port.js";
 import { startGrpcProxy } from "../../kit/reverse-proxies/grpc-proxy.js";
 import { haproxy, traefik } from "../../kit/reverse-proxies/programs.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
@@ -17,9 +18,10 @@ const CONCURRENCY = 32;
 /** An item takes more than 70 bytes, so this many exceed nginx's `client_max_body_size` of 1 MB. */
 const ITEMS = 16_000;
 
-async function startInstance(url: string, port = 0): Promise<Authority> {
+async function startInstance(url: string, port?: number): Promise<Authority> {
   const authority = await deployment.startAuthority({
-    listen: { host: HOST, port },
+    // A reserved port, so that no other test's authority takes it while this instance is stopped.
+    listen: { host: HOST, port: port ?? (await freePort()) },
     metricsListen: { host: HOST, port: 0 },
     drainReconnectMs: 100,
     redis: { url },
