@@ -1,4 +1,4 @@
-import { cpSync, readdirSync, symlinkSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { type Child, ROOT, type startChild, startProcess } from "../../test/kit/process/child.js";
@@ -19,6 +19,12 @@ function compileBuild(build: Build): string {
   if (build === "current") return compileTree();
   const root = createTemporaryFolder(build);
   compileRelease(COMMITS[build], root);
+  // The benchmarks import today's workloads of `coatcheck load-test`, and the release keeps its own.
+  symlinkSync(join(rootOf("current"), "server/dist/cli/load"), join(root, "load"));
+  const path = join(root, "package.json");
+  const manifest = JSON.parse(readFileSync(path, "utf8")) as { imports: Record<string, string> };
+  manifest.imports["#server/cli/load/*"] = "./load/*";
+  writeFileSync(path, JSON.stringify(manifest));
   return root;
 }
 
