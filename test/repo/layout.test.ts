@@ -33,6 +33,14 @@ describe.each(WORKSPACES)("the source of the %s", (workspace) => {
     expect(upward).toEqual([]);
   });
 
+  it("keeps the rows of a top-level directory together, so those have no cycle either", () => {
+    const layers = rows
+      .map(([folder]) => folder.split("/")[0])
+      .filter((layer, index, all) => layer !== all[index - 1]);
+
+    expect(layers).toEqual([...new Set(layers)]);
+  });
+
   it("has no import that the table does not allow", () => {
     const edges = rows.flatMap(([folder, allowed]) => allowed.map((name) => `${folder} → ${name}`));
 

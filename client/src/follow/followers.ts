@@ -8,7 +8,7 @@ import { sessionIdOf, Token } from "../base/token.js";
 import type { LogChanges } from "../cache/log-follower.js";
 import type { PartitionState } from "../cache/partition-state.js";
 import { Backoff } from "../sync/backoff.js";
-import { callService, inBackground } from "../telemetry/tracing/background.js";
+import { callService, inBackground } from "../tracing/background.js";
 import type { Validation, ValidationResult } from "../validation/validation.js";
 import type { AttributeListener } from "./attribute-listener.js";
 import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.js";

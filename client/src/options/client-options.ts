@@ -11,7 +11,7 @@ import {
 import type { Logger } from "../base/logger.js";
 import { systemRandomness, type Randomness } from "../base/random.js";
 import type { CacheLimits } from "../cache/validation-cache.js";
-import { backgroundClock, callService } from "../telemetry/tracing/background.js";
+import { backgroundClock, callService } from "../tracing/background.js";
 import {
   type ClientCredentials,
   type ServiceKey,

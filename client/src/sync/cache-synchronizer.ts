@@ -7,7 +7,7 @@ import { PARTITION_COUNT } from "../base/revision.js";
 import type { LogChanges } from "../cache/log-follower.js";
 import { leaseHolds, type PartitionState } from "../cache/partition-state.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 import type { Transport, WatchCall } from "../transport/transport.js";
 import { Coverage } from "./coverage.js";
 import { FailureTracker, type NotedFailure } from "./failure-tracker.js";

@@ -1,6 +1,6 @@
 import { errorClassOf } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
-import { callService } from "./tracing/background.js";
+import { callService } from "../tracing/background.js";
 
 type Listener<Event> = (event: Event) => unknown;
 

@@ -5,7 +5,7 @@
  */
 import { type Clock, realClock } from "../base/clock.js";
 import type { ResolvedOptions } from "../options/client-options.js";
-import { backgroundClock } from "../telemetry/tracing/background.js";
+import { backgroundClock } from "../tracing/background.js";
 import { createGrpcTransport } from "../transport/grpc-transport.js";
 import type { Transport } from "../transport/transport.js";
 import { failIfFrozen } from "./fake-timers.js";

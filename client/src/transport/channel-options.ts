@@ -9,7 +9,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 
 /**
  * The certificates with which the client verifies the authority and, for mutual TLS, identifies

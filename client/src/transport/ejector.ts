@@ -20,7 +20,7 @@ import { connectivityState } from "@grpc/grpc-js";
 
 import { type Clock, sleep, type Timer } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 import type { ChannelClient, RedialingChannel } from "./redialing-channel.js";
 import { type ProbeClient, probeInstances, type InstanceSurvey } from "./store-probe.js";
 

@@ -10,8 +10,8 @@ import {
   SessionAuthorityError,
   toSessionAuthorityError,
 } from "../base/errors.js";
-import { inBackground } from "../telemetry/tracing/background.js";
-import { activeSpans } from "../telemetry/tracing/spans.js";
+import { inBackground } from "../tracing/background.js";
+import { activeSpans } from "../tracing/spans.js";
 import {
   expiredInQueue,
   ItemBacklog,

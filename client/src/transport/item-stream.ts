@@ -17,7 +17,7 @@ import {
   toSessionAuthorityError,
   unusableReply,
 } from "../base/errors.js";
-import { startCallSpan } from "../telemetry/tracing/spans.js";
+import { startCallSpan } from "../tracing/spans.js";
 import { expiredInQueue, type ItemBacklog, type PendingItem, QUEUE_COUNT } from "./item-backlog.js";
 import { withAppliedUnknown } from "./retry.js";
 import { connectionLost } from "./revocation-calls.js";

@@ -10,7 +10,7 @@
  */
 import { realClock, type Timer } from "../base/clock.js";
 import { elapsedMs, type Instant, instantOf } from "../base/instant.js";
-import { backgroundClock } from "../telemetry/tracing/background.js";
+import { backgroundClock } from "../tracing/background.js";
 
 const HEARTBEAT_MS = 2_000;
 /** The shortest pause after which a keepalive ping can have timed out. */

@@ -26,7 +26,7 @@ import {
 } from "@grpc/grpc-js";
 
 import type { Clock, Timer } from "../base/clock.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 
 const DIAL_INTERVAL_MS = 1_000;
 /**

@@ -8,7 +8,7 @@ import type {
 import type { Tracer } from "@opentelemetry/api";
 
 import type { Randomness } from "../base/random.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 import { AuthorityClocks } from "./authority-clocks.js";
 import {
   directChannel,

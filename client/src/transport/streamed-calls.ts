@@ -4,7 +4,7 @@ import type { ClientUnaryCall } from "@grpc/grpc-js";
 import { toSessionAuthorityError } from "../base/errors.js";
 import { partitionOf } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import { activeSpans } from "../telemetry/tracing/spans.js";
+import { activeSpans } from "../tracing/spans.js";
 import { type ItemMethod, itemMethod, UNKNOWN_PARTITION } from "./item-backlog.js";
 import { ItemQueue } from "./item-queue.js";
 import {

@@ -11,7 +11,7 @@ import type { Tracer } from "@opentelemetry/api";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
-import { activeSpans, startCallSpan } from "../telemetry/tracing/spans.js";
+import { activeSpans, startCallSpan } from "../tracing/spans.js";
 import type { AuthorityClocks } from "./authority-clocks.js";
 import { MAYBE_FULL_PROXY, REFUSED_STREAM } from "./proxy-failure.js";
 import type { RedialingChannel } from "./redialing-channel.js";

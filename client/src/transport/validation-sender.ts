@@ -3,7 +3,7 @@ import type { Span } from "@opentelemetry/api";
 import type { Clock } from "../base/clock.js";
 import { isShed, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { ValidationReply } from "../base/session.js";
-import { activeSpans } from "../telemetry/tracing/spans.js";
+import { activeSpans } from "../tracing/spans.js";
 import type { OutgoingValidation, Transport } from "./transport.js";
 
 /** The largest batch that a custom transport receives. */

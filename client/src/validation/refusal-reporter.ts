@@ -5,7 +5,7 @@ import {
   toSessionAuthorityError,
 } from "../base/errors.js";
 import type { BindingField } from "../base/session.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 import type {
   FoundRefusal,
   ReportCall,

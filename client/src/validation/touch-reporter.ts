@@ -12,7 +12,7 @@ import type { Randomness } from "../base/random.js";
 import type { Session } from "../base/session.js";
 import { toHexDigest } from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 import type { SessionUse, Transport } from "../transport/transport.js";
 import type { ValidationCounters } from "./validation-counters.js";
 

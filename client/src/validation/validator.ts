@@ -13,7 +13,7 @@ import type { LookupResult, PendingValidation } from "../cache/verdict.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
 import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
-import { traceMiss } from "../telemetry/tracing/spans.js";
+import { traceMiss } from "../tracing/spans.js";
 import type { ValidateCall, Transport } from "../transport/transport.js";
 import { validationSender, type SendValidation } from "../transport/validation-sender.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";

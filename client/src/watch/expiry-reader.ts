@@ -2,7 +2,7 @@ import type { Timer } from "../base/clock.js";
 import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.js";
 import { Backoff } from "../sync/backoff.js";
 import { causeOf, PERSISTENT_CAUSES, PERSISTENT_FAILURES_MIN } from "../sync/failure-tracker.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 import { unsupported } from "../transport/custom-transport.js";
 import type { ExpiryPage } from "../transport/transport.js";
 import type { LogCursor } from "./log-cursor.js";

@@ -5,7 +5,7 @@ import type { Randomness } from "../base/random.js";
 import { Backoff, STABLE_STREAM_MS } from "../sync/backoff.js";
 import { causeOf, PERSISTENT_FAILURES_MIN, PERSISTENT_CAUSES } from "../sync/failure-tracker.js";
 import { isPositionRefused } from "../sync/sync-context.js";
-import { inBackground } from "../telemetry/tracing/background.js";
+import { inBackground } from "../tracing/background.js";
 import type { Transport, WatchCall, WatchStream } from "../transport/transport.js";
 import type { LogCursor } from "./log-cursor.js";
 import type { WatchEvent } from "./watch-event.js";

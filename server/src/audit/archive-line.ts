@@ -2,7 +2,7 @@ import { Session } from "@coatcheck/proto";
 import { z } from "zod";
 
 import type { Keyring } from "../session/cipher.js";
-import { decryptSessionData, keyIdOf } from "../session/codec/encrypted-data.js";
+import { decryptSessionData, keyIdOf } from "../store/codec/encrypted-data.js";
 import type { SessionRecord } from "../store/commands/session-record.js";
 import { toSnakeCase } from "./audit-file.js";
 

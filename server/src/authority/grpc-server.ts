@@ -21,7 +21,7 @@ import type { SessionContext } from "../rpc/session/session-context.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
 import { createStreamMethods } from "../rpc/session/stream-methods.js";
 import { catchDecodeErrors } from "../rpc/validation/decode-errors.js";
-import { encryptingStore } from "../session/codec/encrypting-store.js";
+import { encryptingStore } from "../store/codec/encrypting-store.js";
 import type { AuthorityOptions } from "./authority.js";
 import type { AuthorityContext } from "./context.js";
 import { grpcOptions } from "./grpc-options.js";

@@ -1,4 +1,4 @@
-import { bindTraces } from "../telemetry/tracing/active-traces.js";
+import { bindTraces } from "../tracing/active-traces.js";
 import type { CreateResult, CreateStep } from "./commands/create-session.js";
 import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
 import type { SessionStore } from "./session-store.js";

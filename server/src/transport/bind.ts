@@ -1,7 +1,7 @@
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
 import { formatAddress, type ListenAddress } from "../base/address.js";
-import { CANCELLATION_OPTIONS, limitCancellations } from "../overload/limits/cancellations.js";
+import { CANCELLATION_OPTIONS, limitCancellations } from "./cancellations.js";
 import type { CertificateFiles } from "./certificate-files.js";
 import { listenersOf, setHttp2Options } from "./internals/grpc-server.js";
 import { reloadingCredentials } from "./internals/grpc-tls.js";

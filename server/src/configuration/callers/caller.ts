@@ -1,5 +1,5 @@
 /**
- * The roles of callers. `rpc/auth/method-table.ts` lists the roles that each method needs.
+ * The roles of callers. `calls/method-table.ts` lists the roles that each method needs.
  * `private-reader` grants no method, but lets a caller of GetSession set `include_private`.
  */
 export const ROLES = [

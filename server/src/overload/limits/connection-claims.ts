@@ -1,5 +1,5 @@
+import { RpcError } from "../../calls/status.js";
 import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
-import { RpcError } from "../../rpc/wire/status.js";
 import { http2StreamOf, isObject } from "../../transport/internals/grpc-call.js";
 import type { Connections } from "./connections.js";
 

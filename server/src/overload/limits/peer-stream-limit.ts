@@ -1,4 +1,4 @@
-import { RpcError } from "../../rpc/wire/status.js";
+import { RpcError } from "../../calls/status.js";
 
 /** The retry delay for a rejected stream, in ms. */
 export const STREAM_RETRY_MS = 1000;

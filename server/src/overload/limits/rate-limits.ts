@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
 
-import { RpcError } from "../../rpc/wire/status.js";
+import { RpcError } from "../../calls/status.js";
 import { hashParts } from "../../session/partition.js";
 import { isAddressKey } from "./caller-key.js";
 

@@ -1,4 +1,4 @@
-import { SHEDDING_CLASS_OF } from "../../rpc/auth/method-table.js";
+import { SHEDDING_CLASS_OF } from "../../calls/method-table.js";
 import type { CallKind } from "../queues/stream-limit.js";
 
 /** The members of a grpc-js method definition that determine its kind. */

@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 
-import { SHEDDING_CLASS_OF, type SheddingClass } from "../../rpc/auth/method-table.js";
-import { RpcError } from "../../rpc/wire/status.js";
+import { SHEDDING_CLASS_OF, type SheddingClass } from "../../calls/method-table.js";
+import { RpcError } from "../../calls/status.js";
 import { routineShare } from "../../store/memory-order.js";
 import { CALLER_LIMIT_FACTORS, SHEDDING_CLASSES, SHEDDING_THRESHOLDS } from "./shedding-order.js";
 

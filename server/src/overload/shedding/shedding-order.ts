@@ -1,10 +1,10 @@
-import type { SheddingClass } from "../../rpc/auth/method-table.js";
+import type { SheddingClass } from "../../calls/method-table.js";
 
 /*
  * Defines the order in which calls are shed under overload. Read-only lookups are shed first.
  * Revocations are shed last, and only at full capacity.
  *
- * rpc/auth/method-table.ts assigns each method to a class. Syncs are shed after validations because
+ * calls/method-table.ts assigns each method to a class. Syncs are shed after validations because
  * a Sync renews an SDK's lease. Without a lease, the SDK sends every validation to the authority,
  * which worsens the overload. Syncs are still shed before revocations, because any validator can
  * send unlimited Syncs and revocations must get through. Rotations are shed together with

@@ -1,5 +1,5 @@
-import { methodByPath } from "../../rpc/auth/method-table.js";
-import { requestSize } from "../../rpc/validation/decode-errors.js";
+import { methodByPath } from "../../calls/method-table.js";
+import { requestSize } from "../../calls/request-size.js";
 
 /*
  * Computes the weight of each call: its cost to Redis, this process and the socket, relative to one

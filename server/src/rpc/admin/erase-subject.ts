@@ -7,6 +7,7 @@ import {
 
 import { systemClock } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
+import { internalError, RpcError } from "../../calls/status.js";
 import type { RateLimits } from "../../overload/limits/rate-limits.js";
 import { millisToTimestamp, toWireRevision } from "../../session/codec/convert.js";
 import { subjectPartition } from "../../session/partition.js";
@@ -20,7 +21,6 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { indexesOfLogin } from "../provider/provider-index.js";
 import { enforceRules, invalidField, invalidPageToken } from "../validation/field-rules.js";
 import { ERASE_SUBJECT_RULES } from "../validation/privacy-rules.js";
-import { internalError, RpcError } from "../wire/status.js";
 import { anonymousPredecessors } from "./anonymous-predecessors.js";
 import type { RevokeContext } from "./revoke-all-sessions.js";
 

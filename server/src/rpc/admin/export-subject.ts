@@ -8,9 +8,9 @@ import {
 
 import type { Keyring } from "../../session/cipher.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
-import { decryptSessionData, privateDataOf } from "../../session/codec/encrypted-data.js";
-import { sessionOf } from "../../session/codec/session-codec.js";
 import { parseSessionId } from "../../session/token.js";
+import { decryptSessionData, privateDataOf } from "../../store/codec/encrypted-data.js";
+import { sessionOf } from "../../store/codec/session-codec.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { Store } from "../../store/store.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";

@@ -7,10 +7,10 @@ import {
 
 import type { Keyring } from "../../session/cipher.js";
 import { ceilMillis } from "../../session/codec/convert.js";
-import { decryptSessionData } from "../../session/codec/encrypted-data.js";
 import { encodeFilter, matchesFilter } from "../../session/codec/search-filter.js";
-import { sessionOf } from "../../session/codec/session-codec.js";
 import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
+import { decryptSessionData } from "../../store/codec/encrypted-data.js";
+import { sessionOf } from "../../store/codec/session-codec.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
 import { SESSIONS_PER_STEP } from "../../store/steps.js";

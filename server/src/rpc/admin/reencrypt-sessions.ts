@@ -1,8 +1,8 @@
 import type { ReencryptSessionsRequest, ReencryptSessionsResponse } from "@coatcheck/proto";
 
 import type { Keyring } from "../../session/cipher.js";
-import { privateDataOf, reencryptSessionData } from "../../session/codec/encrypted-data.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
+import { privateDataOf, reencryptSessionData } from "../../store/codec/encrypted-data.js";
 import type { EarlierVersion } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";

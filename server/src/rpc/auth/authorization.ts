@@ -1,13 +1,13 @@
 import type { Added } from "@coatcheck/proto";
 
+import { methodByPath, type TenantScope } from "../../calls/method-table.js";
+import { RpcError } from "../../calls/status.js";
 import {
   allowedTenantIds,
   type Caller,
   mayAccessTenant,
 } from "../../configuration/callers/caller.js";
 import type { Precondition } from "../../store/commands/common.js";
-import { RpcError } from "../wire/status.js";
-import { methodByPath, type TenantScope } from "./method-table.js";
 
 /** Throws `CALLER_NOT_ALLOWED` if the caller's roles or tenants do not allow this call. */
 export function authorize(caller: Caller, path: string, request: unknown): void {

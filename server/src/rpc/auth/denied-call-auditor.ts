@@ -4,10 +4,10 @@ import type { Clock } from "../../base/clock.js";
 import type { Log } from "../../base/log.js";
 import { randomBase62 } from "../../base/random.js";
 import { redact } from "../../base/sanitize.js";
+import type { RpcError } from "../../calls/status.js";
 import { hashParts, PARTITION_COUNT } from "../../session/partition.js";
 import { type AuditTrail, DENIED_BATCH_MAX, type DeniedCall } from "../../store/audit-trail.js";
 import type { AuditOrigin } from "../../store/commands/common.js";
-import type { RpcError } from "../wire/status.js";
 import type { Authentication, IncomingCall } from "./authentication.js";
 import { fieldOf } from "./authorization.js";
 

@@ -1,10 +1,10 @@
 import { randomBase62 } from "../../base/random.js";
+import { internalError, RpcError } from "../../calls/status.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { RevocationScope, RevokeScopeCommand } from "../../store/commands/revoke-sessions.js";
 import type { SessionStore } from "../../store/session-store.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
-import { internalError, RpcError } from "../wire/status.js";
 import { refuseReusedId, type IdempotentCall, requestRecord } from "./idempotency.js";
 
 const PARTITIONS: readonly number[] = Array.from({ length: PARTITION_COUNT }, (_, index) => index);

@@ -1,10 +1,10 @@
+import { RpcError } from "../../calls/status.js";
 import { digestOf, keyDigest } from "../../session/partition.js";
 import {
   type IdempotentRequest,
   REQUEST_ID_REUSED,
   type RequestIdReused,
 } from "../../store/commands/common.js";
-import { RpcError } from "../wire/status.js";
 
 /** The values that identify an idempotent call. */
 export interface IdempotentCall {

@@ -14,8 +14,8 @@ import { service as definition } from "grpc-health-check";
 import type { Clock, Timer } from "../../base/clock.js";
 import type { Log } from "../../base/log.js";
 import { type ReportedState, StateReporter } from "../../base/state-reporter.js";
+import { RpcError, toRpcError, toServiceError } from "../../calls/status.js";
 import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
-import { RpcError, toRpcError, toServiceError } from "../wire/status.js";
 
 /*
  * Serves the three kinds of health check.

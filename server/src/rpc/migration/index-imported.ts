@@ -6,7 +6,7 @@ import {
   type ImportResult,
 } from "@coatcheck/proto";
 
-import { sessionOf } from "../../session/codec/session-codec.js";
+import { sessionOf } from "../../store/codec/session-codec.js";
 import { afterFirstWrite } from "../../store/steps.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { admitLogin, indexSession } from "../provider/provider-login.js";

@@ -1,5 +1,6 @@
 import { ImportResult, type SessionServiceServer, SessionServiceService } from "@coatcheck/proto";
 
+import { toLoggedRpcError, toRpcStatus } from "../../calls/status.js";
 import { withTracedStore } from "../pipeline/call-tracer.js";
 import type { PipelineContext } from "../pipeline/pipeline-context.js";
 import { unary } from "../pipeline/unary.js";
@@ -8,7 +9,6 @@ import type { MigrationMethod } from "../session/session-service.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { IMPORT_RULES } from "../validation/migration-rules.js";
 import { clockDependentRules } from "../validation/session-rules.js";
-import { toLoggedRpcError, toRpcStatus } from "../wire/status.js";
 import { exchangeAndIndex, importAndIndex } from "./index-imported.js";
 import { revokeImportedSession } from "./revoke-imported-session.js";
 

@@ -1,10 +1,10 @@
 import type { ServerUnaryCall } from "@grpc/grpc-js";
 
 import type { Clock } from "../../base/clock.js";
+import { NotStartedError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { callerKey } from "../../overload/limits/caller-key.js";
 import type { AuditOrigin } from "../../store/commands/common.js";
-import { NotStartedError } from "../wire/status.js";
 import type { AdmissionControl } from "./admission-control.js";
 
 /** The context that the handler of a unary call or of a stream item receives. */

@@ -1,13 +1,13 @@
 import { ITEM_STATUS_FIELD, type RequestFrame } from "@coatcheck/proto";
 import { status as GrpcCode } from "@grpc/grpc-js";
 
+import { NotStartedError, type RpcError, toLoggedRpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import type { AuditOrigin } from "../../store/commands/common.js";
 import { authorize } from "../auth/authorization.js";
 import { decodeRequest, refuseUndecodable } from "../validation/decode-errors.js";
 import { invalidField } from "../validation/field-rules.js";
 import { encodeFailure } from "../wire/item-results.js";
-import { NotStartedError, type RpcError, toLoggedRpcError } from "../wire/status.js";
 import type { AdmittedCall } from "./admitted-call.js";
 import type { CallTracer } from "./call-tracer.js";
 import type { ItemStream } from "./item-stream.js";

@@ -12,6 +12,7 @@ import {
 import { parseTraceParent } from "@opentelemetry/core";
 
 import type { Clock } from "../../base/clock.js";
+import type { RpcError } from "../../calls/status.js";
 import type { SessionStore } from "../../store/session-store.js";
 import {
   activeTraces,
@@ -19,8 +20,7 @@ import {
   type CallTrace,
   type TracedScript,
   withTraces,
-} from "../../telemetry/tracing/active-traces.js";
-import type { RpcError } from "../wire/status.js";
+} from "../../tracing/active-traces.js";
 
 /*
  * Creates spans for unary calls and their Redis scripts, following the OpenTelemetry conventions

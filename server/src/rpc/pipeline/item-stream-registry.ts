@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../../base/clock.js";
+import { RpcError } from "../../calls/status.js";
 import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
-import { RpcError } from "../wire/status.js";
 import { type ItemStreamCall, ItemStream, type StreamTerms } from "./item-stream.js";
 
 /** The interval at which streams are checked for idleness and for a closing connection. */

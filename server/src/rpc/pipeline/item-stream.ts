@@ -1,11 +1,11 @@
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 
 import type { Clock } from "../../base/clock.js";
+import { RpcError, toServiceError } from "../../calls/status.js";
 import { resetIfStuck } from "../../overload/limits/reset-stream.js";
 import { type Transfer, transferOf } from "../../overload/limits/transfers.js";
 import { type CallStream, http2StreamOf } from "../../transport/internals/grpc-call.js";
 import { encodeStreamResponse, type ItemResult } from "../wire/item-results.js";
-import { RpcError, toServiceError } from "../wire/status.js";
 
 /*
  * Sends the results of one item stream, and ends the call (P-120).

@@ -1,9 +1,9 @@
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 
+import { methodByPath } from "../../calls/method-table.js";
+import { type RpcError, toRpcError, toServiceError } from "../../calls/status.js";
 import type { MetadataLimit } from "../../overload/limits/metadata-limit.js";
 import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
-import { methodByPath } from "../auth/method-table.js";
-import { type RpcError, toRpcError, toServiceError } from "../wire/status.js";
 import type { CallMeter } from "./call-meter.js";
 
 /*

@@ -1,10 +1,10 @@
 import { type ServerInterceptor, ServerInterceptingCall } from "@grpc/grpc-js";
 
+import { methodByPath, SHEDDING_CLASS_OF } from "../../calls/method-table.js";
+import { toRpcError, toServiceError } from "../../calls/status.js";
 import { callerKey } from "../../overload/limits/caller-key.js";
 import { resetIfStuck } from "../../overload/limits/reset-stream.js";
 import type { IncomingCall } from "../auth/authentication.js";
-import { methodByPath, SHEDDING_CLASS_OF } from "../auth/method-table.js";
-import { toRpcError, toServiceError } from "../wire/status.js";
 import { measureCall } from "./call-meter.js";
 import type { PipelineContext } from "./pipeline-context.js";
 

@@ -1,12 +1,12 @@
 import type { handleServerStreamingCall } from "@grpc/grpc-js";
 
+import { RpcError, toLoggedRpcError, toServiceError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { streamKey } from "../../overload/limits/caller-key.js";
 import { resetIfStuck } from "../../overload/limits/reset-stream.js";
 import type { WatchSink } from "../../revocations/stream/watcher-types.js";
 import type { IncomingCall } from "../auth/authentication.js";
 import { hasSameAccess } from "../auth/authorization.js";
-import { RpcError, toLoggedRpcError, toServiceError } from "../wire/status.js";
 import { measureCall } from "./call-meter.js";
 import { CallSink } from "./grpc-watch-sink.js";
 import type { PipelineContext } from "./pipeline-context.js";

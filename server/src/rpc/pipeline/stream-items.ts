@@ -1,13 +1,13 @@
 import { decodeRequestFrames, isExpiringWrite, type RequestFrame } from "@coatcheck/proto";
 import type { handleBidiStreamingCall, MethodDefinition } from "@grpc/grpc-js";
 
+import { toLoggedRpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { callerKey } from "../../overload/limits/caller-key.js";
 import type { Backpressure } from "../../overload/queues/backpressure.js";
 import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
 import { decodeRequest, refuseUndecodable } from "../validation/decode-errors.js";
 import { invalidField } from "../validation/field-rules.js";
-import { toLoggedRpcError } from "../wire/status.js";
 import {
   AdmittedItem,
   type CallerIdentity,

@@ -1,9 +1,9 @@
 import { isExpiringWrite } from "@coatcheck/proto";
 import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
 
+import { toLoggedRpcError, toServiceError } from "../../calls/status.js";
 import { transferOf } from "../../overload/limits/transfers.js";
 import { http2StreamOf } from "../../transport/internals/grpc-call.js";
-import { toLoggedRpcError, toServiceError } from "../wire/status.js";
 import { type AdmittedCall, AdmittedUnaryCall } from "./admitted-call.js";
 import { measureCall } from "./call-meter.js";
 import { sendClockReading, statedTimeMs } from "./instance-clock.js";

@@ -3,6 +3,7 @@ import { randomInt } from "node:crypto";
 import { type ProviderLogin, type RotateSessionRequest, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { RpcError } from "../../calls/status.js";
 import { floorMillis } from "../../session/codec/convert.js";
 import { parseToken } from "../../session/token.js";
 import type { ProviderIndex } from "../../store/commands/external-ids.js";
@@ -10,7 +11,6 @@ import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
 import { afterFirstWrite } from "../../store/steps.js";
 import { preconditionOf } from "../auth/authorization.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { RpcError } from "../wire/status.js";
 import { indexesOfLogin, issuedAtMsOf, type ProviderContext } from "./provider-index.js";
 
 /*

@@ -7,6 +7,7 @@ import {
   type ListExpiriesResponse,
 } from "@coatcheck/proto";
 
+import { RpcError } from "../../calls/status.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import {
@@ -20,7 +21,6 @@ import { tenantsToWatch } from "../auth/authorization.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { EXPIRY_RULES } from "../validation/watch-rules.js";
-import { RpcError } from "../wire/status.js";
 import type { RevocationContext } from "./revocation-context.js";
 
 /** The number of entries that one call reads in each partition, of whichever tenants. */

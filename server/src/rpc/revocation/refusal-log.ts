@@ -1,6 +1,6 @@
 import type { Clock } from "../../base/clock.js";
 import type { Log } from "../../base/log.js";
-import { RpcError } from "../wire/status.js";
+import { RpcError } from "../../calls/status.js";
 
 /** The minimum time between two lines about one caller, in ms. Clients retry every few seconds. */
 const INTERVAL_MS = 60_000;

@@ -1,11 +1,11 @@
 import { ITEM_FIELDS, RevocationServiceService, SyncRevocationsRequest } from "@coatcheck/proto";
 
+import { RpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { hasSameAccess } from "../auth/authorization.js";
 import type { ItemCall, ItemMethod } from "../pipeline/admitted-item.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { SYNC_RULES } from "../validation/watch-rules.js";
-import { RpcError } from "../wire/status.js";
 import type { RevocationContext } from "./revocation-context.js";
 import { parsePosition, requireDeployment } from "./subscription.js";
 import { type ParsedSync, parseSync, serveSync } from "./sync-revocations.js";

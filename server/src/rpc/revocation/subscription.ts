@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/clock.js";
+import { RpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { createTenantFilter, type TenantFilter } from "../../revocations/log/tenant-filter.js";
 import type { WatcherIdentity } from "../../revocations/stream/watcher-types.js";
@@ -7,7 +8,6 @@ import type { Revision } from "../../session/revision.js";
 import { tenantsToWatch } from "../auth/authorization.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { type PositionedRequest, SUBSCRIPTION_RULES } from "../validation/watch-rules.js";
-import { RpcError } from "../wire/status.js";
 
 /*
  * Parses the fields that WatchRevocations and SyncRevocations share.

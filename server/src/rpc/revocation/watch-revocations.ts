@@ -1,5 +1,6 @@
 import type { WatchRevocationsRequest } from "@coatcheck/proto";
 
+import { RpcError } from "../../calls/status.js";
 import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
 import {
   TooManyWatchersError,
@@ -7,7 +8,6 @@ import {
 } from "../../revocations/stream/watcher-registry.js";
 import type { CloseCause } from "../../revocations/stream/watcher-types.js";
 import type { AdmittedStream } from "../pipeline/server-stream.js";
-import { RpcError } from "../wire/status.js";
 import type { RevocationContext } from "./revocation-context.js";
 import { parseSubscription } from "./subscription.js";
 

@@ -1,5 +1,6 @@
 import { type BatchValidateSessionsRequest, type ValidateSessionRequest } from "@coatcheck/proto";
 
+import type { RpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { partitionOf } from "../../session/partition.js";
 import type { AuditOrigin } from "../../store/commands/common.js";
@@ -14,7 +15,6 @@ import {
   encodeFailure,
   type ItemResult,
 } from "../wire/item-results.js";
-import type { RpcError } from "../wire/status.js";
 import type { SessionContext } from "./session-context.js";
 import {
   malformedTokenResponse,

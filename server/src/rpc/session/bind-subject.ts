@@ -3,17 +3,17 @@ import { randomBytes } from "node:crypto";
 import { type RotateSessionResponse, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { RpcError } from "../../calls/status.js";
 import { toWireRevision } from "../../session/codec/convert.js";
-import { privateAttributesOf } from "../../session/codec/session-codec.js";
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
+import { privateAttributesOf } from "../../store/codec/session-codec.js";
 import type { AuditOrigin, IdempotentRequest } from "../../store/commands/common.js";
 import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
 import type { ReplaceResult } from "../../store/commands/rotate-session.js";
 import { afterFirstWrite, peekToken } from "../../store/steps.js";
 import { preconditionOf } from "../auth/authorization.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import { policyNameAtLogin, effectivePolicy } from "./effective-policy.js";
 import {

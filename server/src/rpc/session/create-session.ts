@@ -1,7 +1,6 @@
 import { type CreateSessionResponse, CreateSessionRequest, encodeItem } from "@coatcheck/proto";
 
 import { toWireRevision } from "../../session/codec/convert.js";
-import { sessionOf, sortedAttributes } from "../../session/codec/session-codec.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import {
   deriveRecoverySecret,
@@ -13,6 +12,7 @@ import {
   randomSecret,
   tokenDigest,
 } from "../../session/token.js";
+import { sessionOf, sortedAttributes } from "../../store/codec/session-codec.js";
 import { requestRecord, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { effectivePolicy } from "./effective-policy.js";

@@ -7,10 +7,10 @@ import type {
 } from "@coatcheck/proto";
 
 import { floorMillis } from "../../session/codec/convert.js";
-import { toStatedAuthentication } from "../../session/codec/session-codec.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import { evaluateRequirements, toStoredAuthentication } from "../../session/rules/checks.js";
 import { idleLimitMs } from "../../session/rules/liveness.js";
+import { toStatedAuthentication } from "../../store/codec/session-codec.js";
 import { invalidField } from "../validation/field-rules.js";
 import { policyFor, policyNameOf, type SessionContext } from "./session-context.js";
 

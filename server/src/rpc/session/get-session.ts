@@ -5,14 +5,14 @@ import {
   Session,
 } from "@coatcheck/proto";
 
+import { RpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
-import { privateAttributesOf, sessionOf, usageOf } from "../../session/codec/session-codec.js";
 import { withoutDigests } from "../../session/replaced-values.js";
+import { privateAttributesOf, sessionOf, usageOf } from "../../store/codec/session-codec.js";
 import { preconditionOf } from "../auth/authorization.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { GET_RULES } from "../validation/session-rules.js";
-import { RpcError } from "../wire/status.js";
 import type { SessionContext } from "./session-context.js";
 
 /** Reads one session, live or ended. */

@@ -1,8 +1,8 @@
 import type { ListSessionsRequest, ListSessionsResponse } from "@coatcheck/proto";
 
 import { PAGE_SIZE_DEFAULT } from "../../overload/shedding/weights.js";
-import { sessionOf } from "../../session/codec/session-codec.js";
 import { parseSessionId } from "../../session/token.js";
+import { sessionOf } from "../../store/codec/session-codec.js";
 import type { ListCursor, ListPage } from "../../store/commands/read-sessions.js";
 import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.js";
 import { LIST_RULES } from "../validation/session-rules.js";

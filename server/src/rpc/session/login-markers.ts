@@ -1,3 +1,4 @@
+import { RpcError } from "../../calls/status.js";
 import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
 import type { RevocationEvent } from "../../session/event.js";
 import { formatMarker, type LoginStart, parseMarker } from "../../session/login-marker.js";
@@ -6,7 +7,6 @@ import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import type { Store } from "../../store/store.js";
-import { RpcError } from "../wire/status.js";
 
 /*
  * Refuses a login that began before a revocation of its subject (S-65).

@@ -1,8 +1,8 @@
 import { type LookupSessionsRequest, type LookupSessionsResponse, Session } from "@coatcheck/proto";
 
-import { sessionOf } from "../../session/codec/session-codec.js";
 import { exchangeMapping, VOID_MAPPING } from "../../session/foreign-id.js";
 import { labelDigest, PARTITION_COUNT } from "../../session/partition.js";
+import { sessionOf } from "../../store/codec/session-codec.js";
 import type { LabelQuery, ListCursor } from "../../store/commands/read-sessions.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";

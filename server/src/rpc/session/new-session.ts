@@ -3,13 +3,8 @@ import { randomInt } from "node:crypto";
 import type { CreateSessionRequest } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { internalError, RpcError } from "../../calls/status.js";
 import { millisToDuration, toWireBindingPolicy } from "../../session/codec/convert.js";
-import {
-  encodePrivateData,
-  encodeSessionData,
-  type SessionData,
-  toStatedAuthentication,
-} from "../../session/codec/session-codec.js";
 import {
   hashParts,
   labelDigest,
@@ -18,11 +13,16 @@ import {
   subjectPartition,
 } from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
+import {
+  encodePrivateData,
+  encodeSessionData,
+  type SessionData,
+  toStatedAuthentication,
+} from "../../store/codec/session-codec.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
 import { routineShare } from "../../store/memory-order.js";
 import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { internalError, RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import { subjectUpdateConflict } from "./base-version.js";
 import type { EffectivePolicy } from "./effective-policy.js";

@@ -2,10 +2,10 @@ import { isDeepStrictEqual } from "node:util";
 
 import { type CreateSessionRequest, Predecessor, Session } from "@coatcheck/proto";
 
-import { privateAttributesOf } from "../../session/codec/session-codec.js";
 import { awaitsSuccessor } from "../../session/outcome.js";
 import { wasReplaced } from "../../session/replaced-values.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
+import { privateAttributesOf } from "../../store/codec/session-codec.js";
 import { peekToken } from "../../store/steps.js";
 import { changePrivateAttributes } from "./attribute-changes.js";
 import { missesSubjectUpdate, NO_VERSION } from "./base-version.js";

@@ -2,13 +2,13 @@ import { randomBytes } from "node:crypto";
 
 import { type RecoverSessionRequest, type RecoverSessionResponse, Session } from "@coatcheck/proto";
 
+import { RpcError } from "../../calls/status.js";
 import {
   floorMillis,
   toWireEnd,
   toWireOutcome,
   toWireRevision,
 } from "../../session/codec/convert.js";
-import { privateAttributesOf, sessionOf } from "../../session/codec/session-codec.js";
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import {
   mintSessionId,
@@ -16,13 +16,13 @@ import {
   parseRecoveryToken,
   tokenDigest,
 } from "../../session/token.js";
+import { privateAttributesOf, sessionOf } from "../../store/codec/session-codec.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import { preconditionOf } from "../auth/authorization.js";
 import { requestRecord } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { RECOVER_RULES } from "../validation/session-rules.js";
-import { RpcError } from "../wire/status.js";
 import {
   countCreation,
   type Created,

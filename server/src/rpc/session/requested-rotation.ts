@@ -1,7 +1,6 @@
 import { RotateSessionRequest, type RotateSessionResponse, type Session } from "@coatcheck/proto";
 
 import { toWireEnd, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
-import { sortedAttributes } from "../../session/codec/session-codec.js";
 import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import {
@@ -11,6 +10,7 @@ import {
   formatToken,
   type ParsedToken,
 } from "../../session/token.js";
+import { sortedAttributes } from "../../store/codec/session-codec.js";
 import type { IdempotentRequest } from "../../store/commands/common.js";
 import { requestRecord } from "../common/idempotency.js";
 import { policyNameOf, type SessionContext } from "./session-context.js";

@@ -1,6 +1,7 @@
 import type { RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { internalError, RpcError } from "../../calls/status.js";
 import { toWireRevision } from "../../session/codec/convert.js";
 import { subjectPartition } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
@@ -13,7 +14,6 @@ import { causeEffect, causeOf } from "../common/revocation.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { REVOKE_SUBJECT_RULES } from "../validation/revoke-rules.js";
-import { internalError, RpcError } from "../wire/status.js";
 import type { SessionContext } from "./session-context.js";
 
 // At ten sessions per batch, this covers 100,000 sessions of one device. More than that indicates a

@@ -4,12 +4,12 @@ import { type RotateSessionRequest, type RotateSessionResponse, Session } from "
 
 import { randomBase62 } from "../../base/random.js";
 import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
+import { tokenDigest } from "../../session/token.js";
 import {
   encodeSessionData,
   sessionOf,
   toStatedAuthentication,
-} from "../../session/codec/session-codec.js";
-import { tokenDigest } from "../../session/token.js";
+} from "../../store/codec/session-codec.js";
 import type { Precondition } from "../../store/commands/common.js";
 import type { RotateCommand, RotateResult } from "../../store/commands/rotate-session.js";
 import { preconditionOf } from "../auth/authorization.js";

@@ -1,6 +1,7 @@
 import type { Clock } from "../../base/clock.js";
 import type { KeyedMutex } from "../../base/keyed-mutex.js";
 import type { Log } from "../../base/log.js";
+import { RpcError } from "../../calls/status.js";
 import type { RateLimits } from "../../overload/limits/rate-limits.js";
 import type { IncidentTracker } from "../../revocations/log/incident-tracker.js";
 import type { Keyring } from "../../session/cipher.js";
@@ -12,7 +13,6 @@ import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import type { SessionStore } from "../../store/session-store.js";
 import type { PropagationWaiter } from "../common/propagation.js";
 import type { RevocationCounters } from "../common/revocation.js";
-import { RpcError } from "../wire/status.js";
 import type { LoginMarkers } from "./login-markers.js";
 
 interface SessionCounters extends RevocationCounters {

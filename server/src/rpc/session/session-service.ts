@@ -14,6 +14,7 @@ import {
 } from "@coatcheck/proto";
 import type { handleUnaryCall } from "@grpc/grpc-js";
 
+import { toLoggedRpcError } from "../../calls/status.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { withTracedStore } from "../pipeline/call-tracer.js";
 import type { PipelineContext } from "../pipeline/pipeline-context.js";
@@ -24,7 +25,6 @@ import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js"
 import { enforceRules, type RuleTable } from "../validation/field-rules.js";
 import { revokeTenantRules } from "../validation/revoke-rules.js";
 import { BEGIN_LOGIN_RULES, clockDependentRules } from "../validation/session-rules.js";
-import { toLoggedRpcError } from "../wire/status.js";
 import { batchValidateSessions } from "./batch-validate-sessions.js";
 import { createSession } from "./create-session.js";
 import { getSession } from "./get-session.js";

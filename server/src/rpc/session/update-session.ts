@@ -1,16 +1,17 @@
 import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { RpcError } from "../../calls/status.js";
 import { isLeaseWrite } from "../../overload/limits/lease-write.js";
 import { floorMillis, millisToDuration, toWireRevision } from "../../session/codec/convert.js";
+import { idleLimitMs } from "../../session/rules/liveness.js";
 import {
   encodePrivateData,
   encodeSessionData,
   privateAttributesOf,
   sessionOf,
   sortedAttributes,
-} from "../../session/codec/session-codec.js";
-import { idleLimitMs } from "../../session/rules/liveness.js";
+} from "../../store/codec/session-codec.js";
 import type { HeldRecord, SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
 import { preconditionOf } from "../auth/authorization.js";
@@ -18,7 +19,6 @@ import { refuseReusedId, requestRecord } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { UPDATE_RULES } from "../validation/session-rules.js";
-import { RpcError } from "../wire/status.js";
 import { validationAfterUpdate } from "../wire/validate-reply.js";
 import { changeAttributes, updatePrivateAttributes } from "./attribute-changes.js";
 import { missesSubjectUpdate, NO_VERSION, subjectUpdateConflict } from "./base-version.js";

@@ -6,10 +6,11 @@ import {
 } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
+import { RpcError, toRpcError } from "../../calls/status.js";
 import { toWireRevision } from "../../session/codec/convert.js";
-import { sortedAttributes } from "../../session/codec/session-codec.js";
 import { awaitsSuccessor } from "../../session/outcome.js";
 import { keyDigest } from "../../session/partition.js";
+import { sortedAttributes } from "../../store/codec/session-codec.js";
 import type { ListCursor } from "../../store/commands/read-sessions.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type {
@@ -22,7 +23,6 @@ import { refuseReusedId, requestRecord } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { UPDATE_SUBJECT_RULES } from "../validation/session-rules.js";
-import { RpcError, toRpcError } from "../wire/status.js";
 import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.js";
 import { changeSession } from "./update-session.js";
 

@@ -5,10 +5,10 @@ import {
 } from "@coatcheck/proto";
 
 import { floorMillis, fromWireRevision } from "../../session/codec/convert.js";
-import { decryptRecord } from "../../session/codec/encrypted-data.js";
-import { sessionOf } from "../../session/codec/session-codec.js";
 import { partitionOf } from "../../session/partition.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
+import { decryptRecord } from "../../store/codec/encrypted-data.js";
+import { sessionOf } from "../../store/codec/session-codec.js";
 import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
 import { tenantsToWatch } from "../auth/authorization.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";

@@ -1,5 +1,6 @@
 import type { ServiceDefinition } from "@grpc/grpc-js";
 
+import { recordRequestSize } from "../../calls/request-size.js";
 import { invalidField } from "./field-rules.js";
 
 /*
@@ -11,16 +12,6 @@ import { invalidField } from "./field-rules.js";
  *
  * This is also the only code that sees a request's size, which contributes to its weight.
  */
-
-/** The size of a request is recorded only if it is at least this many bytes. */
-const LARGE_BYTES = 4096;
-
-const sizes = new WeakMap<object, number>();
-
-/** Returns a request's uncompressed size in bytes, or 0 if it was smaller than 4 KiB. */
-export function requestSize(request: object): number {
-  return sizes.get(request) ?? 0;
-}
 
 /** A placeholder for a request that could not be decoded. */
 export class UndecodableRequest {
@@ -53,9 +44,7 @@ export function decodeRequest<Bytes extends Uint8Array, Request>(
 ): Request | UndecodableRequest {
   try {
     const request = decode(bytes);
-    if (bytes.length >= LARGE_BYTES && typeof request === "object" && request !== null) {
-      sizes.set(request, bytes.length);
-    }
+    recordRequestSize(request, bytes.length);
     return request;
   } catch {
     return new UndecodableRequest();

@@ -1,6 +1,6 @@
 import { Status } from "@coatcheck/proto";
 
-import { type RpcError, toRpcStatus } from "./status.js";
+import { type RpcError, toRpcStatus } from "../../calls/status.js";
 import { putVarint, varintBytes } from "./varint.js";
 
 /*

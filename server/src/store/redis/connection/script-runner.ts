@@ -1,6 +1,6 @@
 import { type Clock, systemClock } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import { activeTraces, traceScript } from "../../../telemetry/tracing/active-traces.js";
+import { activeTraces, traceScript } from "../../../tracing/active-traces.js";
 import type { AuditOrigin } from "../../commands/common.js";
 import type { NotificationListener } from "../../revocation-log.js";
 import { StoreUnavailableError } from "../../store-error.js";

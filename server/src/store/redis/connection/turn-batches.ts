@@ -1,8 +1,4 @@
-import {
-  activeTraces,
-  type CallTrace,
-  withTraces,
-} from "../../../telemetry/tracing/active-traces.js";
+import { activeTraces, type CallTrace, withTraces } from "../../../tracing/active-traces.js";
 import { SESSIONS_PER_STEP } from "../../steps.js";
 import type { ScriptRunner } from "./script-runner.js";
 

@@ -1,8 +1,8 @@
 import { Session } from "@coatcheck/proto";
 
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import { KeyUnavailableError } from "../../store/store-error.js";
-import { decrypt, encrypt, type Keyring } from "../cipher.js";
+import { decrypt, encrypt, type Keyring } from "../../session/cipher.js";
+import type { SessionRecord } from "../commands/session-record.js";
+import { KeyUnavailableError } from "../store-error.js";
 import { encodeSessionData } from "./session-codec.js";
 
 /*

@@ -1,8 +1,13 @@
 import { encodeItem, Session, SessionState, type SessionUsage } from "@coatcheck/proto";
 
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { StatedAuthentication } from "../rules/checks.js";
-import { floorMillis, millisToDuration, millisToTimestamp, toWireEnd } from "./convert.js";
+import {
+  floorMillis,
+  millisToDuration,
+  millisToTimestamp,
+  toWireEnd,
+} from "../../session/codec/convert.js";
+import type { StatedAuthentication } from "../../session/rules/checks.js";
+import type { SessionRecord } from "../commands/session-record.js";
 
 /*
  * Encodes and decodes sessions.

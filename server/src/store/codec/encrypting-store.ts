@@ -1,12 +1,12 @@
 import { Session } from "@coatcheck/proto";
 
-import type { RotateCommand } from "../../store/commands/rotate-session.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { SessionStore } from "../../store/session-store.js";
-import { peekToken } from "../../store/steps.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
-import { bindTraces } from "../../telemetry/tracing/active-traces.js";
-import type { Keyring } from "../cipher.js";
+import type { Keyring } from "../../session/cipher.js";
+import { bindTraces } from "../../tracing/active-traces.js";
+import type { RotateCommand } from "../commands/rotate-session.js";
+import type { SessionRecord } from "../commands/session-record.js";
+import type { SessionStore } from "../session-store.js";
+import { peekToken } from "../steps.js";
+import { StoreUnavailableError } from "../store-error.js";
 import {
   decryptRecord,
   decryptSessionData,
