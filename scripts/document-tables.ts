@@ -1,6 +1,7 @@
 import { PERSISTENT_CAUSES } from "#client/sync/failure-tracker.js";
 import { INSTRUMENTS as SDK_INSTRUMENTS } from "#client/telemetry/instruments.js";
 import { formatDuration } from "#server/base/duration.js";
+import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/calls/method-table.js";
 import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/common/deadlines.js";
 import { PROBE_DEADLINE_MS } from "#server/cli/probe/issuer.js";
 import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
@@ -14,7 +15,6 @@ import {
   SHEDDING_CLASSES,
   SHEDDING_THRESHOLDS,
 } from "#server/overload/shedding/shedding-order.js";
-import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/auth/method-table.js";
 import { DENIED_NAMES } from "#server/session/denied-names.js";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
 import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";

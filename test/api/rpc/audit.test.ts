@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 
 import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
-import type { MethodName } from "#server/rpc/auth/method-table.js";
+import type { MethodName } from "#server/calls/method-table.js";
 import {
   AdminServiceService,
   type AuditEvent,

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 
 import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
+import { methodByPath, type MethodName, RPC_METHODS } from "#server/calls/method-table.js";
 import { ROLES } from "#server/configuration/callers/caller.js";
-import { methodByPath, type MethodName, RPC_METHODS } from "#server/rpc/auth/method-table.js";
 import {
   AdminServiceService,
   BatchRevokeSessionsRequest,

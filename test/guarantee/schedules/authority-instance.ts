@@ -20,9 +20,9 @@ import {
 import { buildSyncResult } from "#server/revocations/sync/sync-result.js";
 import { encodeSyncResponse, eventCodec } from "#server/rpc/wire/event-codec.js";
 import { encodeValidateReply, validationAfterUpdate } from "#server/rpc/wire/validate-reply.js";
-import { sessionOf } from "#server/session/codec/session-codec.js";
 import type { RevocationEvent } from "#server/session/event.js";
 import type { Revision } from "#server/session/revision.js";
+import { sessionOf } from "#server/store/codec/session-codec.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";

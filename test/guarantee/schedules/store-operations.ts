@@ -1,7 +1,7 @@
 import type { RevokeReply } from "#client/transport/transport.js";
-import { encodeSessionData } from "#server/session/codec/session-codec.js";
 import { DEFAULT_POLICY } from "#server/session/policy.js";
 import type { Revision } from "#server/session/revision.js";
+import { encodeSessionData } from "#server/store/codec/session-codec.js";
 import type { CreateCommand } from "#server/store/commands/create-session.js";
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
 import type { UpdateResult } from "#server/store/commands/update-session.js";

@@ -1,6 +1,6 @@
 import type { Clock } from "#client/base/clock.js";
 import type { CallContext, SendArguments } from "#client/transport/unary-call.js";
-import { toRpcError, toServiceError } from "#server/rpc/wire/status.js";
+import { toRpcError, toServiceError } from "#server/calls/status.js";
 import {
   type RevocationServiceClient,
   type SyncRevocationsRequest,

@@ -1,9 +1,9 @@
+import { RpcError } from "#server/calls/status.js";
 import { type Caller, LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import { LIMITS } from "#server/configuration/limits.js";
 import { callerKey, streamKey } from "#server/overload/limits/caller-key.js";
 import { PeerStreamLimit } from "#server/overload/limits/peer-stream-limit.js";
 import { RateLimits, type RateLimitSettings } from "#server/overload/limits/rate-limits.js";
-import { RpcError } from "#server/rpc/wire/status.js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { heapBytes } from "../../../../kit/process/heap-bytes.js";

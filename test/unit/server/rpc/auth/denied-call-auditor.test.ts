@@ -1,7 +1,7 @@
 import { silentLog } from "#server/base/log.js";
+import { RpcError } from "#server/calls/status.js";
 import { LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import { DeniedCallAuditor } from "#server/rpc/auth/denied-call-auditor.js";
-import { RpcError } from "#server/rpc/wire/status.js";
 import type { AuditTrail, DeniedCall } from "#server/store/audit-trail.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Metadata } from "@grpc/grpc-js";

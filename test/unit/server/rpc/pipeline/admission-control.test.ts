@@ -1,10 +1,10 @@
+import { toRpcError } from "#server/calls/status.js";
 import { CallerDirectory } from "#server/configuration/callers/caller-directory.js";
 import type { Role } from "#server/configuration/callers/caller.js";
 import { LoadShedder } from "#server/overload/shedding/load-shedder.js";
 import { Authentication } from "#server/rpc/auth/authentication.js";
 import { AdmissionControl } from "#server/rpc/pipeline/admission-control.js";
 import { UndecodableRequest } from "#server/rpc/validation/decode-errors.js";
-import { toRpcError } from "#server/rpc/wire/status.js";
 import { SessionServiceService, UpdateSessionRequest } from "@coatcheck/proto";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";

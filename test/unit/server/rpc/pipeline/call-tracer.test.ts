@@ -1,7 +1,7 @@
 import { CallTracer } from "#server/rpc/pipeline/call-tracer.js";
 import { inSteps, SESSIONS_PER_STEP } from "#server/store/steps.js";
 import { StoreFullError } from "#server/store/store-error.js";
-import { activeTraces, traceScript, withTraces } from "#server/telemetry/tracing/active-traces.js";
+import { activeTraces, traceScript, withTraces } from "#server/tracing/active-traces.js";
 import { Metadata } from "@grpc/grpc-js";
 import { SpanStatusCode } from "@opentelemetry/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";

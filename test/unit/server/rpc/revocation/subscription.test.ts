@@ -1,7 +1,7 @@
+import { RpcError } from "#server/calls/status.js";
 import { LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import { parseSubscription } from "#server/rpc/revocation/subscription.js";
 import type { PositionedRequest } from "#server/rpc/validation/watch-rules.js";
-import { RpcError } from "#server/rpc/wire/status.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../kit/time/manual-clock.js";

@@ -4,7 +4,7 @@ import {
   validForMs,
 } from "#server/rpc/wire/validate-reply.js";
 import { millisToDuration, toWireRevision } from "#server/session/codec/convert.js";
-import { encodeSessionData, sessionOf } from "#server/session/codec/session-codec.js";
+import { encodeSessionData, sessionOf } from "#server/store/codec/session-codec.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import type { ValidateReply } from "#server/store/commands/validate-session.js";
 import {
