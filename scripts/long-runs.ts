@@ -1,10 +1,12 @@
-// `npm run suite -- long [part…]`: the tests that are too long for CI, or whose result can change
-// without a commit. All parts but the mutants use the full scale and one fresh seed, unless
+// `npm run suite -- long [--record] [part…]`: the tests that are too long for CI, or whose result can
+// change without a commit. All parts but the mutants use the full scale and one fresh seed, unless
 // COATCHECK_TEST_SCALE or COATCHECK_TEST_SEED is set.
 
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
+import { once } from "node:events";
 
+import { RECORDS_FILE, saveRecord, summarize } from "./run-records.js";
 import { ROOT } from "./run-tool.js";
 
 /** The shell command of each part, in the order of a full run. */
@@ -13,13 +15,16 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["node22", ".ci/with-node 22 npm test"],
   ["node24", ".ci/with-node 24 npm test"],
   ["node26", ".ci/with-node 26 npm run suite -- slow"],
-  ["servers", "npm run suite -- servers"],
+  ["servers/valkey-9", "npm run suite -- servers valkey-9"],
+  ["servers/redis-8", "npm run suite -- servers redis-8"],
+  ["servers/redis-7", "npm run suite -- servers redis-7"],
   ["topologies", "npm run suite -- topologies"],
   ["packages", "npm run suite -- packages"],
   ["bare", "npm run suite -- bare"],
   ["members", "npx knip --config scripts/knip.jsonc --include classMembers"],
   ["leaks", "npm run suite -- leaks"],
   ["bench", "npm run bench -- --quick"],
+  ["soak", "npm run bench -- soak --out bench/results/recorded"],
   ["restores", "npm run bench -- journal restores && npm run bench -- failover"],
   ["faults", "npm run suite -- faults --once"],
   ["votes", "npm run suite -- faults --votes --once"],
@@ -31,29 +36,84 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["mutants", "npm run suite -- mutants"],
 ]);
 
-process.exitCode = main(process.argv.slice(2));
+const SEED = process.env["COATCHECK_TEST_SEED"] ?? String(randomInt(1, 2 ** 31));
+const SCALE = process.env["COATCHECK_TEST_SCALE"] ?? "full";
 
-function main(names: readonly string[]): number {
-  const unknown = names.find((name) => !PARTS.has(name));
-  if (unknown !== undefined) {
-    if (unknown !== "--help") console.error(`Unknown part "${unknown}".`);
-    console.error(`Usage: npm run suite -- long [part…]\nParts: ${[...PARTS.keys()].join(", ")}`);
-    console.error("docs/internals/testing.md describes them.");
-    return unknown === "--help" ? 0 : 2;
-  }
-  const seed = process.env["COATCHECK_TEST_SEED"] ?? String(randomInt(1, 2 ** 31));
-  const env = { COATCHECK_TEST_SCALE: "full", ...process.env, COATCHECK_TEST_SEED: seed };
-  const parts = [...PARTS].filter(([name]) => names.length === 0 || names.includes(name));
+process.exitCode = await main(process.argv.slice(2));
+
+async function main(args: readonly string[]): Promise<number> {
+  const names = args.filter((name) => name !== "--record");
+  const unknown = names.find((name) => ![...PARTS.keys()].some((part) => selects(name, part)));
+  if (unknown !== undefined) return printUsage(unknown);
+  const commit = args.includes("--record") ? testedCommit() : undefined;
+  const parts = [...PARTS].filter(
+    ([part]) => names.length === 0 || names.some((name) => selects(name, part)),
+  );
   const failed: string[] = [];
-  for (const [name, command] of parts) {
-    console.log(`\n== ${name}, seed ${seed}`);
-    const { status } = spawnSync(command, { shell: true, cwd: ROOT, env, stdio: "inherit" });
-    if (status !== 0) failed.push(name);
+  for (const [part, command] of parts) {
+    console.log(`\n== ${part}, seed ${SEED}`);
+    const startMs = performance.now();
+    const { passed, output } = await run(command);
+    if (!passed) failed.push(part);
+    if (commit === undefined) continue;
+    saveRecord(part, {
+      passed,
+      ...summarize(output),
+      commit,
+      day: new Date().toISOString().slice(0, 10),
+      minutes: Math.ceil((performance.now() - startMs) / 60_000),
+      node: process.versions.node,
+      scale: SCALE,
+      seed: SEED,
+    });
   }
   console.log(`\n${parts.length - failed.length} passed, ${failed.length} failed`);
+  if (commit !== undefined) console.log("To update the table of results: npm run generate");
   if (failed.length === 0) return 0;
   console.log(
-    `To reproduce: COATCHECK_TEST_SEED=${seed} npm run suite -- long ${failed.join(" ")}`,
+    `To reproduce: COATCHECK_TEST_SEED=${SEED} npm run suite -- long ${failed.join(" ")}`,
   );
   return 1;
+}
+
+/** "servers" selects every part whose name starts with "servers/". */
+function selects(name: string, part: string): boolean {
+  return part === name || part.startsWith(`${name}/`);
+}
+
+function printUsage(argument: string): number {
+  if (argument !== "--help") console.error(`Unknown part "${argument}".`);
+  console.error("Usage: npm run suite -- long [--record] [part…]");
+  console.error(`Parts: ${[...PARTS.keys()].join(", ")}`);
+  console.error("docs/internals/long-runs.md describes them.");
+  return argument === "--help" ? 0 : 2;
+}
+
+/** Returns the commit of the working tree. Only the results of earlier runs may differ from it. */
+function testedCommit(): string {
+  const results = [RECORDS_FILE, "bench/results", "*.md"].map((path) => `:!${path}`);
+  const changes = git("status", "--porcelain", "--", ...results);
+  if (changes === "") return git("rev-parse", "--short=8", "HEAD");
+  console.error(`A record names its commit, so commit these changes first:\n${changes}`);
+  process.exit(2);
+}
+
+function git(...args: string[]): string {
+  return execFileSync("git", args, { cwd: ROOT, encoding: "utf8" }).trimEnd();
+}
+
+/** Runs a shell command, and both shows and returns its standard output. */
+async function run(command: string): Promise<{ passed: boolean; output: string }> {
+  const env = { ...process.env, COATCHECK_TEST_SCALE: SCALE, COATCHECK_TEST_SEED: SEED };
+  const child = spawn(command, {
+    shell: true,
+    cwd: ROOT,
+    env,
+    stdio: ["inherit", "pipe", "inherit"],
+  });
+  let output = "";
+  child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
+  child.stdout.pipe(process.stdout, { end: false });
+  await once(child, "close");
+  return { passed: child.exitCode === 0, output };
 }

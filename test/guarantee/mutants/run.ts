@@ -15,7 +15,7 @@ import { copyTree, withMutant } from "./tree.js";
  * Checks that each safety check has a test that fails without it (S-56). The run fails if a mutant
  * survives, and also if no test at all passes with it, because code that does not run proves nothing.
  *
- * Two copies of the tree are tested at a time, and they share one Redis.
+ * Several copies of the tree are tested at a time, and they share one Redis.
  */
 
 type Verdict =
@@ -24,11 +24,12 @@ type Verdict =
   /** The mutant cannot be applied, or its code does not run. */
   | { readonly kind: "broken"; readonly why: string };
 
-const WORKERS = Math.min(2, availableParallelism());
+/** One more than the cores, because many tests wait. */
+const WORKERS = Math.min(availableParallelism() + 1, 8);
 /** The slowest test file takes a quarter of this. A mutant that hangs the tests is noticed by them. */
 const MUTANT_MS_MAX = 120_000;
 /** All test files that any mutant names, one after the other on a slow machine. */
-const BASELINE_MS_MAX = 900_000;
+const BASELINE_MS_MAX = 1_800_000;
 /** One failure is enough, unless no test passed before it. */
 const FIRST_FAILURE = ["--bail=1"];
 const FIRST_PASS = ["--reporter=./test/guarantee/mutants/fail-and-pass-reporter.ts"];

@@ -1,0 +1,70 @@
+// The latest recorded result of each long run, and its table in docs/internals/long-runs.md.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { stripVTControlCharacters } from "node:util";
+
+import { code, table } from "./markdown.js";
+import { ROOT } from "./run-tool.js";
+
+/** The file of the records, from the repository's root. */
+export const RECORDS_FILE = "test/long-runs.json";
+
+/** What one run of a part showed, and how to repeat it. */
+export interface RunRecord extends RunSummary {
+  readonly passed: boolean;
+  readonly commit: string;
+  readonly day: string;
+  readonly minutes: number;
+  readonly node: string;
+  readonly scale: string;
+  readonly seed: string;
+}
+
+interface RunSummary {
+  /** The totals that the run printed, such as "12 passed, 1 skipped". */
+  readonly totals: readonly string[];
+  /** The product and version of the Redis that the tests shared. */
+  readonly redis?: string;
+}
+
+type RunRecords = Readonly<Record<string, RunRecord>>;
+
+/** The totals of Vitest, and those of the other suites. */
+const TOTALS = /^(?: *Tests +(.+) \(\d+\)|(\d+ of \d+ killed|\d+ passed, \d+ failed))$/gm;
+
+/** Extracts the totals and the Redis version from the output of a run. */
+export function summarize(output: string): RunSummary {
+  const text = stripVTControlCharacters(output);
+  const redis = /^Redis: (\w+ [\d.]+)/m.exec(text)?.[1];
+  const totals = [...text.matchAll(TOTALS)].map(([, vitest, other = ""]) =>
+    (vitest ?? other).replaceAll(" | ", ", "),
+  );
+  return { totals, ...(redis !== undefined && { redis }) };
+}
+
+/** Replaces the record of a part, whether the run passed or failed. */
+export function saveRecord(part: string, record: RunRecord): void {
+  const records = { ...readRecords(), [part]: record };
+  writeFileSync(join(ROOT, RECORDS_FILE), `${JSON.stringify(records, undefined, 2)}\n`);
+}
+
+/** Formats the records as a Markdown table. */
+export function runsTable(records = readRecords()): string {
+  const rows = Object.entries(records)
+    .sort(([a], [b]) => a.localeCompare(b))
+    .map(([part, { passed, totals, commit, day, minutes, node, redis, scale, seed }]) => [
+      code(part),
+      passed ? "Passed" : "**Failed**",
+      totals.join("; "),
+      code(commit),
+      day,
+      String(minutes),
+      [`Node ${node}`, redis, `scale ${code(scale)}`, `seed ${seed}`].filter(Boolean).join(", "),
+    ]);
+  return table(["Part", "Result", "Totals", "Commit", "Date", "Minutes", "Setup"], rows);
+}
+
+function readRecords(): RunRecords {
+  return JSON.parse(readFileSync(join(ROOT, RECORDS_FILE), "utf8")) as RunRecords;
+}
