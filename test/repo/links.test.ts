@@ -1,4 +1,4 @@
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 
 import { describe, expect, it } from "vitest";
@@ -39,6 +39,27 @@ describe("the documents", () => {
     const cited = MARKDOWN.flatMap(matchesOf(LABEL));
 
     expect(cited.filter(({ match }) => !defined.has(match))).toEqual([]);
+  });
+});
+
+describe("the links into the manual", () => {
+  it("resolve in the messages, alerts, sample files and comments of the packages", () => {
+    const links = ["server", "client", "proto", "deploy"]
+      .flatMap((folder) => filesUnder(folder, ""))
+      .filter(({ path }) => !path.endsWith(".md"))
+      .flatMap(matchesOf(/(?<![\w/])docs\/[\w/-]+\.md(?:#[\w-]+)?/g));
+
+    expect(links).not.toEqual([]);
+    expect(links.filter(({ match }) => !resolves(".", match))).toEqual([]);
+  });
+
+  it("still resolve if a released package contains them", () => {
+    const links = readFileSync(join(ROOT, "test/repo/released-links.txt"), "utf8")
+      .split("\n")
+      .filter((line) => line.startsWith("docs/"));
+
+    expect(links).not.toEqual([]);
+    expect(links.filter((link) => !resolves(".", link))).toEqual([]);
   });
 });
 
