@@ -110,7 +110,7 @@ it("runs the manual's recipe for synchronizing a role at login", async () => {
   };
   const shop: Awaited<ReturnType<typeof openShop>> = await openShop(GUARDED, (app, passport) => {
     const variables = { app, passport, sessions, readRole: () => role };
-    recipes.push(runModule(recipe("login.js", "sessions.md"), variables));
+    recipes.push(runModule(recipe("login.js", "roles.md"), variables));
   });
   await Promise.all(recipes);
   const [laptop, phone] = [shop.visitor, shop.visitor.copy()];
