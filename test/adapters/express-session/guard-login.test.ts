@@ -63,8 +63,8 @@ it("cannot use the marker of its own regeneration to log another user in", async
 });
 
 it("logs users in by sign-up, a provider and impersonation, with the manual's selection", async () => {
-  const manual = readFileSync(`${ROOT}docs/sdk/web.md`, "utf8");
-  const example = /### Guard the login route[\s\S]*?```js\n([\s\S]*?)```/.exec(manual)?.[1];
+  const manual = readFileSync(`${ROOT}docs/sdk/guard-login.md`, "utf8");
+  const example = /```js\n([\s\S]*?)```/.exec(manual)?.[1];
   let guarded: SessionOptions = {};
   await runModule(example ?? "", {
     sessions: undefined,

@@ -1,4 +1,4 @@
-// Runs the code and the configuration of docs/sdk/oidc.md against oidc-provider.
+// Runs the code and the configuration of docs/sdk/oidc*.md against oidc-provider.
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -21,11 +21,13 @@ import { eventually } from "../../kit/time/eventually.js";
 import { runModule } from "../web/manual.js";
 import { Browser, discover, listen, OIDC_CLIENT, startProvider } from "./provider.js";
 
-const PAGE = readFileSync(`${ROOT}docs/sdk/oidc.md`, "utf8");
+const PAGES = ["oidc", "oidc-passport", "oidc-refresh", "oidc-logout"]
+  .map((name) => readFileSync(`${ROOT}docs/sdk/${name}.md`, "utf8"))
+  .join("\n");
 
 function block(start: string): string {
-  const code = PAGE.split(/^```\w*\n/m).find((text) => text.startsWith(start));
-  if (code === undefined) throw new Error(`The page has no block that starts with ${start}`);
+  const code = PAGES.split(/^```\w*\n/m).find((text) => text.startsWith(start));
+  if (code === undefined) throw new Error(`The pages have no block that starts with ${start}`);
   return code;
 }
 

@@ -1,4 +1,4 @@
-// A service that refreshes tokens as docs/sdk/oidc.md describes. Arguments: authority, issuer.
+// A service that refreshes tokens as in docs/sdk/oidc-refresh.md. Arguments: authority, issuer.
 
 import { coatcheck } from "@coatcheck/client/express";
 import { tokenRefresher } from "@coatcheck/client/oidc";

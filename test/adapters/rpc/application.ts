@@ -94,7 +94,7 @@ const SOURCES: Readonly<Record<string, unknown>> = {
 export async function runRecipe<Exports>(
   file: string,
   variables: object,
-  page = "rpc.md",
+  page: string,
 ): Promise<Exports> {
   const load = createRequire(import.meta.url);
   function require(name: string): unknown {

@@ -55,10 +55,14 @@ it("checks a service with its own interceptors only if they include Coatcheck's"
       createRouterTransport(routes, { router: { interceptors: [auth] } }),
     );
   }
-  const { routes } = await runRecipe<{ routes: (router: ConnectRouter) => void }>("routes.ts", {
-    ...{ auth, logging, orders },
-    Orders: Account,
-  });
+  const { routes } = await runRecipe<{ routes: (router: ConnectRouter) => void }>(
+    "routes.ts",
+    {
+      ...{ auth, logging, orders },
+      Orders: Account,
+    },
+    "connect.md",
+  );
 
   expect((await failureOf(clientOf(routes).me({}))).code).toBe(Code.Unauthenticated);
   expect([(await clientOf(routes).me({}, { headers })).value, logged]).toEqual(["orders", 1]);

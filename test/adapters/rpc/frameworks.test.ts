@@ -128,7 +128,7 @@ describe("Yoga with the response cache", () => {
   ) as { useResponseCache: (options: object) => unknown };
 
   async function manualsCache(): Promise<unknown[]> {
-    return (await runRecipe<{ plugins: unknown[] }>("cache.ts", {})).plugins;
+    return (await runRecipe<{ plugins: unknown[] }>("cache.ts", {}, "graphql.md")).plugins;
   }
 
   it.for([

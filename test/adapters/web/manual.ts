@@ -6,7 +6,7 @@ import ts from "typescript";
 import { ROOT } from "../../kit/process/child.js";
 
 /** Returns the code block of a page in docs/sdk whose first line names this file. */
-export function recipe(file: string, page = "frameworks.md"): string {
+export function recipe(file: string, page: string): string {
   const blocks = readFileSync(`${ROOT}docs/sdk/${page}`, "utf8").split("```");
   const block = blocks.find((text) => text.startsWith(`${file.slice(-2)}\n// ${file}\n`));
   if (block === undefined) throw new Error(`The manual has no block for ${file}`);

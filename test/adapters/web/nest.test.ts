@@ -48,11 +48,11 @@ const APPLICATION = `
 
 /** Runs the manual's two files around the application, on free loopback ports. */
 async function runRecipe(sessions: unknown, url: string): Promise<common.INestApplication> {
-  const main = recipe("main.ts")
+  const main = recipe("main.ts", "nestjs.md")
     .replace("127.0.0.1:5000", url)
     .replace('protoPath: "shop.proto"', "packageDefinition")
     .replace("listen(3000)", 'listen(0, "127.0.0.1")');
-  const { app } = (await runModule(recipe("session.guard.ts") + APPLICATION + main, {
+  const { app } = (await runModule(recipe("session.guard.ts", "nestjs.md") + APPLICATION + main, {
     sessions,
     packageDefinition,
     require: (name: string) => MODULES[name],

@@ -23,7 +23,7 @@ const TRANSPORTS: [string, string[]][] = [
   ["WebSocket", ["websocket"]],
 ];
 
-const { useSessions } = (await runModule(recipe("sockets.ts"))) as {
+const { useSessions } = (await runModule(recipe("sockets.ts", "socket-io.md"))) as {
   useSessions: (server: Server, middleware: RequestHandler) => void;
 };
 

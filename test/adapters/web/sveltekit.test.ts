@@ -32,7 +32,7 @@ async function start() {
     "$app/environment": { building: false },
     "$lib/server/sessions": { sessions },
   };
-  const { handle } = (await runModule(recipe("src/hooks.server.ts"), {
+  const { handle } = (await runModule(recipe("src/hooks.server.ts", "sveltekit.md"), {
     require: (name: string) => modules[name],
   })) as { handle: (input: object) => Promise<Response> };
 

@@ -1,4 +1,5 @@
-// The allowed differences from express-session. docs/sdk/express-session.md lists each of them.
+// The allowed differences from express-session. The manual describes each of them, most in
+// docs/reference/express-session.md.
 
 import { isDeepStrictEqual } from "node:util";
 

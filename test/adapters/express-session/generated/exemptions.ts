@@ -1,5 +1,5 @@
 // The schedules in which a user can be logged out without a logout, a revocation or an expiry.
-// docs/sdk/cookies.md lists each of them.
+// docs/reference/cookies.md lists each of them.
 
 import type { Exchange } from "./exchange.js";
 import { GRACE_MS, type Login } from "./ledger.js";

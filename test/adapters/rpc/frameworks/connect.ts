@@ -51,7 +51,7 @@ export async function serveConnect(
   const { handler, me } = await runRecipe<{
     handler: ReturnType<typeof connectNodeAdapter>;
     me: (...call: unknown[]) => { name: string };
-  }>("connect.ts", { sessions, routes });
+  }>("connect.ts", { sessions, routes }, "connect.md");
   const baseUrl = await listen(httpVersion === "2" ? createHttp2(handler) : createHttp1(handler));
   const options = { baseUrl, httpVersion, useHttpGet: true };
   return { ...createClient(Account, PROTOCOLS[protocol](options)), baseUrl };

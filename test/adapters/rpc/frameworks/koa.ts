@@ -9,7 +9,7 @@ export const onKoa: Framework = async (application) => {
   const { withSession, sendEvents } = await runRecipe<{
     withSession: Koa.Middleware;
     sendEvents: (ctx: unknown, source: (signal: AbortSignal) => AsyncIterable<unknown>) => void;
-  }>("koa.ts", { sessions: application.sessions }, "frameworks.md");
+  }>("koa.ts", { sessions: application.sessions }, "koa.md");
   const app = new Koa<{ coatcheck: RequestSession }>();
   app.silent = true;
   app.use(withSession).use(async (ctx) => {

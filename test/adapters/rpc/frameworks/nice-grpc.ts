@@ -52,7 +52,7 @@ export async function serveNiceGrpc(
   sessions: SessionClient,
   methods: Partial<ServiceImplementation<typeof ACCOUNT>>,
 ): Promise<Client<typeof ACCOUNT>> {
-  const { server } = await runRecipe<{ server: Server }>("nice-grpc.ts", { sessions });
+  const { server } = await runRecipe<{ server: Server }>("nice-grpc.ts", { sessions }, "rpc.md");
   const served = Object.entries(ACCOUNT).filter(([name]) => name in methods);
   server.add(
     Object.fromEntries(served) as typeof ACCOUNT,

@@ -25,7 +25,7 @@ export async function serveTrpc(application: Application) {
     t: Trpc;
     userProcedure: Trpc["procedure"];
     createContext: () => Promise<Context>;
-  }>("trpc.ts", { sessions: application.sessions });
+  }>("trpc.ts", { sessions: application.sessions }, "trpc.md");
   const router = t.router({
     me: userProcedure.mutation(({ ctx }) => application.me(ctx.coatcheck)),
     open: t.procedure.mutation(({ ctx }) => application.me(ctx.coatcheck)),

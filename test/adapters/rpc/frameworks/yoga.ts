@@ -40,11 +40,15 @@ export async function serveYoga(application: Application, plugins: unknown[] = [
     },
   });
   const { sessions } = application;
-  const { server } = await runRecipe<{ server: Server }>("graphql.ts", {
-    sessions,
-    schema,
-    plugins,
-  });
+  const { server } = await runRecipe<{ server: Server }>(
+    "graphql.ts",
+    {
+      sessions,
+      schema,
+      plugins,
+    },
+    "graphql.md",
+  );
   return { server, url: `${await listen(server)}/graphql` };
 }
 
