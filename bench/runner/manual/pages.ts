@@ -4,14 +4,15 @@ import { ROOT } from "../../../test/kit/process/child.js";
 import { formatFigure, formatNumber, formatVerdict } from "../report/format.js";
 import { mediansOf, type Results } from "../report/results.js";
 import { formatMarkdown, markdownTable } from "../report/tables.js";
-import { capacityTables } from "./capacity/tables.js";
+import { capacityTables, sizesTable } from "./capacity/tables.js";
 
-export const CAPACITY_PAGE = "docs/operations/capacity.md";
+export const CAPACITY_PAGE = "docs/reference/capacity-model.md";
 
 /** For each hand-written page with measured figures, the generator of its blocks by marker name. */
 const GENERATORS: Record<string, (results: Results) => Readonly<Record<string, string>>> = {
   "README.md": (results) => ({ headline: headlineTable(results) }),
-  "docs/performance.md": (results) => ({ missed: missedTargets(results) }),
+  "docs/internals/benchmarking.md": (results) => ({ missed: missedTargets(results) }),
+  "docs/operations/capacity.md": (results) => ({ sizes: sizesTable(results) }),
   [CAPACITY_PAGE]: capacityTables,
 };
 

@@ -1,4 +1,4 @@
-// The formulas of docs/operations/capacity.md. The page states each, and each of these assumptions.
+// The formulas of docs/reference/capacity-model.md. The page also states these assumptions.
 
 import type { Constants } from "./constants.js";
 

@@ -1,5 +1,5 @@
 // A discrete-event simulation of revocation delivery from Redis through the instances to services.
-// docs/operations/capacity.md describes its assumptions.
+// docs/reference/capacity-model.md describes its assumptions.
 
 import { seededRandom } from "../../../../test/kit/random/seeded-random.js";
 

@@ -17,7 +17,7 @@ const IDLE_CORES_MAX = 0.25;
 
 type Row = readonly (string | number)[];
 
-/** Makes the tables of the capacity page, by their names there. Throws if a figure is missing. */
+/** Makes the tables of the capacity model, by their names there. Throws if a figure is missing. */
 export function capacityTables(results: Results): Readonly<Record<string, string>> {
   const c = readConstants(results);
   const fanOut = mediansOf(results, "fleet/fan-out");
@@ -37,6 +37,29 @@ export function capacityTables(results: Results): Readonly<Record<string, string
     delay: delayTable(costs),
     check: checkTable(costs, fanOut),
   };
+}
+
+/** Makes the short table of typical deployments. Their fleets are too small for the idle rule to apply. */
+export function sizesTable(results: Results): string {
+  const c = readConstants(results);
+  const deployments = [
+    { sessions: 1e4, services: 100 },
+    { sessions: 1e5, services: 100 },
+    { sessions: 1e6, services: 500 },
+    { sessions: 1e7, services: 500 },
+  ];
+  const rows = deployments.map(({ sessions, services }) => {
+    const { instances, redisCores } = sizeDeployment(c, {
+      sessions,
+      services,
+      processes: services,
+    });
+    return [sessions, services, instances, redisBytes(c, sessions).maxmemory / 1e6, redisCores];
+  });
+  return table(
+    ["Live sessions", "Services", "Authority instances", "Redis `maxmemory` (MB)", "Redis cores"],
+    rows,
+  );
 }
 
 function constantsTable(results: Results, c: Constants): string {
