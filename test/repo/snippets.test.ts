@@ -79,7 +79,7 @@ describe("the manual's configuration files", () => {
     }));
 
   it.for(files)("are valid: $location", ({ location, code }) => {
-    const isEdge = location.startsWith("docs/operations/edge");
+    const isEdge = /^docs\/(?:operations|reference)\/edge/.test(location);
 
     expect(isEdge ? parseYaml(code, edgeSchema) : parseConfigurationFile(code)).not.toEqual({});
   });

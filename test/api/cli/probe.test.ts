@@ -27,7 +27,7 @@ const suite = suiteDeployment(PRODUCTION_TIMING);
 const ca = suite.certificateAuthority();
 const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
 const authority = await suite.startAuthority({
-  // This is the configuration that docs/operations/monitoring.md recommends.
+  // This is the configuration that docs/operations/probe.md recommends.
   configuration: {
     policies: { probe: { idle_timeout: "5m", absolute_timeout: "5m" } },
     tenants: [{ id: TENANT, policies: ["probe"] }],

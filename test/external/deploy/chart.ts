@@ -1,8 +1,7 @@
-import { readFileSync } from "node:fs";
-
 import { parse, parseAllDocuments, stringify } from "yaml";
 
-import { ROOT, startProcess } from "../../kit/process/child.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
+import { startProcess } from "../../kit/process/child.js";
 import { outputOf } from "./output.js";
 import { helm } from "./programs.js";
 
@@ -81,9 +80,8 @@ export interface Resource {
 
 /** The values that the manual shows, with the edge. */
 export function manualValues(): object {
-  const page = readFileSync(`${ROOT}docs/operations/kubernetes.md`, "utf8");
-  const blocks = [...page.matchAll(/```yaml\n(# values\.yaml[^`]*)```/g)];
-  return parse(blocks.map(([, text]) => text).join("")) as object;
+  const pages = ["kubernetes.md", "kubernetes-edge.md"];
+  return parse(pages.map((page) => docsCodeBlock(page, "# values.yaml")).join("")) as object;
 }
 
 /** Runs Helm with these values, or this YAML text. Without a `kubeconfig`, it knows no cluster. */

@@ -1,4 +1,4 @@
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { expect, it } from "vitest";
@@ -6,6 +6,7 @@ import { parseAllDocuments, stringify } from "yaml";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
+import { filesUnder } from "../../kit/docs/files.js";
 import { ROOT, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { manualValues, type Resource } from "./chart.js";
@@ -39,8 +40,9 @@ it.each([
 });
 
 it("names the namespace in every kubectl and helm command", () => {
-  const page = readFileSync(`${ROOT}docs/operations/kubernetes.md`, "utf8");
-  const commands = page.match(/(?<=^|`)(?:kubectl|helm) [\w-]+ [^`\n]+/gm) ?? [];
+  const commands = filesUnder("docs", ".md")
+    .filter(({ path }) => path.includes("/kubernetes"))
+    .flatMap(({ text }) => text.match(/(?<=^|`)(?:kubectl|helm) [\w-]+ [^`\n]+/gm) ?? []);
 
   expect(commands.filter((command) => !/^\w+ -n auth /.test(command))).toEqual([
     "kubectl create namespace auth",

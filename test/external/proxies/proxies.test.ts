@@ -76,7 +76,7 @@ function expectRefusal({ verdict, headers, json }: HttpResponse, expected: strin
 }
 
 describe.each(AVAILABLE_PROXIES)("%s", (name) => {
-  // docs/operations/edge.md lists Traefik's limitations.
+  // docs/operations/edge-proxy.md lists Traefik's limitations.
   const isTraefik = name === "Traefik";
   let port: number;
   beforeAll(async () => {
