@@ -30,6 +30,7 @@ import { z } from "zod";
 import { FIXED_LIMITS } from "./fixed-limits.js";
 import { grpcReference } from "./grpc-reference.js";
 import { code, prose, table } from "./markdown.js";
+import { runsTable } from "./run-records.js";
 
 /** The unit of a call's weight, by request field, if that unit is not an item of a batch. */
 const WEIGHED: Readonly<Record<string, string>> = {
@@ -58,6 +59,7 @@ export const TABLES: ReadonlyMap<string, () => string> = new Map([
   ["sdk", sdkMetricsTable],
   ["probe", () => metricsTable(Object.values(PROBE_INSTRUMENTS))],
   ["commands", commandSections],
+  ["runs", runsTable],
   ["grpc", grpcReference],
   ["options", optionsTable],
   ["connections", connectionsTable],
@@ -329,7 +331,7 @@ function outboundTable(): string {
       ],
       [
         "the authority",
-        "[an OpenTelemetry collector](monitoring.md), if configured",
+        "[an OpenTelemetry collector](tracing.md), if configured",
         "connections for exporting traces and metrics",
         "part of the call timeout",
         "10s",

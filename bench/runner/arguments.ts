@@ -27,7 +27,7 @@ Options:
   --report         regenerate the report and plots from saved results, without running anything
   --compare A B    list the figures that changed between the results in directories A and B,
                    and fail on a regression
-  --capacity [DIR] write the tables of docs/operations/capacity.md from the results in DIR
+  --capacity [DIR] write the tables of docs/reference/capacity-model.md from the results in DIR
                    (default: bench/results/full)
 
 Scenarios:`;

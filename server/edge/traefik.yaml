@@ -1,7 +1,7 @@
 # Traefik listens on port 8080, checks each request with the edge on port 7480, and forwards it to
 # your service on port 8000. For production, set your own address and add TLS.
 # Unlike the other samples, this one responds with 500 if the edge is down, and marks every checked
-# response as no-store. See docs/operations/edge.md.
+# response as no-store. See docs/operations/edge-proxy.md.
 #
 #     traefik --entrypoints.site.address=127.0.0.1:8080 --providers.file.filename=traefik.yaml
 

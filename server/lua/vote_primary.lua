@@ -15,7 +15,7 @@
 --   "SUPERSEDED"  the voter knows of a later election on another primary
 --   "TAKEN"       another process holds the name. The call counts as a probe
 --
--- docs/protocol/votes.md has the rules, and docs/internals/storage.md the fields.
+-- docs/protocol/votes.md has the rules, and docs/internals/stored-fields.md the fields.
 
 -- luacheck: globals cutoffs head_changes
 -- luacheck: read globals head head_key info_field load_head now refuse_history

@@ -2,7 +2,7 @@ import { z } from "zod";
 
 import { duration, name, tenantId, wholeNumber } from "../configuration/fields.js";
 
-/* The schema of the edge's YAML file. `docs/operations/edge.md` lists each key. */
+/* The schema of the edge's YAML file. `docs/reference/edge.md` lists each key. */
 
 const DAY_MS = 86_400_000;
 const text = z

@@ -1,5 +1,5 @@
 // Packs the three packages, installs them outside the repository and uses them there.
-// docs/internals/testing.md has the options of `npm run suite -- packages`.
+// docs/internals/compatibility-tests.md has the options of `npm run suite -- packages`.
 
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, realpathSync, rmSync } from "node:fs";

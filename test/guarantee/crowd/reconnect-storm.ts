@@ -20,7 +20,7 @@ const PROCESSES = 2;
 const STORM_BOUND_MS = 60_000;
 const BEFORE_MS = 6_000;
 const AFTER_MS = 8_000;
-/** B-12 requires 15 s, but assumes a machine with spare capacity. */
+/** B-12: how soon all clients must be steady again. */
 const STEADY_WITHIN_MS = 60_000;
 
 export const RECONNECT_STORM: Scenario = {

@@ -1,4 +1,5 @@
-// Checks the invariants that docs/internals/testing.md lists. A violation starts with its number.
+// Checks the invariants that docs/internals/generated-programs.md lists.
+// A violation starts with its number.
 
 import pick from "lodash/pick.js";
 

@@ -9,7 +9,7 @@ import { StoreFullError, StoreUnavailableError } from "../../store-error.js";
  * Each error also states whether the operation may have been applied. Nothing was applied if the
  * connection was not ready, or if Redis rejected the script before starting it, based on the
  * script's flags. A script that a slot migration interrupts has only read data
- * (docs/internals/storage.md). After a timeout or a broken connection, the outcome is unknown.
+ * (docs/internals/store-operations.md). After a timeout or a broken connection, the outcome is unknown.
  */
 
 /**
