@@ -137,8 +137,8 @@ describe("the store's Redis user", () => {
     expect(deniedIn(log)).toHaveLength(1);
   });
 
-  it("has as many connections as docs/operations/deploy.md states", async () => {
-    const page = readFileSync(`${ROOT}docs/operations/deploy.md`, "utf8");
+  it("has as many connections as docs/operations/firewall.md states", async () => {
+    const page = readFileSync(`${ROOT}docs/operations/firewall.md`, "utf8");
     const [, documented] =
       /^\| the authority +\| Redis[^|]+\| (\d+) connections, /m.exec(page) ?? [];
     let clients: readonly string[] = [];
