@@ -11,7 +11,7 @@ export const DOCUMENTS = [
   "docs/internals/long-runs.md",
   "docs/sdk/validation.md",
   "docs/operations/access.md",
-  "docs/operations/deploy.md",
+  "docs/operations/firewall.md",
   ...["cli", "configuration", "grpc", "limits", "metrics"].map(
     (name) => `docs/reference/${name}.md`,
   ),

@@ -12,6 +12,15 @@ export async function bytesOfKeys(redis: Redis, ...patterns: string[]): Promise<
   return sizes.reduce<number>((sum, size) => sum + (size ?? 0), 0);
 }
 
+/**
+ * Makes Lua collect its garbage continuously. From Redis 7.4, `used_memory` includes that garbage,
+ * and would otherwise vary by a megabyte or two.
+ */
+export async function steadyLuaMemory(redis: Redis): Promise<void> {
+  const script = "collectgarbage('setpause', 100) collectgarbage('setstepmul', 1000) collectgarbage()";
+  await redis.eval(script, 0);
+}
+
 /** Adds keys of another application, until Redis uses this many bytes more. */
 export async function addBallast(redis: Redis, bytes: number): Promise<void> {
   // With its header, each value fills an allocation of 16 KiB.

@@ -13,7 +13,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { startRestrictedRedis } from "../../kit/redis/acl.js";
 import type { HarnessOptions, RedisHarness } from "../../kit/redis/harness.js";
-import { addBallast, bytesOfKeys, fillTo, usedBytes } from "../../kit/redis/memory.js";
+import { addBallast, bytesOfKeys, fillTo, steadyLuaMemory, usedBytes } from "../../kit/redis/memory.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
@@ -35,6 +35,7 @@ let log: CollectedLog;
 async function start(options: HarnessOptions = {}): Promise<void> {
   const { url, server } = deployment.use(await startRestrictedRedis());
   await server.admin.config("SET", "maxmemory", LIMIT, "slowlog-max-len", 0);
+  await steadyLuaMemory(server.admin);
   urls = { url, adminUrl: server.url };
   log = new CollectedLog();
   ({ harness, world } = await openWorld(url, { ...urls, log, ...options }));
