@@ -39,7 +39,7 @@ const SLOW = [
   ...within("unit/", "bench/report client/unexpected-input"),
   ...within("unit/server/", "overload/limits/rate-limits rpc/validation/rules-of"),
   ...within("unit/server/configuration/", "yaml-input live-file"),
-  ...within("repo/", "readme snippets documents interrupted-run"),
+  ...within("repo/", "readme guide snippets documents interrupted-run"),
   ...["guarantee/fault/", "kit/redis/", ...MODELS],
 ];
 

@@ -2,19 +2,23 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
 import { ROOT } from "../../kit/process/child.js";
 
 const PAGES = [
+  "docs/guide/express.md",
+  "docs/guide/install.md",
+  "docs/guide/tests.md",
   "docs/install.md",
   "docs/quickstart.md",
+  "docs/reference/runtimes.md",
   "docs/sdk/testing.md",
   "examples/shop/README.md",
 ];
 
 /** The shell or JavaScript lines that a page has under the comment `<!-- test: name -->`. */
 export function documentedLines(name: string): string {
-  const marked = new RegExp(`<!-- test: ${name} -->\n\n\`\`\`(?:sh|js)\n([^\`]+)`);
-  const lines = marked.exec(PAGES.map(read).join(""))?.[1];
+  const lines = PAGES.flatMap(codeBlocksOf).find(({ marker }) => marker === name)?.code;
   assert(lines !== undefined, `No page has a block marked "${name}"`);
   return lines.trim();
 }

@@ -8,7 +8,7 @@ import { freePort } from "../../kit/process/free-port.js";
 import { pathWithGhz } from "../../kit/process/ghz.js";
 import { eventually } from "../../kit/time/eventually.js";
 import type { Cell } from "./cell.js";
-import { documentedLines, documentedProgram } from "./documents.js";
+import { documentedLines } from "./documents.js";
 import { type Sandbox, shell } from "./sandbox.js";
 
 /** Runs the commands of docs/quickstart.md as one script. Only the ports are changed. */
@@ -85,8 +85,9 @@ async function checkLoadTest(folder: string, line: string, addresses: string[]):
 
 /** Runs the page's SDK program against `target`, and returns its output. */
 async function check(folder: string, target: string, token: string): Promise<string> {
-  const program = documentedProgram("@coatcheck/client", "127.0.0.1:7443", PAGE);
-  assert(program.includes(TARGET), `${PAGE} does not use the target ${TARGET}`);
-  writeFileSync(join(folder, "check.mjs"), program.replace(TARGET, target));
+  const client = documentedLines("quickstart client");
+  assert(client.includes(TARGET), `${PAGE} does not use the target ${TARGET}`);
+  writeFileSync(join(folder, "sessions.mjs"), client.replace(TARGET, target));
+  writeFileSync(join(folder, "check.mjs"), documentedLines("quickstart program"));
   return await shell(documentedLines("quickstart check").replace("TOKEN", token), folder);
 }

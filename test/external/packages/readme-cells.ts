@@ -17,6 +17,7 @@ import { type Sandbox, shell } from "./sandbox.js";
 export const README_CELLS: readonly Cell[] = [
   { name: "README: the snippet", isCore: true, run: snippet },
   { name: "README: the snippet, on Redis", isCore: true, run: snippetOnRedis },
+  { name: "the guide: install and run", isCore: true, run: guide },
   { name: "README: the Express example", isCore: true, run: express },
   { name: "README: the edge", isCore: true, run: edge },
   { name: "README: the shop", isCore: true, run: shop },
@@ -27,6 +28,18 @@ async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
   const project = await sandbox.project(documentedLines("install the SDK"));
   const folder = await sandbox.folderWith({ "try.mjs": code }, project);
   assert.equal(await shell("node try.mjs", folder), "valid\n");
+}
+
+/** test/repo/guide.test.ts runs the rest of the guide, but cannot install packages. */
+async function guide(sandbox: Sandbox): Promise<void> {
+  const address = await sandbox.authority();
+  const files = {
+    "sessions.mjs": documentedProgram("@coatcheck/client", address, "docs/guide/install.md"),
+    "first.mjs": documentedLines("first program of the guide"),
+  };
+  const project = await sandbox.project(documentedLines("install for the guide"));
+  const folder = await sandbox.folderWith(files, project);
+  assert.equal(await shell("node first.mjs", folder), "valid\ninvalid\n");
 }
 
 async function snippetOnRedis(sandbox: Sandbox): Promise<void> {

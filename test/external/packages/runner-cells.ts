@@ -18,10 +18,10 @@ const RUNNERS = {
 
 type Runner = keyof typeof RUNNERS;
 
-/** The four tests of docs/sdk/testing.md twice, and those of `fakeTimerTests`. */
+/** The four tests of docs/guide/tests.md twice, and those of `fakeTimerTests`. */
 const TEST_COUNT = 4 + 4 + 8;
 
-/** Runs the tests of docs/sdk/testing.md, also with the fake timers that the page recommends. */
+/** Runs the guide's tests, also with the fake timers that docs/sdk/testing.md recommends. */
 export const RUNNER_CELLS: readonly Cell[] = [inRunner("Jest"), inRunner("Vitest")];
 
 function inRunner(runner: Runner): Cell {
@@ -34,6 +34,7 @@ function inRunner(runner: Runner): Cell {
       const remedy = documentedLines(`fake timers in ${runner}`);
       const folder = await sandbox.folderWith({
         "package.json": JSON.stringify({ jest: { cacheDirectory: "cache" } }),
+        "users.mjs": documentedLines("users of the guide"),
         "app.mjs": documentedLines("tested app"),
         "app.test.mjs": tests,
         "remedy.test.mjs": [prelude, remedy, tests].join("\n"),

@@ -10,3 +10,25 @@ export function docsCodeBlock(page: string, text: string): string {
   if (block === undefined) throw new Error(`${page} has no code block with ${text}`);
   return block;
 }
+
+export interface CodeBlock {
+  /** The location of the block, as `path:line`. */
+  readonly location: string;
+  readonly language: string;
+  readonly code: string;
+  /** The name in the comment `<!-- test: name -->` above the block. */
+  readonly marker: string | undefined;
+}
+
+/** Returns the code blocks of a page, given by its path from the repository's root. */
+export function codeBlocksOf(path: string): CodeBlock[] {
+  const text = readFileSync(ROOT + path, "utf8");
+  return [...text.matchAll(/^(?:<!-- test: ([^\n]+) -->\n\n)?```(\w+)\n(.*?)^```$/gms)].map(
+    ({ 1: marker, 2: language = "", 3: code = "", index }) => ({
+      location: `${path}:${text.slice(0, index).split("\n").length}`,
+      language,
+      code,
+      marker,
+    }),
+  );
+}

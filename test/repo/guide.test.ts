@@ -1,0 +1,179 @@
+import assert from "node:assert/strict";
+
+import { beforeAll, expect, it, onTestFinished } from "vitest";
+
+import { type CodeBlock, codeBlocksOf } from "../kit/docs/code-blocks.js";
+import { filesUnder } from "../kit/docs/files.js";
+import { GuideProject } from "../kit/docs/guide-project.js";
+import type { Child } from "../kit/process/child.js";
+import { compileTree } from "../kit/process/compile.js";
+import { freePort } from "../kit/process/free-port.js";
+import { REDIS_PROGRAM } from "../kit/redis/program.js";
+import { startRedis } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
+
+/*
+ * Follows the guide as a user does: saves each file, runs each command, and compares the output
+ * with the `text` block after the command. Only the ports are replaced. `npm install` is left out,
+ * because it needs a registry; test/external/packages runs the one that installs Coatcheck.
+ */
+
+const PAGES = [
+  ...["install", "how-it-works", "express", "express-session", "logout", "attributes"],
+  ...["long-connections", "outages", "tests"],
+];
+const LAST_PAGE = "production";
+const RETRY = { timeoutMs: 30_000, intervalMs: 100 };
+
+let build: string;
+
+beforeAll(() => {
+  build = process.env["COATCHECK_TEST_BUILD"] ?? compileTree();
+});
+
+it("each page of the guide ends with a link to the next", () => {
+  const order = [...PAGES, LAST_PAGE];
+  const links = filesUnder("docs/guide", ".md")
+    .filter(({ path }) => path !== pathOf(LAST_PAGE))
+    .map(({ path, text }) => [path, /\nNext: \[[^\]]+\]\(([\w-]+)\.md\)[^#]*$/.exec(text)?.[1]]);
+
+  expect(Object.fromEntries(links)).toEqual(
+    Object.fromEntries(PAGES.map((page, index) => [pathOf(page), order[index + 1]])),
+  );
+});
+
+it("the guide's examples print what its pages show", { timeout: 300_000 }, async () => {
+  const redis = await startRedis();
+  onTestFinished(() => redis.close());
+  const ports = await freePorts("7443", "3000", "3001", "3002");
+  const reader = new Reader(projectWith(ports.set("6379", Number(new URL(redis.url).port))));
+
+  await reader.follow(PAGES.flatMap((page) => codeBlocksOf(pathOf(page))));
+});
+
+it("the guide's services work with the Redis and the certificates of the quickstart", async () => {
+  const ports = await freePorts("7443", "7444", "3000", "3001");
+  const project = projectWith(ports);
+  const quickstart = codeBlocksOf("docs/quickstart.md");
+  const [init = "", redis = "", ...rest] = marked(quickstart, "quickstart").code.trim().split("\n");
+  await project.run(
+    `${init} --ports ${ports.get("7443")},${ports.get("7444")} --redis-port ${await freePort()} ` +
+      `--health-ports ${await freePort()},${await freePort()}`,
+  );
+  for (const line of [redis.replace("redis-server", `"${REDIS_PROGRAM}"`), ...rest]) {
+    if (line.endsWith(" &")) project.start(line.slice(0, -2));
+    else await project.run(line);
+  }
+
+  await new Reader(project).follow([
+    marked(quickstart, "quickstart client"),
+    ...codeBlocksOf(pathOf("express")),
+    ...codeBlocksOf(pathOf("logout")).slice(0, 2),
+  ]);
+});
+
+class Reader {
+  readonly #project: GuideProject;
+  #authority: Child | undefined;
+  /** An open stream of events, and the output that the page has shown for it so far. */
+  #stream: { readonly curl: Child; readonly shown: string } | undefined;
+
+  constructor(project: GuideProject) {
+    this.#project = project;
+  }
+
+  async follow(blocks: readonly CodeBlock[]): Promise<void> {
+    for (const [index, block] of blocks.entries()) {
+      const next = blocks[index + 1];
+      try {
+        if (block.language === "sh") {
+          await this.#type(block, next?.language === "text" ? next.code : undefined);
+        } else if (block.language === "text") {
+          if (blocks[index - 1]?.language !== "sh") await this.#expectEndOfStream(block.code);
+        } else if (block.language !== "mermaid") {
+          await this.#project.edit(block);
+        }
+      } catch (error) {
+        throw new Error(`The example at ${block.location} failed`, { cause: error });
+      }
+    }
+  }
+
+  async #type({ code, marker }: CodeBlock, output: string | undefined): Promise<void> {
+    if (marker === "freeze the authority") this.#authority?.pause();
+    if (marker === "resume the authority") this.#authority?.resume();
+    const command = code.trim();
+    if (/^npm install /m.test(command)) return;
+
+    if (command.endsWith("coatcheck serve")) {
+      this.#authority = this.#project.start(command);
+      await this.#authority.waitForLine(/ listens on /);
+    } else if (this.#project.isService(command)) {
+      await this.#project.startService(command);
+    } else if (command.startsWith("curl -N ")) {
+      await this.#openStream(command, output ?? "");
+    } else if (command.includes("curl ")) {
+      await this.#request(command.split("\n"), output?.trim().split("\n") ?? []);
+    } else if (output === undefined) {
+      await this.#project.run(command);
+    } else {
+      // On a busy machine, a cache lease can expire or a revocation can be late.
+      await eventually(async () => {
+        expect(await this.#project.run(command)).toBe(output);
+        return true;
+      }, RETRY);
+    }
+  }
+
+  /** Runs commands, of which each `curl` prints one of `responses`. */
+  async #request(commands: readonly string[], responses: string[]): Promise<void> {
+    for (const command of commands) {
+      const expected = command.startsWith("curl ") ? `${responses.shift()}\n` : "";
+      const isRead = !/ -[dX] /.test(command);
+      // A change takes time to reach another service, and a busy machine can cause a 503.
+      const output = await eventually(async () => {
+        const printed = await this.#project.run(command);
+        if (isRead || printed.endsWith(" 503\n")) expect(printed, command).toBe(expected);
+        return printed;
+      }, RETRY);
+      expect(output, command).toBe(expected);
+    }
+    expect(responses).toEqual([]);
+  }
+
+  async #openStream(command: string, shown: string): Promise<void> {
+    const curl = await eventually(async () => {
+      const attempt = this.#project.start(command);
+      await attempt.waitForLine(/^data: /);
+      return attempt;
+    }, RETRY);
+    expect(curl.stdout.trim()).toBe(shown.trim());
+    this.#stream = { curl, shown };
+  }
+
+  async #expectEndOfStream(rest: string): Promise<void> {
+    const { curl, shown } = this.#stream ?? assert.fail("No command printed this output");
+    await eventually(() => curl.hasEnded, RETRY);
+    expect(curl.stdout).toBe(`${shown}\n${rest}\n`);
+  }
+}
+
+function pathOf(page: string): string {
+  return `docs/guide/${page}.md`;
+}
+
+function marked(blocks: readonly CodeBlock[], name: string): CodeBlock {
+  return blocks.find(({ marker }) => marker === name) ?? assert.fail(`No block is marked ${name}`);
+}
+
+async function freePorts(...documented: readonly string[]): Promise<Map<string, number>> {
+  const ports = new Map<string, number>();
+  for (const port of documented) ports.set(port, await freePort());
+  return ports;
+}
+
+function projectWith(ports: ReadonlyMap<string, number>): GuideProject {
+  const project = new GuideProject(build, ports);
+  onTestFinished(() => project.close());
+  return project;
+}
