@@ -114,12 +114,12 @@ class Reader {
       await this.#openStream(command, output ?? "");
     } else if (command.includes("curl ")) {
       await this.#request(command.split("\n"), output?.trim().split("\n") ?? []);
-    } else if (output === undefined) {
-      await this.#project.run(command);
     } else {
-      // On a busy machine, a cache lease can expire or a revocation can be late.
+      const limits = marker === "run Vitest" ? " --testTimeout 60000 --hookTimeout 60000" : "";
+      // On a busy machine, a call can time out, a cache lease can expire or a revocation be late.
       await eventually(async () => {
-        expect(await this.#project.run(command)).toBe(output);
+        const printed = await this.#project.run(command + limits);
+        if (output !== undefined) expect(printed).toBe(output);
         return true;
       }, RETRY);
     }
