@@ -225,7 +225,7 @@ groups:
           runbook: docs/operations/runbook.md#coatcheckstorewentback
 
       # To ignore losses that are older than all your backups, record their maximum age as
-      # coatcheck:backup_age_max:seconds. docs/operations/backup.md has the rule.
+      # coatcheck:backup_age_max:seconds. docs/reference/backups-journal.md has the rule.
       - alert: CoatcheckJournalIncomplete
         expr: >-
           coatcheck_journal_incomplete > 0 unless

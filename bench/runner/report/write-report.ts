@@ -52,7 +52,7 @@ export async function renderReport(folder: string, results: Results): Promise<st
     `\`npm run bench\` generates this page from [the raw results](${relative(page, join(folder, "results.json"))}), which also contain the secondary figures and the commit of each run. [Performance](${manual}/performance.md) explains what the results mean.`,
     ...(settings.size === 1 ? [`All scenarios ran ${[...settings].join()}.`] : []),
     "The authority, Redis and the load generator share one machine. Unless a scenario says otherwise, there is no TLS, Redis persistence or Redis replica.",
-    `Each figure is the median of the scenario's rounds, and parentheses give the lowest and highest round. A ratio (×) is computed within each round, so it can differ from the ratio of two medians. Targets are the project's own goals, and L is the [staleness bound](${manual}/concepts.md#how-a-cache-stays-correct). [Benchmarking](${manual}/internals/benchmarking.md#method) describes the setup and the two load generators: ghz, and a lean generator that sends prepared bytes and decodes nothing.`,
+    `Each figure is the median of the scenario's rounds, and parentheses give the lowest and highest round. A ratio (×) is computed within each round, so it can differ from the ratio of two medians. Targets are the project's own goals, and L is the [staleness bound](${manual}/guide/how-it-works.md#how-a-cache-stays-correct). [Benchmarking](${manual}/internals/benchmarking.md#method) describes the setup and the two load generators: ghz, and a lean generator that sends prepared bytes and decodes nothing.`,
     ...sections
       .filter(({ result }) => result.failure !== undefined)
       .map(({ name }) => `**The latest run of \`${name}\` failed.**`),
