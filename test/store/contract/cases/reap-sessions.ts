@@ -302,7 +302,9 @@ async function runRandomOperations(
   world: World,
   steps: number,
 ): Promise<readonly SessionCredential[]> {
-  const sessions: SessionCredential[] = [];
+  // The reaper deletes this record with any seed. The others may all outlast the run.
+  const brief = await world.create({ policy: { absoluteTimeoutMs: 1, retentionMs: 1 } });
+  const sessions: SessionCredential[] = [brief];
   let offsetMs = 0;
   let state = SEED;
   function below(max: number): number {
@@ -333,5 +335,7 @@ async function runRandomOperations(
       await (below(3) === 0 ? world.revokeSubject() : world.revoke(session));
     }
   }
+  // With any seed, a session is left for the device revocation.
+  sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
   return sessions;
 }
