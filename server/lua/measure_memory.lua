@@ -8,7 +8,7 @@
 -- Returns `PartitionMemory` of store/redis/history/memory-usage.ts, as JSON.
 --
 -- The documented ACL does not allow MEMORY USAGE, so sizes are calculated from samples. The overheads
--- below are estimates for Redis 7.0. That of an audit entry is low on purpose, because the reserve for
+-- below are estimates. That of an audit entry is low on purpose, because the reserve for
 -- security history must not fall short.
 
 -- luacheck: read globals load_head text prefix now clock read_memory trail_key is_routine PLACES_PER_MS
@@ -28,10 +28,16 @@ local UNREAD_MS, ROOM_FOR_UNREAD = 5000, 0.79
 local AUDIT_ENTRY_OVERHEAD = 100
 local STREAM_ENTRY_OVERHEAD = 16
 local ARCHIVE_ENTRY_OVERHEAD = 250
--- A record's key and TTL, and its entries in the expiry queue and in an index.
-local SESSION_OVERHEAD = 700
--- For each name and value of a hash, in the compact encoding and as a hash table.
-local LISTPACK_OVERHEAD, TABLE_OVERHEAD = 2, 32
+-- For each name and value of a hash in the compact encoding.
+local LISTPACK_OVERHEAD = 2
+-- A record's key and TTL with its entries in the expiry queue and in an index, and each name and value
+-- of a hash table. Valkey 9 and Redis 8 store both in less memory.
+local SESSION_OVERHEAD, TABLE_OVERHEAD = 700, 32
+if (rawget(redis, 'VALKEY_VERSION_NUM') or 0) >= 0x090000 then
+  SESSION_OVERHEAD, TABLE_OVERHEAD = 500, 12
+elseif (rawget(redis, 'REDIS_VERSION_NUM') or 0) >= 0x080000 then
+  SESSION_OVERHEAD, TABLE_OVERHEAD = 500, 20
+end
 
 -- Measures a sorted set by members from all over it. `size_of` returns nil to skip a member.
 local function measure_set(key, samples, size_of)

@@ -17,7 +17,8 @@ export async function bytesOfKeys(redis: Redis, ...patterns: string[]): Promise<
  * and would otherwise vary by a megabyte or two.
  */
 export async function steadyLuaMemory(redis: Redis): Promise<void> {
-  const script = "collectgarbage('setpause', 100) collectgarbage('setstepmul', 1000) collectgarbage()";
+  const script =
+    "collectgarbage('setpause', 100) collectgarbage('setstepmul', 1000) collectgarbage()";
   await redis.eval(script, 0);
 }
 

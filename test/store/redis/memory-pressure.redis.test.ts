@@ -13,7 +13,13 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { startRestrictedRedis } from "../../kit/redis/acl.js";
 import type { HarnessOptions, RedisHarness } from "../../kit/redis/harness.js";
-import { addBallast, bytesOfKeys, fillTo, steadyLuaMemory, usedBytes } from "../../kit/redis/memory.js";
+import {
+  addBallast,
+  bytesOfKeys,
+  fillTo,
+  steadyLuaMemory,
+  usedBytes,
+} from "../../kit/redis/memory.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";

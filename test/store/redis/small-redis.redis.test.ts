@@ -12,7 +12,7 @@ import { startConsole } from "../../api/console/deployment.js";
 import { open } from "../../api/console/http.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
-import { bytesOfKeys, fillTo } from "../../kit/redis/memory.js";
+import { bytesOfKeys, fillTo, steadyLuaMemory } from "../../kit/redis/memory.js";
 
 const MIB = 2 ** 20;
 
@@ -20,6 +20,7 @@ async function start(limitBytes: number, config: Record<string, string> = {}) {
   const redis = await deployment.startRedis({
     config: { maxmemory: String(limitBytes), "slowlog-max-len": "0", ...config },
   });
+  await steadyLuaMemory(redis.admin);
   const authority = await deployment.startAuthority({ redis: { url: redis.url } });
   const sessions = deployment.sdk(authority);
   await sessions.ready();
