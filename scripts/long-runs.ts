@@ -89,10 +89,9 @@ function printUsage(argument: string): number {
   return argument === "--help" ? 0 : 2;
 }
 
-/** Returns the commit of the working tree. Only the results of earlier runs may differ from it. */
+/** Returns the commit of the working tree. Only the records may differ from it. */
 function testedCommit(): string {
-  const results = [RECORDS_FILE, "bench/results", "*.md"].map((path) => `:!${path}`);
-  const changes = git("status", "--porcelain", "--", ...results);
+  const changes = git("status", "--porcelain", "--", `:!${RECORDS_FILE}`);
   if (changes === "") return git("rev-parse", "--short=8", "HEAD");
   console.error(`A record names its commit, so commit these changes first:\n${changes}`);
   process.exit(2);

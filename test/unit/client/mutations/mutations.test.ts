@@ -137,7 +137,7 @@ describe("the client's own mutations", () => {
     await client.revoke({ token: TOKEN });
 
     const [first = 0, second = 0, committed = 0] = transport.revokeDeadlines;
-    // With the setup in docs/operations/redis.md: L, plus 5 s in which a replaced primary may
+    // With the setup in docs/guarantees.md: L, plus 5 s in which a replaced primary may
     // respond.
     expect(first).toBeGreaterThan(L_MS + 5_000);
     expect(second).toBeGreaterThan(40_000);
