@@ -111,6 +111,8 @@ it("elects a promoted replica that lacks the latest election, but not a restarte
   await before.vote(0, 0);
   await before.vote(1, 0);
   await before.client.wait(1, 0);
+  // SAVE fails until Redis has reaped the process that synchronized the replica.
+  await eventually(async () => (await primary.admin.info()).includes("rdb_bgsave_in_progress:0"));
   await before.client.save();
   await replica.admin.replicaof("NO", "ONE");
   await primary.restart();
