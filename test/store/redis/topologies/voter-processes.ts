@@ -5,10 +5,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient } from "@coatcheck/client";
 import { coatcheck } from "@coatcheck/client/express";
-import express from "express";
+import express, { type ErrorRequestHandler } from "express";
 
 import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
 import { freePort, listeningPort } from "../../../kit/process/free-port.js";
+import { print } from "../../../kit/process/print.js";
 import { withLeastPrivilege } from "../../../kit/redis/acl.js";
 import { eventually } from "../../../kit/time/eventually.js";
 
@@ -93,6 +94,12 @@ export async function startTraffic(
     await req.coatcheck.logout();
     res.sendStatus(200);
   });
+  const causes = new Set<string>();
+  // eslint-disable-next-line max-params -- Express knows an error middleware by its four parameters
+  app.use(((error: Error, req, _res, next) => {
+    causes.add(`${req.path}: ${String(error.cause)}`);
+    next(error);
+  }) satisfies ErrorRequestHandler);
   const server = deployment.use(app.use(auth.refusals).listen(0, "127.0.0.1"));
   await once(server, "listening");
   const counts: Record<string, number> = {};
@@ -124,6 +131,8 @@ export async function startTraffic(
   async function stop(): Promise<Record<string, number>> {
     isRunning = false;
     await Promise.all(loops);
+    for (const cause of causes) print(cause);
+    causes.clear();
     return counts;
   }
   deployment.defer(stop);
