@@ -19,6 +19,8 @@ export interface RunRecord extends RunSummary {
   readonly node: string;
   readonly scale: string;
   readonly seed: string;
+  /** Added by hand, to say what became of a failure. The next run replaces it. */
+  readonly note?: string;
 }
 
 interface RunSummary {
@@ -53,10 +55,10 @@ export function saveRecord(part: string, record: RunRecord): void {
 export function runsTable(records = readRecords()): string {
   const rows = Object.entries(records)
     .sort(([a], [b]) => a.localeCompare(b))
-    .map(([part, { passed, totals, commit, day, minutes, node, redis, scale, seed }]) => [
+    .map(([part, { passed, totals, commit, day, minutes, node, redis, scale, seed, note }]) => [
       code(part),
       passed ? "Passed" : "**Failed**",
-      totals.join("; "),
+      [totals.join("; "), note].filter(Boolean).join(". "),
       code(commit),
       day,
       String(minutes),

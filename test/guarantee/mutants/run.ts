@@ -41,8 +41,8 @@ const FILE_WIDTH = 40;
 
 /** The mutants to try. */
 interface Selection {
-  /** Text in their names, or the beginning of the paths of their files. */
-  readonly only: string;
+  /** Each is text in their names, or the beginning of the paths of their files. */
+  readonly only: readonly string[];
   /** Selects every `of`th mutant, starting at `number`. */
   readonly part: { readonly number: number; readonly of: number };
   /** Files that changed: their mutants are tried whatever the part. */
@@ -76,7 +76,7 @@ function readSelection(): Selection {
   const minutes = Number(values.minutes);
   if (!(minutes > 0)) throw new Error(`Cannot take ${values.minutes} minutes: it must be above 0`);
   return {
-    only: positionals[0] ?? "",
+    only: positionals.length === 0 ? [""] : positionals,
     part: { number: Number(number), of: Number(of) },
     touched: values.touched === undefined ? new Set() : changedSince(values.touched),
     green: values.green || values.faults,
@@ -99,7 +99,8 @@ function changedSince(revision: string): ReadonlySet<string> {
 function select({ only, part, touched, byFaults }: Selection): readonly Mutant[] {
   const named = loadMutants().filter(
     ({ name, file, faults }) =>
-      (name.includes(only) || file.startsWith(only)) && (!byFaults || faults !== undefined),
+      only.some((text) => name.includes(text) || file.startsWith(text)) &&
+      (!byFaults || faults !== undefined),
   );
   return [
     ...named.filter(({ file }) => touched.has(file)),
@@ -110,7 +111,7 @@ function select({ only, part, touched, byFaults }: Selection): readonly Mutant[]
 async function main(selection: Selection): Promise<number> {
   const mutants = select(selection);
   if (mutants.length === 0) {
-    print(`No mutant has "${selection.only}" in its name and is of that part`);
+    print(`No mutant has "${selection.only.join('" or "')}" in its name and is of that part`);
     return 1;
   }
   if (selection.checkOnly) return check(mutants);
@@ -181,7 +182,10 @@ async function testMutants(
   return notKilled.length === 0 ? 0 : 1;
 }
 
-/** A timeout counts as a kill only if the same test passes without the mutant. */
+/**
+ * A busy machine causes timeouts too. One counts as a kill only if the same test passes without the
+ * mutant, and then fails with it again.
+ */
 async function testMutant(
   tree: string,
   mutant: Mutant,
@@ -194,15 +198,23 @@ async function testMutant(
     timeoutMs: MUTANT_MS_MAX,
     options: SHORT_TIMEOUT,
   };
-  const verdict = await withMutant(tree, mutant, async () => await verdictOfTests(run, mutant));
+  async function tryMutant(how: Run): Promise<Verdict> {
+    return await withMutant(tree, mutant, async () => await verdictOfTests(how, mutant));
+  }
+  const verdict = await tryMutant(run);
   if (verdict.kind === "killed" && verdict.onlyTimedOut === true) {
     const { titles } = await runTests(run);
-    if (verdict.by.some((title) => !titles.includes(title))) return verdict;
+    const suspects = verdict.by.filter((title) => !titles.includes(title));
+    const again = await tryMutant(run);
+    if (again.kind === "survived") return again;
+    const isKilled =
+      again.kind === "killed" &&
+      (again.onlyTimedOut !== true || again.by.some((title) => suspects.includes(title)));
+    if (isKilled) return again;
   } else if (verdict.kind !== "broken") {
     return verdict;
   }
-  const longRun = { ...run, timeoutMs: BASELINE_MS_MAX, options: [] };
-  return await withMutant(tree, mutant, async () => await verdictOfTests(longRun, mutant));
+  return await tryMutant({ ...run, timeoutMs: BASELINE_MS_MAX, options: [] });
 }
 
 async function verdictOfTests(run: Run, mutant: Mutant): Promise<Verdict> {
