@@ -166,4 +166,23 @@ describe("with the only Sentinel in the URL frozen", () => {
     await untilAllAt(primary);
     await expect(runDoctor(accessVia([only]))).rejects.toThrow("NO_SENTINEL");
   });
+
+  it("it also does if that Sentinel had no connection to the others when the instance started", async () => {
+    const primary = await redis.startNode();
+    await redis.startReplica(primary);
+    const [only, ...others] = await startSentinels(primary);
+    await only.admin.call("SENTINEL", "SET", "main", "down-after-milliseconds", 120_000);
+    for (const { server } of others) await server.kill();
+    await eventually(async () => {
+      const peers = JSON.stringify(await only.admin.call("SENTINEL", "SENTINELS", "main"));
+      return peers.match(/disconnected/g)?.length === 2;
+    });
+    await connectAll(accessVia([only]), primary);
+    for (const { server } of others) await server.restart();
+
+    only.server.pause();
+    await primary.admin.call("CLIENT", "KILL", "USER", "coatcheck");
+
+    await expect(untilAllAt(primary)).resolves.toBeUndefined();
+  });
 });

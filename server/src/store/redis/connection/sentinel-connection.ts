@@ -84,13 +84,14 @@ export class SentinelConnection {
     this.#dueAtMs = this.failure === undefined ? -Infinity : systemClock.monotonicMs() + RETRY_MS;
   }
 
-  /** Returns the other Sentinels that this one is connected to, or undefined if it does not say. */
+  /** Returns the other Sentinels that this one considers alive, or undefined if it does not say. */
   async peers(): Promise<readonly Address[] | undefined> {
     const reply = await this.#request(() => this.#call("sentinels")).catch(() => undefined);
     if (!Array.isArray(reply)) return undefined;
     return reply.filter(Array.isArray).flatMap((fields: readonly unknown[]) => {
       const address = { host: fieldOf(fields, "ip"), port: Number(fieldOf(fields, "port")) };
-      return fieldOf(fields, "flags").includes("disconnected") ? [] : [address];
+      // Not "disconnected", which a Sentinel also reports for a peer that it has only just found.
+      return fieldOf(fields, "flags").includes("s_down") ? [] : [address];
     });
   }
 
