@@ -54,21 +54,21 @@ const FORBIDDEN_PACKAGES = {
   ],
   "server/src/store/**/*.ts": [
     [CLIENT, "The server never imports the client"],
-    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/session/codec"],
+    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and the codec directories"],
     [TIMERS, "Take a Clock"],
   ],
-  "server/src/session/codec/**/*.ts": [
+  "server/src/{session,store}/codec/**/*.ts": [
     [CLIENT, "The server never imports the client"],
     [`${GRPC}|${REDIS}`, "codec/ converts data and opens no connections"],
     [TIMERS, "Take a Clock"],
   ],
   "server/src/revocations/**/*.ts": [
     [CLIENT, "The server never imports the client"],
-    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/session/codec"],
+    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and the codec directories"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
     [TIMERS, "Take a Clock"],
   ],
-  "server/src/{overload,rpc}/**/*.ts": [
+  "server/src/{calls,overload,rpc}/**/*.ts": [
     [CLIENT, "The server never imports the client"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
     [TIMERS, "Take a Clock"],
