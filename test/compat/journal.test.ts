@@ -125,6 +125,26 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   });
 
   if (recordsImports) {
+    const recordsUpdates = isSince(name, "483b531e");
+
+    it(`${recordsUpdates ? "revokes" : "does not revoke"} a session whose updateSubject is lost`, async () => {
+      const env = await goBack();
+      const { child, address } = await release.serve(deployment, env);
+      const writer = deployment.sdk(address);
+      await writer.ready();
+      const update = await writer.updateSubject("untouched", { set: { role: "guest" } });
+      expect(update.updatedCount).toBe(1);
+      await child.kill("SIGTERM");
+      await restoreBackup();
+
+      const client = deployment.sdk(await CURRENT.serve(deployment, env));
+      await client.ready();
+
+      expect(await client.validate(tokens.get("untouched"))).toMatchObject(
+        recordsUpdates ? { outcome: "revoked" } : { kind: "valid" },
+      );
+    });
+
     it("keeps a revoked import ended, whichever build has restored it", async () => {
       const env = await journalRevokedImport(release);
 

@@ -22,7 +22,7 @@ export const fixture: Fixture = {
   write: async (instance) => await writeWith(instance, writeMore),
 };
 
-async function writeMore(instance: Instance): Promise<Steps> {
+export async function writeMore(instance: Instance): Promise<Steps> {
   return {
     ...(await writeExpiryCheckpoint(instance)),
     ...(await writeAdditions(instance)),

@@ -1,0 +1,30 @@
+// voter-files.test.ts covers the voters' files and elections, which need a quorum. journal.test.ts
+// covers the journal's subject updates.
+
+import type { Instance } from "../../support/deployment.js";
+import type { Fixture, Steps } from "../../support/fixture.js";
+import { writeWith } from "../88e20c3d/fixture.js";
+import { fixture as earlier, writeMore as writeEarlier } from "../e436f6c3/fixture.js";
+import { ADDED_COMMAND_STEPS } from "./commands.js";
+import { writeAdditions } from "./data.js";
+
+export const fixture: Fixture = {
+  environment: (folder, phase) => ({
+    ...earlier.environment(folder, phase),
+    // Only the writer has a journal, which a voter needs.
+    ...(phase === "write" && { COATCHECK_VOTER: "0" }),
+    COATCHECK_REQUIRE_VOTES: "0",
+  }),
+  filesOf: "88e20c3d",
+  redisCommands: earlier.redisCommands,
+  keyTypes: [...earlier.keyTypes, /^w:[\w-]+$/, /^a:routine$/, /^a:routine_expired$/],
+  write: async (instance) => await writeWith(instance, writeMore),
+};
+
+async function writeMore(instance: Instance): Promise<Steps> {
+  return {
+    ...(await writeEarlier(instance)),
+    ...(await writeAdditions(instance)),
+    ...ADDED_COMMAND_STEPS,
+  };
+}
