@@ -1,6 +1,6 @@
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { dirname, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { BaseSequencer, parseCLI, type TestSpecification } from "vitest/node";
@@ -8,6 +8,7 @@ import { BaseSequencer, parseCLI, type TestSpecification } from "vitest/node";
 // These reject an invalid seed or scale before anything else is printed.
 import "./kit/random/scale.js";
 import "./kit/random/seed.js";
+import { FLEET_SELECTION } from "./compat/support/fleets.js";
 import { exposeInternals } from "./guarantee/model/expose-internals.js";
 
 // The lists below hold path prefixes.
@@ -48,6 +49,9 @@ const TOPOLOGIES = ["store/redis/topologies/"];
 
 /** Tests that need more than Node and Redis: apt, Chromium, Python, Go, proxies, Helm, git. */
 const EXTERNAL = ["compat/", "external/"];
+
+/** Files whose only mixed fleet is of a release between the oldest and the newest. */
+const MIDDLE_FLEETS = within("compat/", "attributes express-session idle-labels sdk-session-data");
 
 /** Short files with long tests. Vitest starts large files first, so these would run alone at the end. */
 const FIRST = [
@@ -92,7 +96,7 @@ function testFiles(mode: string): string[] {
     (path) => path.endsWith(".test.ts"),
   );
   const included = MODES[mode];
-  if (included !== undefined) return all.filter((path) => isIn(included, path));
+  if (included !== undefined) return all.filter((path) => isIn(included, path) && isSelected(path));
 
   // `npm test` leaves out the slow suites, unless its arguments select tests.
   const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], {
@@ -101,6 +105,13 @@ function testFiles(mode: string): string[] {
   const selects = filter.length > 0 || options.testNamePattern !== undefined;
   const leftOut = selects ? EXTERNAL : [...EXTERNAL, ...SLOW, ...TOPOLOGIES];
   return all.filter((path) => !isIn(leftOut, path));
+}
+
+/** Applies COATCHECK_TEST_FLEETS. A file that imports fleets.ts selects its own tests. */
+function isSelected(path: string): boolean {
+  if (FLEET_SELECTION === undefined || !path.startsWith("compat/")) return true;
+  if (readFileSync(join(import.meta.dirname, path), "utf8").includes("/fleets.js")) return true;
+  return FLEET_SELECTION === (isIn(MIDDLE_FLEETS, path) ? "middle" : "ends");
 }
 
 function isIn(prefixes: readonly string[], path: string): boolean {

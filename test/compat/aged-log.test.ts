@@ -10,7 +10,7 @@ import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { runCli } from "../kit/process/run-cli.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { fleetOf, FLEETS } from "./support/fleets.js";
 
 const configuration = {
   limits: { log_retention: "1s", event_loop_delay_max: "0s", store_wait_max: "10s" },
@@ -37,7 +37,7 @@ async function revokeCached(client: SessionClient, other: SessionClient): Promis
   return token;
 }
 
-describe.each(RELEASES)("release $name", ({ name }) => {
+describe.each(FLEETS)("release $name", ({ name }) => {
   it("runs, starts and revokes on a log that has aged out", async () => {
     const { namespace } = deployment;
     const [older, current] = await Promise.all([
@@ -65,15 +65,18 @@ describe.each(RELEASES)("release $name", ({ name }) => {
   });
 });
 
-it("coatcheck sessions find filters by subject although release ae8e04c9 does not", async () => {
-  const authority = await new Build("ae8e04c9").serve(deployment);
-  const client = await connect(authority);
-  await client.create({ subject: "bob" });
-  const { sessionId } = (await client.create({ subject: "ada" })).session;
+it.each(fleetOf("ae8e04c9"))(
+  "coatcheck sessions find filters by subject although release $name does not",
+  async ({ name }) => {
+    const authority = await new Build(name).serve(deployment);
+    const client = await connect(authority);
+    await client.create({ subject: "bob" });
+    const { sessionId } = (await client.create({ subject: "ada" })).session;
 
-  const { stdout } = await runCli(["sessions", "find", "--subject", "ada", "--ids"], {
-    COATCHECK_TARGET: authority.address,
-  });
+    const { stdout } = await runCli(["sessions", "find", "--subject", "ada", "--ids"], {
+      COATCHECK_TARGET: authority.address,
+    });
 
-  expect(stdout).toBe(`${sessionId}\n`);
-});
+    expect(stdout).toBe(`${sessionId}\n`);
+  },
+);

@@ -6,9 +6,10 @@ import { open } from "../api/console/http.js";
 import { deployment } from "../kit/deployment/vitest.js";
 import { runCli } from "../kit/process/run-cli.js";
 import { Build } from "./support/build.js";
-import { isSince, RELEASES } from "./support/releases.js";
+import { FLEETS } from "./support/fleets.js";
+import { isSince } from "./support/releases.js";
 
-it.each(RELEASES.map(({ name }) => name))(
+it.each(FLEETS.map(({ name }) => name))(
   "searches and revokes on an authority of release %s",
   async (release) => {
     const { api, address } = await new Build(release).serve(deployment);
@@ -49,7 +50,7 @@ it.each(RELEASES.map(({ name }) => name))(
     ]);
     // The first release does not implement RevokeTenantSessions.
     if (!canFind) return;
-    // These releases compare addresses as strings.
+    // Releases before 483b531e compare addresses as strings.
     const { session } = await api.create({
       tenantId: "acme",
       device: { ...device, ipAddress: "::ffff:198.51.100.7" },

@@ -6,9 +6,9 @@ import { erase, exportAll } from "../kit/clients/privacy-calls.js";
 import { deployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { FLEETS } from "./support/fleets.js";
 
-it.each(RELEASES.map(({ name }) => name))(
+it.each(FLEETS.map(({ name }) => name))(
   "erases the sessions that release %s stored, and that release's clients drop them",
   async (release) => {
     const { url } = await deployment.startRedis({ config: { appendonly: "yes" } });

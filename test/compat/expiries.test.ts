@@ -6,7 +6,8 @@ import { expect, it } from "vitest";
 import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { Build, CURRENT } from "./support/build.js";
-import { RELEASES, releasesBefore, releasesSince } from "./support/releases.js";
+import { FLEETS, fleetsBefore, fleetsSince } from "./support/fleets.js";
+import { isSince } from "./support/releases.js";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -18,7 +19,7 @@ async function firstOf(
   return undefined;
 }
 
-it.each(releasesBefore("e436f6c3"))(
+it.each(fleetsBefore("e436f6c3"))(
   "release $name makes a watch with expiries throw",
   async ({ name }) => {
     const client = deployment.sdk(await new Build(name).serve(deployment));
@@ -30,7 +31,7 @@ it.each(releasesBefore("e436f6c3"))(
   },
 );
 
-it.each(RELEASES)(
+it.each(FLEETS)(
   "release $name records expiries that a current instance delivers, or reports as a gap",
   async ({ name }) => {
     await new Build(name).serveRedis(deployment, url);
@@ -48,7 +49,7 @@ it.each(RELEASES)(
   },
 );
 
-it.each(releasesSince("e436f6c3"))(
+it.each(fleetsSince("e436f6c3"))(
   "release $name and the current build resume each other's checkpoints without a gap",
   async ({ name }) => {
     async function connect(build: Build) {
@@ -80,8 +81,8 @@ it.each(releasesSince("e436f6c3"))(
   },
 );
 
-it.each(releasesSince("e436f6c3"))(
-  "release $name reports a gap for an anonymous expiry that only a current instance can deliver",
+it.each(fleetsSince("e436f6c3"))(
+  "release $name delivers an anonymous expiry that a current instance recorded, or reports a gap",
   async ({ name }) => {
     const older = await new Build(name).serveRedis(deployment, url);
     const client = deployment.sdk(await deployment.startAuthority({ redis: { url } }));
@@ -95,9 +96,10 @@ it.each(releasesSince("e436f6c3"))(
     process.kill(older.child.pid, "SIGCONT");
 
     expect(delivered).toMatchObject({ kind: "expired", target: { sessionId } });
-    expect(await firstOf(deployment.sdk(older).watch(options), "expired", "gap")).toMatchObject({
-      kind: "gap",
-      feed: "expiries",
-    });
+    expect(await firstOf(deployment.sdk(older).watch(options), "expired", "gap")).toMatchObject(
+      isSince(name, "483b531e")
+        ? { kind: "expired", target: { sessionId } }
+        : { kind: "gap", feed: "expiries" },
+    );
   },
 );

@@ -6,7 +6,7 @@ import { expect, it } from "vitest";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { releasesBefore, releasesSince } from "./support/releases.js";
+import { fleetsBefore, fleetsSince } from "./support/fleets.js";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -18,7 +18,7 @@ async function startBoth(release: string) {
   return { older, current };
 }
 
-it.each(releasesBefore("e436f6c3"))(
+it.each(fleetsBefore("e436f6c3"))(
   "an instance of release $name stops a login with its revocation, and cannot check or issue a marker",
   async ({ name }) => {
     const { older, current } = await startBoth(name);
@@ -43,7 +43,7 @@ it.each(releasesBefore("e436f6c3"))(
   },
 );
 
-it.each(releasesSince("e436f6c3"))(
+it.each(fleetsSince("e436f6c3"))(
   "an instance of release $name and a current one check each other's markers",
   async ({ name }) => {
     const { older, current } = await startBoth(name);

@@ -12,9 +12,10 @@ import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { fleetOf, FLEETS } from "./support/fleets.js";
 
 const L_MS = 3_000;
+const FIRST = fleetOf("12c9e9ef");
 
 const redis = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -23,7 +24,7 @@ function connect(sdk: typeof currentSdk, target: string, tenantId = "acme"): Ses
   return deployment.use(sdk.createSessionClient({ ...options, ...LONG_TIMING.client }));
 }
 
-describe.each(RELEASES)("release $name beside the current build on one Redis", ({ name }) => {
+describe.each(FLEETS)("release $name beside the current build on one Redis", ({ name }) => {
   it("serves and revokes the other's sessions, whichever SDK calls", async () => {
     const release = new Build(name);
     const [older, current] = await Promise.all([
@@ -85,8 +86,8 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
   });
 });
 
-describe("the current SDK at an authority of release 12c9e9ef", async () => {
-  const authority = await new Build("12c9e9ef").serve(suiteDeployment());
+describe.each(FIRST)("the current SDK at an authority of release $name", async ({ name }) => {
+  const authority = await new Build(name).serve(suiteDeployment());
 
   it("filters attributes itself, and reports that history is not implemented", async () => {
     const client = connect(currentSdk, authority.address);
@@ -147,7 +148,7 @@ describe("the current SDK at an authority of release 12c9e9ef", async () => {
   });
 });
 
-describe("an authority of release 12c9e9ef, which has no encryption (S-58)", () => {
+describe.each(FIRST)("release $name, which has no encryption (S-58)", ({ name }) => {
   it("neither shows nor changes an encrypted session, and revokes it", async () => {
     const { api } = await deployment.startAuthority({
       configuration: keyedConfiguration(deployment, { ids: ["a"], write: "a" }),
@@ -166,7 +167,7 @@ describe("an authority of release 12c9e9ef, which has no encryption (S-58)", () 
       trigger: RotationTrigger.LOGIN,
       aal: 2,
     });
-    const { api: old } = await new Build("12c9e9ef").serveRedis(deployment, redis.url);
+    const { api: old } = await new Build(name).serveRedis(deployment, redis.url);
     expect((await old.validate(bare.token)).outcome).toBe(ValidationOutcome.VALID);
 
     for (const { token, session } of [created, updated, raised]) {

@@ -15,11 +15,6 @@ export function releasesSince(first: string): typeof RELEASES {
   return RELEASES.slice(indexOf(first));
 }
 
-/** The releases that precede the one of this name. */
-export function releasesBefore(next: string): typeof RELEASES {
-  return RELEASES.slice(0, indexOf(next));
-}
-
 /** Whether `release` is `first` or a later one. */
 export function isSince(release: string, first: string): boolean {
   return indexOf(release) >= indexOf(first);
