@@ -1,0 +1,192 @@
+// Base versions and predecessors in a mixed fleet (P-140 to P-143). Each test sends one step to the
+// release. docs/operations/upgrading.md states the results for e436f6c3, which has neither feature.
+
+import { randomUUID } from "node:crypto";
+
+import type { SessionAuthorityError, SessionClient } from "@coatcheck/client";
+import { beforeAll, describe, expect, it } from "vitest";
+
+import type { Deployment } from "../kit/deployment/deployment.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
+import { backUp } from "../kit/redis/snapshots.js";
+import { eventually } from "../kit/time/eventually.js";
+import { Build, CURRENT } from "./support/build.js";
+import { fleetsSince } from "./support/fleets.js";
+import { isSince } from "./support/releases.js";
+
+const [ADMIN, GUEST] = [{ role: "admin" }, { role: "guest" }];
+const [SPENT, RENEWED] = [{ refresh_token: "spent" }, { refresh_token: "renewed" }];
+const REPLACED = { reason: "replaced", initiatingEntity: "user" } as const;
+
+/** Starts an instance of the release and a current one, and returns a client of each. */
+async function startBoth(
+  owner: Deployment,
+  release: string,
+  { url, policy }: { url: string; policy?: object },
+) {
+  const { path } = owner.configurationFile({
+    policies: { default: { max_private_attribute_bytes: 1_000, ...policy } },
+    limits: { store_wait_max: "10s", event_loop_delay_max: "0s" },
+  });
+  async function start(build: Build): Promise<SessionClient> {
+    const env = {
+      COATCHECK_CONFIG: path,
+      COATCHECK_NAMESPACE: "cc:",
+      COATCHECK_DANGEROUS_REDIS: "1",
+    };
+    const client = owner.sdk(await build.serveRedis(owner, url, env));
+    await client.ready();
+    return client;
+  }
+  return await Promise.all([start(new Build(release)), start(CURRENT)]);
+}
+
+async function logIn(client: SessionClient, subject: string = randomUUID()) {
+  const { token, session } = await client.create({
+    subject,
+    attributes: ADMIN,
+    privateAttributes: SPENT,
+  });
+  return { subject, token, sessionId: session.sessionId, baseVersion: session.version };
+}
+
+async function resultOf(call: Promise<unknown>): Promise<string> {
+  return await call.then(
+    () => "applied",
+    (error: unknown) => (error as SessionAuthorityError).reason,
+  );
+}
+
+describe.each(fleetsSince("e436f6c3"))("release $name beside the current build", ({ name }) => {
+  const suite = suiteDeployment();
+  const isComplete = isSince(name, "483b531e");
+  const outdatedResult = isComplete ? "version-conflict" : "applied";
+  let url: string;
+  let older: SessionClient;
+  let current: SessionClient;
+
+  beforeAll(async () => {
+    ({ url } = await suite.startRedis());
+    [older, current] = await startBoth(suite, name, { url });
+  });
+
+  /** Returns a function that gives the release for this step, and the current build for others. */
+  function routing(step: string) {
+    return (each: string) => (each === step ? older : current);
+  }
+
+  it.each(["demotion", "unrelated update", "write-back"])(
+    `gives an outdated update the result ${outdatedResult}, if it handles the %s`,
+    async (step) => {
+      const at = routing(step);
+      const { subject, sessionId, baseVersion } = await logIn(current);
+      await at("demotion").updateSubject(subject, { set: GUEST });
+      await at("unrelated update").update(sessionId, { set: { cart: "7" } });
+
+      const writeBack = at("write-back").update(sessionId, { set: ADMIN, baseVersion });
+
+      expect(await resultOf(writeBack)).toBe(outdatedResult);
+    },
+  );
+
+  it.each(["revocation", "demotion", "creation"])(
+    `gives an outdated successor the result ${outdatedResult}, if it handles the %s`,
+    async (step) => {
+      const at = routing(step);
+      const { subject, token, baseVersion } = await logIn(current);
+      await at("revocation").revoke({ token }, REPLACED);
+      await at("demotion").updateSubject(subject, { set: GUEST });
+
+      const creation = at("creation").create({
+        subject,
+        attributes: ADMIN,
+        predecessor: { token, baseVersion },
+      });
+
+      expect(await resultOf(creation)).toBe(outdatedResult);
+    },
+  );
+
+  it.each(["first attempt", "retry"])(
+    `${isComplete ? "orders" : "does not order"} updateSubject calls, if it handles the %s`,
+    async (step) => {
+      const at = routing(step);
+      const { subject } = await logIn(current);
+      const promotion = { set: ADMIN, requestId: randomUUID() };
+      await at("first attempt").updateSubject(subject, promotion);
+      await current.updateSubject(subject, { set: GUEST });
+      const { sessionId } = (await current.create({ subject, attributes: GUEST })).session;
+
+      await at("retry").updateSubject(subject, promotion);
+
+      expect(Object.fromEntries((await current.get(sessionId)).attributes)).toEqual(
+        isComplete ? GUEST : ADMIN,
+      );
+    },
+  );
+
+  it.each([
+    { step: "renewal", given: SPENT, expected: isComplete ? RENEWED : SPENT },
+    { step: "revocation", given: SPENT, expected: RENEWED },
+    { step: "creation", given: SPENT, expected: isComplete ? RENEWED : SPENT },
+    { step: "creation", given: {}, expected: isComplete ? RENEWED : {} },
+  ])(
+    "stores $expected at a repeated login with $given, if it handles the $step",
+    async ({ step, given, expected }) => {
+      const at = routing(step);
+      const { subject, token, sessionId } = await logIn(current);
+      await at("renewal").update(sessionId, { setPrivate: RENEWED });
+      await at("revocation").revoke({ token }, REPLACED);
+
+      const { session } = await at("creation").create({
+        subject,
+        privateAttributes: given,
+        predecessor: { token },
+      });
+
+      expect(Object.fromEntries(await current.getPrivate(session.sessionId))).toEqual(expected);
+    },
+  );
+
+  it(`${isComplete ? "hides" : "returns"} the internal private attribute`, async () => {
+    const { sessionId } = await logIn(current);
+
+    await current.update(sessionId, { setPrivate: RENEWED });
+
+    const keys = [...(await older.getPrivate(sessionId)).keys()].sort();
+    expect(keys).toEqual(isComplete ? ["refresh_token"] : ["", "refresh_token"]);
+  });
+
+  it(`${isComplete ? "skips" : "applies"} max_auth_age for a predecessor's authentication`, async () => {
+    const login = { subject: "ada", authenticatedAtMs: Date.now() - 3_600_000 };
+    const results = [];
+    // Instances with a stricter policy stand in for the passing of time.
+    for (const strict of await startBoth(deployment, name, {
+      url,
+      policy: { max_auth_age: "1m" },
+    })) {
+      const { token } = await current.create(login);
+      await current.revoke({ token }, REPLACED);
+      results.push(await resultOf(strict.create({ ...login, predecessor: { token } })));
+    }
+
+    expect(results).toEqual([isComplete ? "applied" : "invalid-field", "applied"]);
+  });
+
+  it(`has its lost updateSubject ${isComplete ? "replayed" : "forgotten"}, while a current one's is replayed`, async () => {
+    const server = await deployment.startRedis();
+    const clients = await startBoth(deployment, name, server);
+    const logins = [];
+    for (const client of clients) logins.push({ client, ...(await logIn(client)) });
+    const restore = await backUp(server);
+    for (const { client, subject } of logins) await client.updateSubject(subject, { set: GUEST });
+
+    await restore();
+
+    const states = [];
+    for (const { client, sessionId } of logins) {
+      states.push((await eventually(() => client.get(sessionId))).state);
+    }
+    expect(states).toEqual([isComplete ? "revoked" : "active", "revoked"]);
+  });
+});
