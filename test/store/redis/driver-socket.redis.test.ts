@@ -1,6 +1,9 @@
+import { createPlainClient } from "#server/store/redis/connection/create-client.js";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
+import { rewriteCommands } from "../../kit/network/resp.js";
 
 it("ioredis writes each command to `stream` at once, so corking it merges the writes", async () => {
   const { admin } = await deployment.startRedis();
@@ -13,4 +16,22 @@ it("ioredis writes each command to `stream` at once, so corking it merges the wr
 
   expect(bufferedBytes).toBe(2 * "*1\r\n$4\r\nping\r\n".length);
   expect(await replies).toEqual(["PONG", "PONG"]);
+});
+
+it("ioredis's handshake needs no more of Redis than that of the releases", async () => {
+  const commands = new Set<string>();
+  const transform = rewriteCommands((words) => {
+    commands.add(words.slice(0, 2).join(" ").toUpperCase());
+    return words;
+  });
+  const { redisUrl } = await deployment.startProxy(await deployment.startRedis(), { transform });
+  const client = createPlainClient(parseRedisUrl(redisUrl), {
+    name: "test",
+    commandTimeoutMs: 30_000,
+  });
+
+  await client.connect();
+  client.disconnect();
+
+  expect([...commands].sort()).toEqual(["CLIENT SETINFO", "CLIENT SETNAME", "HELLO 3"]);
 });

@@ -128,6 +128,9 @@ function sharedOptions(options: ClientOptions): Omit<RedisOptions, "replyMapping
     // Replace a connection that receives nothing, because it may be half-open.
     socketTimeout: SILENT_TIMEOUTS * options.commandTimeoutMs,
     connectTimeout: Math.max(CONNECT_TIMEOUT_MS, options.commandTimeoutMs),
+    // The driver would send a command that the Redis user may not run, and let Redis extend these
+    // timeouts.
+    maintNotifications: "disabled",
     connectionName: `coatcheck-${options.name}`,
     autoResubscribe: false,
     lazyConnect: true,
