@@ -12,6 +12,7 @@ import {
 } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { expectBoundedDials } from "./dial-rate.js";
 
 /*
  * P-118: authority instances lose their connections to a Redis that keeps running. The benchmark
@@ -138,32 +139,35 @@ describe.each([
     await expectNoFailures(open(await target(), { batching: false }));
   });
 
-  it("does not keep reconnecting if every instance loses Redis, and resumes with it", async () => {
-    const { token } = await issuer.create({ subject: "ada" });
-    const service = open(await target(), { cacheEntriesMax: 0 });
-    await service.ready();
-    await expectNoFailures(service);
-    function accepted(): number {
-      return failing.fromSdk.acceptedCount + other.fromSdk.acceptedCount;
-    }
-    for (const { toRedis } of [failing, other]) toRedis.cut();
-    await storeCheckReturns("NOT_SERVING", failing, other);
-    const [before, sinceMs] = [accepted(), performance.now()];
+  it.each(["at once", "in turn"])(
+    "does not keep reconnecting if all instances lose Redis %s, and resumes with it",
+    async (order) => {
+      const { token } = await issuer.create({ subject: "ada" });
+      const service = open(await target(), { cacheEntriesMax: 0 });
+      await service.ready();
+      await expectNoFailures(service);
+      failing.toRedis.cut();
+      if (order === "in turn") {
+        await storeCheckReturns("NOT_SERVING", failing);
+        await expectNoFailures(service);
+        await useUntilEjected(service);
+      }
+      other.toRedis.cut();
+      await storeCheckReturns("NOT_SERVING", failing, other);
 
-    while (performance.now() < sinceMs + 3_000) {
-      const result = await service.validate(token.reveal());
-      expect(result).toMatchObject({ kind: "unavailable", reason: "store-unavailable" });
-      await expect(service.revoke({ token })).rejects.toMatchObject({
-        reason: "store-unavailable",
+      await expectBoundedDials([failing, other], 2, async () => {
+        const result = await service.validate(token.reveal());
+        expect(result).toMatchObject({ kind: "unavailable", reason: "store-unavailable" });
+        await expect(service.revoke({ token })).rejects.toMatchObject({
+          reason: "store-unavailable",
+        });
       });
-    }
 
-    // Three channels may dial at once until one has met both instances. Then one dials every 4 s.
-    expect(accepted() - before).toBeLessThanOrEqual(10 + (performance.now() - sinceMs) / 4_000);
-    other.toRedis.heal();
-    await eventually(async () => (await validationOutcome(service, token.reveal())) === "valid");
-    await eventually(() => service.status().state === "fresh");
-  });
+      other.toRedis.heal();
+      await eventually(async () => (await validationOutcome(service, token.reveal())) === "valid");
+      await eventually(() => service.status().state === "fresh");
+    },
+  );
 });
 
 describe("an SDK that has ejected an instance", () => {

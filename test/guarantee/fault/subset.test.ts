@@ -10,6 +10,7 @@ import {
 } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { expectBoundedDials } from "./dial-rate.js";
 
 /*
  * P-31 and P-118: every instance in a client's subset fails. The benchmark fleet/subsets measures
@@ -111,17 +112,14 @@ describe("a client with a subset", () => {
 
   it("stays within the dial budget if all instances lose Redis, and finds the one that recovers", async () => {
     const { service, paths, others } = await connect();
-    function accepted(): number {
-      return paths.reduce((sum, { fromSdk }) => sum + fromSdk.acceptedCount, 0);
-    }
-    const [before, sinceMs] = [accepted(), performance.now()];
-
-    for (const { toRedis } of instances) toRedis.cut();
-    while (others.some(({ fromSdk }) => fromSdk.acceptedCount === 0)) {
+    async function failingCall(): Promise<void> {
       await expect(service.create()).rejects.toThrow();
     }
 
-    expect(accepted() - before).toBeLessThanOrEqual(10 + (performance.now() - sinceMs) / 4_000);
+    for (const { toRedis } of instances) toRedis.cut();
+    await expectBoundedDials(paths, SUBSET_SIZE, failingCall);
+    while (others.some(({ fromSdk }) => fromSdk.acceptedCount === 0)) await failingCall();
+
     others[0]?.instance.toRedis.heal();
     await untilServed(service);
   });

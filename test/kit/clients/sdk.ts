@@ -6,9 +6,10 @@ import {
 } from "@coatcheck/client";
 
 import { LONG_TIMING } from "../deployment/timing.js";
+import { sdkRandomness } from "../random/sdk-randomness.js";
 import { eventually } from "../time/eventually.js";
 
-/** An SDK client for tests: tenant "acme", plaintext, a long deadline. */
+/** An SDK client for tests: tenant "acme", plaintext, a long deadline, seeded jitter. */
 export function createTestClient(
   target: string,
   options: Partial<SessionClientOptions> = {},
@@ -18,6 +19,7 @@ export function createTestClient(
     ...(options.tenantIds === undefined && { tenantId: "acme" }),
     clientName: "test",
     credentials: "plaintext",
+    randomness: sdkRandomness(),
     ...LONG_TIMING.client,
     ...options,
   });

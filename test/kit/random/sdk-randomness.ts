@@ -1,0 +1,21 @@
+import { type Randomness, systemRandomness } from "#client/base/random.js";
+
+import { SEED } from "./seed.js";
+import { seededRandom } from "./seeded-random.js";
+
+let seeds: (() => number) | undefined;
+
+/** Restarts the sequence of seeds, so that a test's clients do not depend on earlier tests. */
+export function seedSdks(): void {
+  seeds = seededRandom(SEED);
+}
+
+/**
+ * Returns the randomness for one more SDK client. Its jitter is seeded after `seedSdks`, which a
+ * benchmark does not call, because its processes would act in step. Request ids stay random, or the
+ * authority would take one test's call for a retry of another's.
+ */
+export function sdkRandomness(): Randomness {
+  if (seeds === undefined) return systemRandomness;
+  return { ...systemRandomness, fraction: seededRandom(seeds() * 2 ** 32) };
+}
