@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 
+import { PRODUCTION_TIMING } from "../kit/deployment/timing.js";
 import { type CodeBlock, codeBlocksOf } from "../kit/docs/code-blocks.js";
 import { filesUnder } from "../kit/docs/files.js";
 import { GuideProject } from "../kit/docs/guide-project.js";
@@ -11,6 +12,7 @@ import { freePort } from "../kit/process/free-port.js";
 import { REDIS_PROGRAM } from "../kit/redis/program.js";
 import { startRedis } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
+import { readWithinBound } from "../kit/time/within-bound.js";
 
 /*
  * Follows the guide as a user does: saves each file, runs each command, and compares the output
@@ -23,7 +25,9 @@ const PAGES = [
   ...["long-connections", "outages", "tests"],
 ];
 const LAST_PAGE = "production";
-const RETRY = { timeoutMs: 30_000, intervalMs: 100 };
+const BOUND_MS = PRODUCTION_TIMING.authority.maxStalenessMs;
+/** How a service, a validation, an SDK error and the command line report unavailability. */
+const UNAVAILABLE = / 503$|"code":"unavailable"|^unavailable$|retryable: true|^exit code 3$/m;
 
 let build: string;
 
@@ -77,6 +81,8 @@ class Reader {
   #authority: Child | undefined;
   /** An open stream of events, and the output that the page has shown for it so far. */
   #stream: { readonly curl: Child; readonly shown: string } | undefined;
+  /** The time until which a service may not know of the latest change. */
+  #staleUntilMs = 0;
 
   constructor(project: GuideProject) {
     this.#project = project;
@@ -116,12 +122,10 @@ class Reader {
       await this.#request(command.split("\n"), output?.trim().split("\n") ?? []);
     } else {
       const limits = marker === "run Vitest" ? " --testTimeout 60000 --hookTimeout 60000" : "";
-      // On a busy machine, a call can time out, a cache lease can expire or a revocation be late.
-      await eventually(async () => {
-        const printed = await this.#project.run(command + limits);
-        if (output !== undefined) expect(printed).toBe(output);
-        return true;
-      }, RETRY);
+      // A program may read its own change before it has arrived.
+      const staleUntilMs = output === undefined ? 0 : performance.now() + BOUND_MS;
+      await this.#expectOutput(command + limits, output, staleUntilMs);
+      this.#staleUntilMs = performance.now() + BOUND_MS;
     }
   }
 
@@ -129,32 +133,47 @@ class Reader {
   async #request(commands: readonly string[], responses: string[]): Promise<void> {
     for (const command of commands) {
       const expected = command.startsWith("curl ") ? `${responses.shift()}\n` : "";
-      const isRead = !/ -[dX] /.test(command);
-      // A change takes time to reach another service, and a busy machine can cause a 503.
-      const output = await eventually(async () => {
-        const printed = await this.#project.run(command);
-        if (isRead || printed.endsWith(" 503\n")) expect(printed, command).toBe(expected);
-        return printed;
-      }, RETRY);
-      expect(output, command).toBe(expected);
+      const isChange = / -[dX] /.test(command);
+      await this.#expectOutput(command, expected, isChange ? 0 : this.#staleUntilMs);
+      if (isChange) this.#staleUntilMs = performance.now() + BOUND_MS;
     }
     expect(responses).toEqual([]);
   }
 
+  /** Runs a command that must succeed, and print `output` if the page shows any. */
+  async #expectOutput(command: string, output: string | undefined, staleUntilMs: number) {
+    const expected = output ?? "";
+    const printed = await readWithinBound(
+      async () => {
+        const child = this.#project.start(command);
+        const { code } = await child.exited;
+        if (code !== 0) return `exit code ${String(code)}\n${child.stdout}${child.stderr}`;
+        return output === undefined ? "" : child.stdout;
+      },
+      { expected, unavailable: UNAVAILABLE, staleUntilMs },
+    );
+    expect(printed, command).toBe(expected);
+  }
+
   async #openStream(command: string, shown: string): Promise<void> {
-    const curl = await eventually(async () => {
-      const attempt = this.#project.start(command);
-      await attempt.waitForLine(/^data: /);
-      return attempt;
-    }, RETRY);
-    expect(curl.stdout.trim()).toBe(shown.trim());
-    this.#stream = { curl, shown };
+    const printed = await readWithinBound(
+      async () => {
+        const curl = this.#project.start(command);
+        this.#stream = { curl, shown };
+        await eventually(() => curl.hasEnded || curl.stdout.includes("\n"));
+        return curl.stdout.trim();
+      },
+      { expected: shown.trim(), unavailable: UNAVAILABLE, staleUntilMs: 0 },
+    );
+    expect(printed).toBe(shown.trim());
   }
 
   async #expectEndOfStream(rest: string): Promise<void> {
     const { curl, shown } = this.#stream ?? assert.fail("No command printed this output");
-    await eventually(() => curl.hasEnded, RETRY);
-    expect(curl.stdout).toBe(`${shown}\n${rest}\n`);
+    const expected = `${shown}\n${rest}\n`;
+    const options = { expected, unavailable: UNAVAILABLE, staleUntilMs: this.#staleUntilMs };
+    expect(await readWithinBound(() => curl.stdout, options)).toBe(expected);
+    await eventually(() => curl.hasEnded);
   }
 }
 

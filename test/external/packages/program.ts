@@ -61,9 +61,11 @@ async function main() {
     sdk.createSessionClient({ target: authority.address, credentials: ${credentials}, tenantId: "acme", clientName }));
   await login.ready();
   const { token } = await login.create({ subject: "ada" });
-  async function until(wanted = "") {
+  async function until(wanted = "", validUntilMs = Infinity) {
     for (const endsAtMs = Date.now() + 60000; Date.now() < endsAtMs; ) {
+      const isLate = Date.now() > validUntilMs;
       const answer = await orders.validate(token);
+      if (answer.kind === "valid" && isLate) throw new Error("A revoked session is still valid");
       if (answer.kind === "valid" && answer.source === wanted) return;
       if (answer.kind === "invalid" && answer.outcome === wanted) return;
       await new Promise((resolve) => setTimeout(resolve, 20));
@@ -71,8 +73,8 @@ async function main() {
     throw new Error("No validation returned " + wanted);
   }
   await until("cache");
-  await login.revoke({ token }, { reason: "user-logout" });
-  await until("revoked");
+  const { effectiveWithinMs } = await login.revoke({ token }, { reason: "user-logout" });
+  await until("revoked", Date.now() + effectiveWithinMs);
   await Promise.all([login.close(), orders.close()]);
   await authority.close();
   console.log("${SUCCESS_LINE}");

@@ -16,6 +16,7 @@ import { onExit } from "../../kit/process/on-exit.js";
 import { testFolder } from "../../kit/process/test-folder.js";
 import { REDIS_PROGRAM } from "../../kit/redis/program.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { readWithinBound } from "../../kit/time/within-bound.js";
 
 const SENTINEL_PORTS = ["26379", "26380", "26381"];
 const PORTS = ["7379", "7380", "7381", "7443", "7444", "7445", ...SENTINEL_PORTS];
@@ -119,12 +120,19 @@ it("logs users in and out after losing a replica or the primary", async () => {
 
   const login = connect(client, folder, "login");
   const orders = connect(client, folder, "orders");
-  async function untilSeenAs(kind: string, token: string): Promise<void> {
-    await eventually(async () => (await orders.validate(token)).kind === kind);
+  async function expectKind(expected: string, token: string, staleUntilMs = 0): Promise<void> {
+    const options = { expected, unavailable: /unavailable/, staleUntilMs };
+    const kind = await readWithinBound(async () => (await orders.validate(token)).kind, options);
+    expect(kind).toBe(expected);
+  }
+  /** Returns the time from which no cache may accept the token. */
+  async function revoke(token: string): Promise<number> {
+    const { effectiveWithinMs } = await eventually(() => login.revoke({ token }));
+    return performance.now() + effectiveWithinMs;
   }
   const live = (await eventually(() => login.create({ subject: "bob" }))).token.reveal();
   const ended = (await eventually(() => login.create({ subject: "eve" }))).token.reveal();
-  await eventually(() => login.revoke({ token: ended }));
+  const endedAtMs = await revoke(ended);
 
   const [kill, ...commands] = killReplica.split("\n");
   await run(kill);
@@ -132,9 +140,8 @@ it("logs users in and out after losing a replica or the primary", async () => {
   await run(killPrimary);
   await eventually(() => run(retry), FAILOVER);
 
-  await untilSeenAs("valid", live);
-  await untilSeenAs("invalid", ended);
-  await eventually(() => login.revoke({ token: live }));
-  await untilSeenAs("invalid", live);
+  await expectKind("valid", live);
+  await expectKind("invalid", ended, endedAtMs);
+  await expectKind("invalid", live, await revoke(live));
   await run(stop);
 }, 300_000);
