@@ -14,7 +14,7 @@ import { existsSync, realpathSync } from "node:fs";
 
 import { hasStamp, installDependencies, writeStamp } from "./launch/dependencies.mjs";
 import { provideRedis } from "./launch/redis.mjs";
-import { messageOf, report, ROOT } from "./launch/staging.mjs";
+import { messageOf, report, ROOT, runStep } from "./launch/staging.mjs";
 import { SUITE_USAGE, suiteArguments } from "./launch/suites.mjs";
 
 const FORWARDED = /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]);
@@ -101,7 +101,8 @@ function prepare() {
   // `npm start` installs no compiler.
   if (hasStamp() && !existsSync(compiler)) installDependencies();
   if (existsSync(compiler)) {
-    runChild(toolArgs(["tsc", "--build", "--noCheck", `${ROOT}server`]));
+    runStep(process.execPath, toolArgs(["tsc", "--build", "--noCheck", `${ROOT}server`]));
+    runChild([`${ROOT}scripts/embed.mjs`]);
   } else {
     // A global install from git gets here. It would otherwise succeed and leave a dead link.
     fail(

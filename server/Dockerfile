@@ -14,17 +14,20 @@ COPY server/package.json server/
 RUN chmod -R go=rX .
 
 FROM base AS build
-# Of the development dependencies, install only the compiler. The lock file still decides versions.
+# Of the development dependencies, install only those of the build. The lock file decides versions.
 RUN node -e 'const manifest = require("./package.json"); \
-  const { typescript, "@types/node": types } = manifest.devDependencies; \
-  manifest.devDependencies = { typescript, "@types/node": types }; \
+  const { typescript, esbuild, "@types/node": types } = manifest.devDependencies; \
+  const { embeddedDependencies } = require("./server/package.json"); \
+  manifest.devDependencies = { typescript, esbuild, "@types/node": types, ...embeddedDependencies }; \
   fs.writeFileSync("package.json", JSON.stringify(manifest));' \
   && npm ci --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json ./
 COPY proto proto
 COPY client client
 COPY server server
-RUN node_modules/.bin/tsc --build --noCheck server && chmod -R go=rX proto client server
+COPY scripts scripts
+RUN node_modules/.bin/tsc --build --noCheck server && node scripts/embed.mjs \
+  && chmod -R go=rX proto client server
 
 FROM base AS runtime-modules
 # Express and Fastify are optional peers of the SDK as well as development dependencies, so npm

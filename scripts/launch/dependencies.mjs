@@ -20,9 +20,12 @@ import { moveUnlessPresent, report, ROOT, runStep, withStagingFolder } from "./s
 
 /**
  * @typedef {object} Manifest
+ * @property {string} name
+ * @property {string} version
  * @property {string[]} workspaces
  * @property {Record<string, string>} dependencies
  * @property {Record<string, string>} devDependencies
+ * @property {Record<string, string>} [embeddedDependencies]
  */
 
 const STAMP = "node_modules/.coatcheck-lock";
@@ -42,6 +45,8 @@ export function installDependencies(only) {
   const manifest = readManifest();
   const wanted = [
     ...Object.keys(manifest.dependencies),
+    // The source imports these directly.
+    ...Object.keys(readManifest("server").embeddedDependencies ?? {}),
     ...(only ?? Object.keys(manifest.devDependencies)),
   ];
   if (isCurrent() && wanted.every(isInstalled)) return;
@@ -105,9 +110,10 @@ function isInstalled(name) {
   return existsSync(join(ROOT, "node_modules", name, "package.json"));
 }
 
-function readManifest() {
+/** Reads the `package.json` in a folder of the clone. */
+export function readManifest(folder = ".") {
   /** @type {unknown} */
-  const manifest = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+  const manifest = JSON.parse(readFileSync(join(ROOT, folder, "package.json"), "utf8"));
   return /** @type {Manifest} */ (manifest);
 }
 

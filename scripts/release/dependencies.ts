@@ -2,15 +2,16 @@ import { mkdirSync, mkdtempSync, cpSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
+import { ROOT } from "../run-tool.js";
 import { attempt, run } from "./command.js";
-import { tarballName, WORKSPACES, writeJson } from "./manifests.js";
+import { readManifest, tarballName, WORKSPACES, writeJson } from "./manifests.js";
 
 /** The outcome of `npm audit`. Only findings that are high or critical count (B-21). */
 export type Audit = "passed" | "failed" | "unavailable";
 
 /**
  * Writes a CycloneDX SBOM beside each tarball in `folder`, and audits the dependencies. Both use
- * freshly resolved versions, because users do not get our lock file.
+ * freshly resolved versions, because users do not get our lock file, and include the embedded packages.
  */
 export async function inspectDependencies(folder: string, version: string): Promise<Audit> {
   const scratch = mkdtempSync(join(tmpdir(), "coatcheck-sbom-"));
@@ -22,7 +23,10 @@ export async function inspectDependencies(folder: string, version: string): Prom
     for (const workspace of WORKSPACES) {
       const tarball = tarballName(workspace, version);
       cpSync(join(folder, tarball), join(project, tarball));
-      await run(["npm", "install", "--package-lock-only", "--no-audit", `./${tarball}`], project);
+      const { embeddedDependencies = {} } = readManifest(ROOT, workspace);
+      const embedded = Object.entries(embeddedDependencies).map((entry) => entry.join("@"));
+      const install = ["npm", "install", "--package-lock-only", "--no-audit"] as const;
+      await run([...install, `./${tarball}`, ...embedded], project);
       const sbom = await run(
         ["npm", "sbom", "--package-lock-only", "--sbom-format=cyclonedx"],
         project,

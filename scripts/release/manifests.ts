@@ -15,6 +15,8 @@ export interface Manifest {
   typesVersions?: Record<string, Record<string, string[]>>;
   dependencies?: Record<string, string>;
   devDependencies?: Record<string, string>;
+  /** The packages that scripts/embed.mjs builds into this one. npm ignores the field. */
+  embeddedDependencies?: Record<string, string>;
   peerDependencies?: Record<string, string>;
 }
 

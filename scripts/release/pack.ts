@@ -19,6 +19,7 @@ import { readManifest, type Workspace, WORKSPACES, writeJson } from "./manifests
 
 const COPIED = [
   ...WORKSPACES,
+  "scripts/embed.mjs",
   "scripts/launch.mjs",
   "scripts/launch",
   "package.json",

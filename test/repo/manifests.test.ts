@@ -49,6 +49,15 @@ describe("the root package, which an install from git uses", () => {
 
     expect(new Set(specifiers(readManifest(ROOT).dependencies))).toEqual(new Set(wanted));
   });
+
+  it("has the server's embedded packages as development dependencies", () => {
+    const embedded = specifiers(readManifest(ROOT, "server").embeddedDependencies);
+
+    expect(embedded).not.toEqual([]);
+    expect(specifiers(readManifest(ROOT).devDependencies)).toEqual(
+      expect.arrayContaining(embedded),
+    );
+  });
 });
 
 function specifiers(dependencies: Readonly<Record<string, string>> = {}): string[] {

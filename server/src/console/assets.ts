@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
 import { STYLE } from "./style.js";
@@ -11,6 +11,10 @@ export interface Asset {
 }
 
 const SCRIPT = "text/javascript";
+/** A package has its own copy, from scripts/embed.mjs. A clone that runs from source has none. */
+const PICO = existsSync(new URL("pico.min.css", import.meta.url))
+  ? "./pico.min.css"
+  : "@picocss/pico/css/pico.min.css";
 const LIBRARIES = ["preact", "preact/hooks", "preact/jsx-runtime"];
 const IMPORT_MAP = JSON.stringify({
   imports: Object.fromEntries(LIBRARIES.map((name) => [name, `/lib/${name}.js`])),
@@ -63,10 +67,7 @@ export async function loadAssets(): Promise<ReadonlyMap<string, Asset>> {
     ["/", { type: "text/html", body: INDEX }],
     ["/icon.svg", { type: "image/svg+xml", body: ICON }],
     ["/console.css", { type: "text/css", body: STYLE }],
-    [
-      "/lib/pico.css",
-      { type: "text/css", body: readPackageFile("@picocss/pico/css/pico.min.css") },
-    ],
+    ["/lib/pico.css", { type: "text/css", body: readPackageFile(PICO) }],
   ]);
   for (const name of LIBRARIES) {
     assets.set(`/lib/${name}.js`, { type: SCRIPT, body: readPackageFile(name) });

@@ -36,7 +36,8 @@ export interface OtlpSettings {
   readonly hasTraces: boolean;
   /** The protocol and interval of the metric export, or undefined if metrics are not exported. */
   readonly metrics:
-    { readonly protocol: keyof typeof EXPORTERS; readonly intervalMs: number } | undefined;
+    | { readonly protocol: "http/protobuf" | "http/json" | "grpc"; readonly intervalMs: number }
+    | undefined;
   /** True if `OTEL_NODE_RESOURCE_DETECTORS` is set, so that it replaces the default detectors. */
   readonly hasOwnDetectors: boolean;
   /**

@@ -11,6 +11,7 @@ import { pack } from "../../../scripts/release/pack.js";
 import { onExit } from "../../kit/process/on-exit.js";
 import { print } from "../../kit/process/print.js";
 import { verdictOf } from "./cell.js";
+import { EMBEDDED_CELLS } from "./embedded-cells.js";
 import { INSTALL_CELLS } from "./install-cells.js";
 import { useLockedRegistry } from "./locked-registry.js";
 import { MANAGER_CELLS } from "./manager-cells.js";
@@ -36,6 +37,7 @@ const cells = [
   QUICKSTART_CELL,
   ...INSTALL_CELLS,
   ...MANAGER_CELLS,
+  ...EMBEDDED_CELLS,
   ...RUNTIME_CELLS,
   ...RUNNER_CELLS,
   ...TYPESCRIPT_CELLS,
@@ -79,5 +81,6 @@ for (const { name, run, expectedError } of cells) {
 print(
   `\n${counts.ok} work, ${counts.cannot} are refused as expected, ${counts["not run"]} not run, ${counts.FAIL} failed`,
 );
+const hasFailed = counts.FAIL > 0 || (values.core && counts["not run"] > 0);
 // The authorities end with this process.
-process.exit(counts.FAIL === 0 ? 0 : 1);
+process.exit(hasFailed ? 1 : 0);

@@ -1,0 +1,64 @@
+// Builds the server's `embeddedDependencies` into server/dist, with their licences. Runs after `tsc`.
+//
+// Of Pico's 19 MB, the console needs one file. OpenTelemetry's exporters declare that they accept any
+// @opentelemetry/api 1.x, but their own dependencies refuse 1.10. npm therefore installs an invalid
+// tree in a project that has that version. The exporters that accept it need Node 22.
+
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { build } from "esbuild";
+
+import { readManifest } from "./launch/dependencies.mjs";
+import { ROOT } from "./launch/staging.mjs";
+
+const PICO = "node_modules/@picocss/pico";
+const DIST = join(ROOT, "server/dist");
+
+copyFileSync(join(ROOT, PICO, "css/pico.min.css"), join(DIST, "console/pico.min.css"));
+
+const { metafile } = await build({
+  absWorkingDir: ROOT,
+  entryPoints: ["server/src/telemetry/exposition.ts", "server/src/telemetry/otlp-export.ts"],
+  outdir: join(DIST, "telemetry"),
+  bundle: true,
+  format: "esm",
+  platform: "node",
+  target: "es2023",
+  sourcemap: true,
+  sourcesContent: false,
+  metafile: true,
+  // A release is built in a copy that links to the clone's packages, whose path must not ship.
+  preserveSymlinks: true,
+  external: Object.keys(readManifest("server").dependencies),
+  // The libraries are CommonJS.
+  banner: {
+    js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);',
+  },
+  plugins: [
+    {
+      name: "keep-own-modules",
+      setup(bundler) {
+        bundler.onResolve({ filter: /^\./ }, ({ importer }) =>
+          importer.endsWith(".ts") ? { external: true } : undefined,
+        );
+      },
+    },
+  ],
+});
+
+const bundled = Object.keys(metafile.inputs).flatMap(
+  (path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? [],
+);
+const licences = [PICO, ...new Set(bundled)].sort().map(licenceOf);
+writeFileSync(join(DIST, "THIRD-PARTY-LICENSES.txt"), licences.join("\n\n"));
+
+/** @param {string} folder */
+function licenceOf(folder) {
+  const { name, version } = readManifest(folder);
+  const texts = readdirSync(join(ROOT, folder))
+    .filter((file) => /^(?:licen[cs]e|notice)(?:\.md|\.txt)?$/i.test(file))
+    .map((file) => readFileSync(join(ROOT, folder, file), "utf8"));
+  if (texts.length === 0) throw new Error(`Cannot embed ${name}: it has no licence file`);
+  return [`==== ${name} ${version} ====`, ...texts].join("\n\n");
+}
