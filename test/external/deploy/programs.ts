@@ -1,4 +1,4 @@
-import { installOnce, onPath, run } from "../../kit/reverse-proxies/programs.js";
+import { fromCondaForge, fromDebian } from "../../kit/reverse-proxies/programs.js";
 
 /* Finds the real programs, or installs them once. Each function returns the path of one. */
 
@@ -32,18 +32,4 @@ export function buildah(): string {
 
 export function systemdAnalyze(): string {
   return fromDebian("systemd-analyze", "systemd");
-}
-
-function fromDebian(program: string, name: string): string {
-  const path = onPath(program);
-  if (path === undefined) throw new Error(`This needs ${program}: apt install ${name}`);
-  return path;
-}
-
-function fromCondaForge(name: string, version: string, ...flags: readonly string[]): string {
-  return installOnce(`${name}-${version}`, (prefix) => {
-    if (onPath("micromamba") === undefined) throw new Error(`This needs micromamba to get ${name}`);
-    const options = ["--yes", "--quiet", "--override-channels", "--channel=conda-forge", ...flags];
-    run("micromamba", ["create", ...options, "--prefix", prefix, `${name}==${version}`]);
-  });
 }

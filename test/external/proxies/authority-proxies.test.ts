@@ -8,7 +8,6 @@ import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.
 import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { startGrpcProxy } from "../../kit/reverse-proxies/grpc-proxy.js";
-import { haproxy, traefik } from "../../kit/reverse-proxies/programs.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
@@ -220,59 +219,54 @@ describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
   });
 });
 
-describe.each([
-  ["Envoy", true],
-  ["Caddy", true],
-  ["Traefik", traefik() !== undefined],
-  ["HAProxy", haproxy() !== undefined],
-] as const)("an SDK behind %s (P-86)", (name, isInstalled) => {
-  it.runIf(isInstalled)("is served while one of two instances has stopped", async () => {
-    const instance = await deployment.startAuthority();
-    // To the proxy, each path is an instance that can stop without a drain.
-    const paths = [await deployment.startProxy(instance), await deployment.startProxy(instance)];
-    const address = await startGrpcProxy(name, paths, { defaults: "option redispatch 1" });
-    // Time stands still, so that a stall of the machine does not look like a total outage.
-    const options = { clock: { ...systemClock, monotonicMs: () => 0 }, cacheEntriesMax: 0 };
-    const services = [true, false].map((batching) =>
-      deployment.sdk(address, { ...options, batching }),
-    );
-    for (const service of services) await service.create({ subject: "ada" });
+describe.each(["Envoy", "Caddy", "Traefik", "HAProxy"] as const)(
+  "an SDK behind %s (P-86)",
+  (name) => {
+    it("is served while one of two instances has stopped", async () => {
+      const instance = await deployment.startAuthority();
+      // To the proxy, each path is an instance that can stop without a drain.
+      const paths = [await deployment.startProxy(instance), await deployment.startProxy(instance)];
+      const address = await startGrpcProxy(name, paths, { defaults: "option redispatch 1" });
+      // Time stands still, so that a stall of the machine does not look like a total outage.
+      const options = { clock: { ...systemClock, monotonicMs: () => 0 }, cacheEntriesMax: 0 };
+      const services = [true, false].map((batching) =>
+        deployment.sdk(address, { ...options, batching }),
+      );
+      for (const service of services) await service.create({ subject: "ada" });
 
-    await paths[0]?.close();
+      await paths[0]?.close();
 
-    for (const [at, service] of [...services, ...services].entries()) {
-      const logins = Array.from({ length: 8 }, async (_, user) => {
-        const { token } = await service.create({ subject: `user-${at}-${user}` });
-        expect(await service.validate(token)).toMatchObject({ kind: "valid" });
-        expect(await service.revoke({ token })).toMatchObject({ found: true });
-      });
-      await Promise.all(logins);
-    }
-  });
-});
+      for (const [at, service] of [...services, ...services].entries()) {
+        const logins = Array.from({ length: 8 }, async (_, user) => {
+          const { token } = await service.create({ subject: `user-${at}-${user}` });
+          expect(await service.validate(token)).toMatchObject({ kind: "valid" });
+          expect(await service.revoke({ token })).toMatchObject({ found: true });
+        });
+        await Promise.all(logins);
+      }
+    });
+  },
+);
 
 describe("a write through Traefik (P-113)", () => {
-  it.runIf(traefik() !== undefined)(
-    "is retried if its instance stops before the result",
-    async () => {
-      const path = await deployment.startProxy(await deployment.startAuthority());
-      const clock = new ManualClock(Date.now() + 600_000);
-      const startMs = clock.monotonicMs();
-      const service = deployment.sdk(await startGrpcProxy("Traefik", [path]), { clock });
-      await service.create({ subject: "ada" });
-      path.stall("client-to-server");
-      const { faultCount } = path;
-      const created = service.create({ subject: "grace" });
-      await eventually(() => path.faultCount > faultCount);
+  it("is retried if its instance stops before the result", async () => {
+    const path = await deployment.startProxy(await deployment.startAuthority());
+    const clock = new ManualClock(Date.now() + 600_000);
+    const startMs = clock.monotonicMs();
+    const service = deployment.sdk(await startGrpcProxy("Traefik", [path]), { clock });
+    await service.create({ subject: "ada" });
+    path.stall("client-to-server");
+    const { faultCount } = path;
+    const created = service.create({ subject: "grace" });
+    await eventually(() => path.faultCount > faultCount);
 
-      path.resetAll();
-      path.heal();
+    path.resetAll();
+    path.heal();
 
-      expect(await advanceUntil(created, clock)).toMatchObject({ session: { subject: "grace" } });
-      // At the age of 4 s, the end of the stream would reveal the failure too.
-      expect(clock.monotonicMs() - startMs).toBeLessThan(4_000);
-    },
-  );
+    expect(await advanceUntil(created, clock)).toMatchObject({ session: { subject: "grace" } });
+    // At the age of 4 s, the end of the stream would reveal the failure too.
+    expect(clock.monotonicMs() - startMs).toBeLessThan(4_000);
+  });
 });
 
 describe("a proxy that permanent streams have filled (P-128)", () => {

@@ -22,7 +22,7 @@ import type { Deployment } from "../../kit/deployment/deployment.js";
 import { listenDuringTest } from "../../kit/network/listen.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
-import { python, traefik } from "../../kit/reverse-proxies/programs.js";
+import { python } from "../../kit/reverse-proxies/programs.js";
 import {
   type Ports,
   PROXIES,
@@ -30,8 +30,7 @@ import {
   type Scope,
 } from "../../kit/reverse-proxies/start-proxy.js";
 
-export const AVAILABLE_PROXIES: readonly ProxyName[] =
-  traefik() === undefined ? PROXIES : [...PROXIES, "Traefik"];
+export const ALL_PROXIES: readonly ProxyName[] = [...PROXIES, "Traefik"];
 /** The staleness bound L. These tests wait for it in real time. */
 export const BOUND_MS = 4_000;
 /** Lets Python import the shipped verifier without writing bytecode next to it. */

@@ -5,7 +5,7 @@ import type { RequestListener } from "node:http";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { AVAILABLE_PROXIES, startHttpServer, send } from "./backend.js";
+import { ALL_PROXIES, startHttpServer, send } from "./backend.js";
 import { deploy } from "./deployment.js";
 
 let browser: Browser;
@@ -45,7 +45,7 @@ async function read(page: Page, url: string, init: object = {}): Promise<string>
   }, () => "blocked")`);
 }
 
-describe.each(AVAILABLE_PROXIES)("%s", (name) => {
+describe.each(ALL_PROXIES)("%s", (name) => {
   it("lets a page on a trusted origin read every response", async () => {
     const appPort = await startHttpServer((_, response) => response.end("app"));
     const app = `http://localhost:${appPort}`;

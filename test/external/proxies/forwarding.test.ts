@@ -11,7 +11,7 @@ import { describe, expect, it } from "vitest";
 
 import { releasesSince } from "../../compat/support/releases.js";
 import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
-import { AVAILABLE_PROXIES, send, type HttpRequest } from "./backend.js";
+import { ALL_PROXIES, send, type HttpRequest } from "./backend.js";
 import { deploy, type Deployment, releasedSample, RULES } from "./deployment.js";
 
 const HAS_IPV6 = Object.values(networkInterfaces())
@@ -85,20 +85,17 @@ describe("the client's address", () => {
     }
   });
 
-  it.for(AVAILABLE_PROXIES)(
-    "can come from a header of the load balancer, through %s",
-    async (name) => {
-      const deployment = await deploy(name, {
-        keys: { proxy: { address_header: "True-Client-IP" } },
-      });
-      const headers = addressHeaders("192.0.2.1");
+  it.for(ALL_PROXIES)("can come from a header of the load balancer, through %s", async (name) => {
+    const deployment = await deploy(name, {
+      keys: { proxy: { address_header: "True-Client-IP" } },
+    });
+    const headers = addressHeaders("192.0.2.1");
 
-      expect(await verdictsFor(deployment, "192.0.2.1", { headers })).toBe("503 unavailable");
-      const sent = { headers: { ...headers, "true-client-ip": "2001:db8::1" } };
-      expect(await verdictsFor(deployment, "2001:db8::1", sent)).toBe("200");
-      expect(await verdictsFor(deployment, "192.0.2.1", sent)).toBe("401 binding-mismatch");
-    },
-  );
+    expect(await verdictsFor(deployment, "192.0.2.1", { headers })).toBe("503 unavailable");
+    const sent = { headers: { ...headers, "true-client-ip": "2001:db8::1" } };
+    expect(await verdictsFor(deployment, "2001:db8::1", sent)).toBe("200");
+    expect(await verdictsFor(deployment, "192.0.2.1", sent)).toBe("401 binding-mismatch");
+  });
 });
 
 /** Sends header lines as they are, and returns the credentials that the service received. */
@@ -117,7 +114,7 @@ async function received(port: number, path: string, lines: readonly string[]): P
   return [cookie === undefined ? cookie : Buffer.from(cookie, "latin1").toString(), authorization];
 }
 
-describe.each(AVAILABLE_PROXIES)("strip_token through %s", (name) => {
+describe.each(ALL_PROXIES)("strip_token through %s", (name) => {
   it("removes every token, and keeps all other credentials", async () => {
     const { port, logIn, configure } = await deploy(name, {});
     const token = await logIn();
@@ -150,12 +147,12 @@ const SAMPLE_RELEASES = releasesSince("ae8e04c9").filter(({ commit }, index, all
   const earlier = all[index - 1]?.commit;
   return (
     earlier === undefined ||
-    AVAILABLE_PROXIES.some((name) => releasedSample(name, commit) !== releasedSample(name, earlier))
+    ALL_PROXIES.some((name) => releasedSample(name, commit) !== releasedSample(name, earlier))
   );
 });
 
 describe.each(SAMPLE_RELEASES)("the files of release $name", (release) => {
-  it.each(AVAILABLE_PROXIES)(
+  it.each(ALL_PROXIES)(
     "for %s keep working with all options on, and let no client claim an address",
     async (name) => {
       const deployment = await deploy(name, {
@@ -184,7 +181,7 @@ describe.each(SAMPLE_RELEASES)("the files of release $name", (release) => {
 it("every proxy delivers server-sent events at once, and for longer than 15 s", async () => {
   const streams: ServerResponse[] = [];
   const readers: AsyncIterator<string>[] = [];
-  for (const name of AVAILABLE_PROXIES) {
+  for (const name of ALL_PROXIES) {
     const { port, logIn } = await deploy(name, {
       service({ url }, response) {
         // An HTTP/1.0 server ends a response by closing the connection.

@@ -1,6 +1,6 @@
-import { caddy, nginx, python, traefik } from "../../kit/reverse-proxies/programs.js";
+import { caddy, haproxy, nginx, python, traefik } from "../../kit/reverse-proxies/programs.js";
 
 /** Installs the programs up front, so that tests neither race to install them nor time out. */
 export function setup(): void {
-  for (const find of [nginx, python, caddy, traefik]) find();
+  for (const find of [nginx, haproxy, python, caddy, traefik]) find();
 }

@@ -18,7 +18,7 @@ import {
 } from "../../kit/reverse-proxies/start-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 import {
-  AVAILABLE_PROXIES,
+  ALL_PROXIES,
   type HttpResponse,
   BOUND_MS,
   importedCookie,
@@ -75,7 +75,7 @@ function expectRefusal({ verdict, headers, json }: HttpResponse, expected: strin
   });
 }
 
-describe.each(AVAILABLE_PROXIES)("%s", (name) => {
+describe.each(ALL_PROXIES)("%s", (name) => {
   // docs/operations/edge-proxy.md lists Traefik's limitations.
   const isTraefik = name === "Traefik";
   let port: number;
@@ -417,7 +417,7 @@ async function firstRefusal(
 describe("every proxy", () => {
   it("refuses a revoked session within the bound while the edge is cut off", async () => {
     const proxies = await Promise.all(
-      AVAILABLE_PROXIES.map(async (name) => ({ name, port: await startTestProxy(name) })),
+      ALL_PROXIES.map(async (name) => ({ name, port: await startTestProxy(name) })),
     );
     const token = await backend.logIn({ subject: "cut" });
     for (const { port } of proxies) expect((await send(port, "/", { token })).verdict).toBe("200");

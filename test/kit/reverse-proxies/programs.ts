@@ -8,9 +8,7 @@ import { ROOT } from "../process/child.js";
 // Each function returns the path of a program, and installs the program first if necessary.
 
 const FOLDER = join(ROOT, "node_modules/.cache/coatcheck-proxies");
-/** Enough to build Caddy on a slow machine. */
 const INSTALL_TIMEOUT_MS = 600_000;
-const CADDY = "2.11.2";
 
 /** A Python with exactly the packages of a requirements file, given relative to the repository. */
 export function pythonWith(requirements: string): string {
@@ -36,49 +34,37 @@ export function envoy(): string {
 }
 
 export function nginx(): string {
-  const path = onPath("nginx");
-  if (path === undefined) throw new Error("This needs nginx: apt install nginx");
-  return path;
+  return fromDebian("nginx", "nginx");
+}
+
+export function haproxy(): string {
+  return fromDebian("haproxy", "haproxy");
 }
 
 export function caddy(): string {
-  return onPath("caddy") ?? fromCondaForge("caddy", CADDY) ?? buildCaddy();
+  return onPath("caddy") ?? `${fromCondaForge("caddy", "2.11.2", "--no-deps")}/bin/caddy`;
 }
 
-/** Returns undefined if no prebuilt binary is available. */
-export function traefik(): string | undefined {
-  return onPath("traefik") ?? fromCondaForge("traefik", "3.7.1");
+export function traefik(): string {
+  return onPath("traefik") ?? `${fromCondaForge("traefik", "3.7.1", "--no-deps")}/bin/traefik`;
 }
 
-/** Returns undefined if it is not installed: apt install haproxy. */
-export function haproxy(): string | undefined {
-  return onPath("haproxy");
+export function fromDebian(program: string, name: string): string {
+  const path = onPath(program);
+  if (path === undefined) throw new Error(`This needs ${program}: apt install ${name}`);
+  return path;
 }
 
-function buildCaddy(): string {
-  if (onPath("go") === undefined)
-    throw new Error("This needs caddy, or micromamba or go to get it");
-  const folder = installOnce(`go-caddy-${CADDY}`, (GOBIN) => {
-    run("go", ["install", `github.com/caddyserver/caddy/v2/cmd/caddy@v${CADDY}`], { GOBIN });
+/** Returns the prefix of the installed package. */
+export function fromCondaForge(name: string, version: string, ...flags: readonly string[]): string {
+  return installOnce(`${name}-${version}`, (prefix) => {
+    if (onPath("micromamba") === undefined) throw new Error(`This needs micromamba to get ${name}`);
+    const options = ["--yes", "--quiet", "--override-channels", "--channel=conda-forge", ...flags];
+    run("micromamba", ["create", ...options, "--prefix", prefix, `${name}==${version}`]);
   });
-  return `${folder}/caddy`;
 }
 
-function fromCondaForge(name: string, version: string): string | undefined {
-  if (onPath("micromamba") === undefined) return undefined;
-  const options = ["--yes", "--quiet", "--no-deps", "--override-channels", "--channel=conda-forge"];
-  try {
-    const folder = installOnce(`${name}-${version}`, (prefix) => {
-      run("micromamba", ["create", ...options, "--prefix", prefix, `${name}==${version}`]);
-    });
-    return `${folder}/bin/${name}`;
-  } catch {
-    // micromamba has printed the reason. conda-forge lacks some programs on some platforms.
-    return undefined;
-  }
-}
-
-export function onPath(name: string): string | undefined {
+function onPath(name: string): string | undefined {
   const folders = [...(process.env["PATH"] ?? "").split(delimiter), "/usr/sbin"];
   return folders.map((folder) => join(folder, name)).find((path) => existsSync(path));
 }

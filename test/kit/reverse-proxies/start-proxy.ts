@@ -76,13 +76,13 @@ export function launch(name: ProxyName | "HAProxy", file: string, port: number):
         env: { XDG_CONFIG_HOME: folder, XDG_DATA_HOME: folder, GOMAXPROCS: "1" },
       });
     case "Traefik":
-      return startProcess(traefik() ?? "traefik", [
+      return startProcess(traefik(), [
         `--entrypoints.site.address=127.0.0.1:${port}`,
         `--providers.file.filename=${file}`,
         "--global.checknewversion=false",
       ]);
     case "HAProxy":
-      return startProcess(haproxy() ?? "haproxy", ["-db", "-f", file]);
+      return startProcess(haproxy(), ["-db", "-f", file]);
     case "Envoy":
       return startProcess(envoy(), [
         "-c",
