@@ -1,6 +1,6 @@
 // `npm run release`: the three steps of a release, one per call. See docs/internals/releasing.md.
 //
-//   --set-version <version>    sets the version everywhere and dates the changelog
+//   --set-version <version>    sets the version everywhere and starts its section of the changelog
 //   [--repository <address>]   packs into release/, with bills of materials, audit and checksums
 //   --publish <registry>       publishes release/ [--skip-audit] [--skip-provenance]
 
@@ -40,8 +40,8 @@ async function main(): Promise<void> {
     throw new Error("Give one of --set-version, --repository and --publish at a time");
   }
   if (version !== undefined) {
-    setVersion(ROOT, version, new Date().toISOString().slice(0, "yyyy-mm-dd".length));
-    console.log(`The version is ${version}. Commit the change and tag it v${version}.`);
+    setVersion(ROOT, version);
+    console.log(`The version is ${version}. Describe its changes in CHANGELOG.md.`);
   } else if (registry !== undefined) {
     await publish(registry, { audit: values["skip-audit"], provenance: values["skip-provenance"] });
   } else {

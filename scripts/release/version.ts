@@ -1,17 +1,26 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { run } from "./command.js";
 import { type Manifest, readManifest, WORKSPACES, writeJson } from "./manifests.js";
 
 const SEMANTIC_VERSION = /^(?:(?:0|[1-9]\d*)\.){2}(?:0|[1-9]\d*)(?:-[a-z]+\.(?:0|[1-9]\d*))?$/;
-/** The SDK has its version as a constant, because a bundle has no `package.json` to read. */
-const SDK_FILE = "client/src/options/client-options.ts";
-const SDK_VERSION = /(?<=SDK_VERSION = ")[^"]+/;
+/** The files that repeat the version. The SDK has a constant, because a bundle has no manifest. */
+export const VERSION_COPIES: Readonly<Record<string, RegExp>> = {
+  "client/src/options/client-options.ts": /(?<=SDK_VERSION = ")[^"]+/g,
+  "deploy/helm/coatcheck/Chart.yaml": /(?<=^(?:version|appVersion): )\S+/gm,
+  "docs/operations/kubernetes.md": /(?<=coatcheck, tag: ")[^"]+/g,
+};
 const FOLDERS = ["", ...WORKSPACES];
 
-/** Returns the version of the tree at `root`. Throws if its packages disagree. */
+/** Returns the version of the tree at `root`. Throws if its files disagree. */
 export function readVersion(root: string): string {
-  const versions = new Set([SDK_VERSION.exec(readFileSync(join(root, SDK_FILE), "utf8"))?.[0]]);
+  const versions = new Set<string | undefined>(
+    Object.entries(VERSION_COPIES).flatMap(
+      ([path, pattern]) =>
+        readFileSync(join(root, path), "utf8").match(pattern) ?? `none in ${path}`,
+    ),
+  );
   for (const folder of FOLDERS) {
     const { version, peerDependencies = {} } = readManifest(root, folder);
     versions.add(version);
@@ -23,14 +32,15 @@ export function readVersion(root: string): string {
 }
 
 export function isInChangelog(root: string, version: string): boolean {
-  return readFileSync(join(root, "CHANGELOG.md"), "utf8").includes(`\n## ${version} - `);
+  const changelog = readFileSync(join(root, "CHANGELOG.md"), "utf8");
+  return changelog.match(/(?<=^## )\S+/gm)?.includes(version) ?? false;
 }
 
 /**
- * Sets the version everywhere, and moves the changelog's Unreleased under it and `day`.
- * Throws, with nothing changed, for a version that is malformed or was released before.
+ * Sets the version everywhere, and starts its section in the changelog.
+ * Throws, with nothing changed, for a version that is malformed or was used before.
  */
-export function setVersion(root: string, version: string, day: string): void {
+export function setVersion(root: string, version: string): void {
   if (!SEMANTIC_VERSION.test(version)) {
     throw new Error(`The version must be like 1.2.3 or 1.2.3-rc.1, not ${version}`);
   }
@@ -44,8 +54,36 @@ export function setVersion(root: string, version: string, day: string): void {
     writeJson(join(root, folder, "package.json"), withVersion(readManifest(root, folder), version));
   }
   writeJson(lockPath, { ...lock, version });
-  replaceIn(join(root, SDK_FILE), SDK_VERSION, version);
-  replaceIn(join(root, "CHANGELOG.md"), /^## Unreleased$/m, `$&\n\n## ${version} - ${day}`);
+  for (const [path, pattern] of Object.entries(VERSION_COPIES)) {
+    replaceIn(join(root, path), pattern, version);
+  }
+  replaceIn(join(root, "CHANGELOG.md"), /^## /m, `## ${version}\n\n$&`);
+}
+
+/**
+ * Throws unless the version is above that of every release. The releases are the given commits, and
+ * the tags `v*` on earlier commits.
+ */
+export async function requireRaisedVersion(
+  root: string,
+  commits: readonly string[],
+): Promise<void> {
+  const { version } = readManifest(root);
+  const tags = await run(["git", "tag", "--merged=HEAD", "--no-contains=HEAD", "v[0-9]*"], root);
+  for (const release of [...commits, ...(tags.match(/\S+/g) ?? [])]) {
+    const manifest = await run(["git", "show", `${release}:package.json`], root);
+    const released = (JSON.parse(manifest) as Manifest).version;
+    if (sortKey(version) > sortKey(released)) continue;
+    throw new Error(
+      `The version ${version} is not above ${released} of the release ${release}. ` +
+        "Raise it with: npm run release -- --set-version <version>",
+    );
+  }
+}
+
+/** Orders the versions of `SEMANTIC_VERSION`. "~" sorts after the "-" of a prerelease. */
+function sortKey(version: string): string {
+  return `${version.replaceAll(/\d+/g, (digits) => digits.padStart(16, "0"))}~`;
 }
 
 function withVersion(manifest: Manifest, version: string): Manifest {

@@ -12,7 +12,7 @@ import {
   type ReleaseRecord,
   writeRecord,
 } from "../../../scripts/release/record.js";
-import { readVersion, setVersion } from "../../../scripts/release/version.js";
+import { readVersion, setVersion, VERSION_COPIES } from "../../../scripts/release/version.js";
 import { ROOT, startChild } from "../../kit/process/child.js";
 import { testFolder } from "../../kit/process/test-folder.js";
 
@@ -26,7 +26,7 @@ describe("a new version", () => {
   beforeEach(() => {
     const names = ["", ...WORKSPACES];
     const manifests = names.map((name) => join(name, "package.json"));
-    for (const path of [...manifests, "client/src/options/client-options.ts"]) {
+    for (const path of [...manifests, ...Object.keys(VERSION_COPIES)]) {
       cpSync(join(ROOT, path), join(folder, path));
     }
     writeJson(join(folder, "package-lock.json"), {
@@ -35,12 +35,15 @@ describe("a new version", () => {
         "node_modules/other": { version: "0.1.0" },
       },
     });
-    writeFileSync(join(folder, "CHANGELOG.md"), "## Unreleased\n\n- News\n");
-    setVersion(folder, "9.8.7", "2030-01-02");
+    writeFileSync(join(folder, "CHANGELOG.md"), "## 0.1.0 - 2030-01-02\n\n- News\n");
+    setVersion(folder, "9.8.7");
   });
 
-  it("reaches the manifests, the SDK, the lock file and the changelog", () => {
+  it("reaches the manifests, the SDK, the chart, the lock file and the changelog", () => {
     expect(readVersion(folder)).toBe("9.8.7");
+    expect(readFileSync(join(folder, "deploy/helm/coatcheck/Chart.yaml"), "utf8")).toContain(
+      "\nversion: 9.8.7\nappVersion: 9.8.7\n",
+    );
     expect(JSON.parse(readFileSync(join(folder, "package-lock.json"), "utf8"))).toMatchObject({
       version: "9.8.7",
       packages: {
@@ -50,7 +53,7 @@ describe("a new version", () => {
       },
     });
     expect(readFileSync(join(folder, "CHANGELOG.md"), "utf8")).toBe(
-      "## Unreleased\n\n## 9.8.7 - 2030-01-02\n\n- News\n",
+      "## 9.8.7\n\n## 0.1.0 - 2030-01-02\n\n- News\n",
     );
   });
 
@@ -58,9 +61,10 @@ describe("a new version", () => {
     ["v1.0.0", "must be like"],
     ["1.0", "must be like"],
     ["9.8.7", "already has"],
+    ["0.1.0", "already has"],
   ])("is refused: %s", (version, message) => {
     expect(() => {
-      setVersion(folder, version, "2030-01-03");
+      setVersion(folder, version);
     }).toThrow(message);
   });
 
