@@ -32,9 +32,11 @@ export function addConsoleCommand(program: Command, globals: () => Globals): voi
     .action(async ({ port = 0, tenant = "", demo = false }: ConsoleFlags) => {
       const { readServiceKey } = await import("../common/credentials.js");
       const common = { ...globals(), port };
+      // The read can block on a pipe, and a signal with a listener would not interrupt it.
+      const serviceKey = demo ? undefined : readServiceKey();
       await untilStopped(async (stop) => {
         if (demo) await runDemo(common, stop);
-        else await run({ ...common, tenant, sampleUsers: [], serviceKey: readServiceKey() }, stop);
+        else await run({ ...common, tenant, sampleUsers: [], serviceKey }, stop);
       });
     });
 }
