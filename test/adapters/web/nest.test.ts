@@ -51,7 +51,7 @@ async function runRecipe(sessions: unknown, url: string): Promise<common.INestAp
   const main = recipe("main.ts", "nestjs.md")
     .replace("127.0.0.1:5000", url)
     .replace('protoPath: "shop.proto"', "packageDefinition")
-    .replace("listen(3000)", 'listen(0, "127.0.0.1")');
+    .replace("listen(3000", "listen(0");
   const { app } = (await runModule(recipe("session.guard.ts", "nestjs.md") + APPLICATION + main, {
     sessions,
     packageDefinition,
