@@ -37,7 +37,7 @@ it("builds the authority's image once, and does not pull it for the other instan
 
 it("names only Redis images of an exact release that the authority accepts", () => {
   const texts = [
-    ...[COMPOSE, read("README.md"), read("test/kit/redis/acquire.ts")],
+    ...[COMPOSE, read("README.md")],
     ...["docs", "deploy", "examples", ".github"]
       .flatMap((folder) => filesUnder(folder, ".md", ".yml", ".yaml"))
       .map(({ text }) => text),

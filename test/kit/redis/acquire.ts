@@ -2,15 +2,19 @@
 //
 //   1. COATCHECK_TEST_REDIS_URL: if it is set, it must work
 //   2. COATCHECK_TEST_REDIS_SERVER: the same for a program, started on a free port
-//   3. a container, if an engine is running and the image starts
+//   3. a container, if an engine is running on this machine and Compose's Redis image starts
 //   4. the redis-server on the PATH, which scripts/launch.mjs provides, started on a free port
 
-import { spawnSync } from "node:child_process";
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
+import { parseDocument } from "yaml";
 
-import { onExit } from "../process/on-exit.js";
+import { ROOT } from "../process/child.js";
+import type { KeeperReport } from "./container-keeper.js";
 import {
   configuredProgram,
   productOfInfo,
@@ -29,7 +33,6 @@ interface AcquiredRedis {
   release(): Promise<void>;
 }
 
-const IMAGE = "redis:7.4.6-alpine3.21";
 /** The time limit for pulling and starting the image, because a registry may hang. */
 const CONTAINER_TIMEOUT_MS = 90_000;
 /** The first version that supports `#!lua` flags. */
@@ -82,41 +85,35 @@ function requireSupported(variable: string, product: RedisProduct | undefined): 
 }
 
 async function fromContainer(): Promise<AcquiredRedis | undefined> {
-  // The Testcontainers reaper is a separate image that may be unavailable. `release` stops the
-  // container.
-  process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true";
-  const { getContainerRuntimeClient } = await import("testcontainers");
-  try {
-    await getContainerRuntimeClient();
-  } catch {
-    return undefined;
+  const compose = parseDocument(readFileSync(`${ROOT}docker-compose.yml`, "utf8"));
+  const image = String(compose.getIn(["services", "redis", "image"]));
+  const keeper = fork(`${ROOT}test/kit/redis/container-keeper.ts`, [image], {
+    cwd: ROOT,
+    execArgv: ["--import=tsx"],
+    stdio: ["ignore", "ignore", "inherit", "ipc"],
+    // The keeper must outlive a signal to this process group.
+    detached: true,
+  });
+  const exited = once(keeper, "exit");
+  async function release(): Promise<void> {
+    if (keeper.connected) keeper.disconnect();
+    await exited;
   }
-  const { RedisContainer } = await import("@testcontainers/redis");
-  const pendingContainer = new RedisContainer(IMAGE).withStartupTimeout(30_000).start();
   try {
-    const container = await Promise.race([pendingContainer, failAfter(CONTAINER_TIMEOUT_MS)]);
-    const url = container.getConnectionUrl();
-    const product = await productAt(url);
-    if (product === undefined) throw new Error(`nothing answers at ${url}`);
-    // The container stops with its Redis. An exit leaves no time for an asynchronous call.
-    const forget = onExit(() => spawnSync("redis-cli", ["-u", url, "shutdown", "nosave"]));
-    return {
-      url,
-      product,
-      source: `container of ${IMAGE}`,
-      release: async () => {
-        forget();
-        await container.stop();
-      },
-    };
+    const report = await Promise.race([
+      once(keeper, "message").then(([message]) => message as KeeperReport),
+      exited.then(() => undefined),
+      failAfter(CONTAINER_TIMEOUT_MS),
+    ]);
+    if (report === undefined) return undefined;
+    if ("failure" in report) throw new Error(report.failure);
+    const product = await productAt(report.url);
+    if (product === undefined) throw new Error(`nothing answers at ${report.url}`);
+    return { url: report.url, product, source: `container of ${image}`, release };
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    process.stdout.write(`Redis: no container of ${IMAGE} (${reason.split("\n", 1).join("")})\n`);
-    // Stop the container if it starts after the timeout.
-    pendingContainer.then(
-      async (late) => await late.stop(),
-      () => undefined,
-    );
+    process.stdout.write(`Redis: no container of ${image} (${reason.split("\n", 1).join("")})\n`);
+    await release();
     return undefined;
   }
 }
