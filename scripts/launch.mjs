@@ -11,6 +11,7 @@
 
 import { spawn } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
+import { constants } from "node:os";
 
 import { hasStamp, installDependencies, writeStamp } from "./launch/dependencies.mjs";
 import { provideRedis } from "./launch/redis.mjs";
@@ -22,7 +23,9 @@ const FORWARDED = /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]);
 try {
   const args = process.argv.slice(2);
   const script = process.env["npm_lifecycle_script"];
-  if (args[0] === "--suite") runSuite(args.slice(1));
+  // Process 1 receives only the signals that it handles, and no listener runs during an install.
+  if (process.pid === 1) runChild([...process.execArgv, "--", ...process.argv.slice(1)]);
+  else if (args[0] === "--suite") runSuite(args.slice(1));
   else main(args, script !== undefined && !script.endsWith(args.join(" ")));
 } catch (error) {
   fail(`Cannot install the locked dependencies: ${messageOf(error)}`);
@@ -128,7 +131,6 @@ function toolArgs([tool = "", ...args]) {
 
 /** @param {string[]} nodeArgs */
 function runChild(nodeArgs) {
-  const child = spawn(process.execPath, nodeArgs, { stdio: "inherit" });
   for (const signal of FORWARDED) {
     process.on(signal, () => {
       // A terminal sends Ctrl-C to the whole foreground group, so forwarding it would make the
@@ -137,12 +139,14 @@ function runChild(nodeArgs) {
       child.kill(signal);
     });
   }
+  const child = spawn(process.execPath, nodeArgs, { stdio: "inherit" });
   child.on("error", (error) => fail(`Cannot start ${process.execPath}: ${error.message}`));
   child.on("exit", (code, signal) => {
     if (signal === null) process.exit(code ?? 1);
-    // Exit with the child's signal, so that the caller sees it too.
+    // Exit with the child's signal, so that the caller sees it too. Process 1 survives that.
     for (const forwarded of FORWARDED) process.removeAllListeners(forwarded);
     process.kill(process.pid, signal);
+    process.exitCode = 128 + constants.signals[signal];
   });
 }
 

@@ -1,6 +1,13 @@
 #!/usr/bin/env node
 // The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
+import { exitOnUnhandledSignals, leaveProcessOne } from "../base/process-one.js";
+
+const args = process.argv.slice(2);
+const isServer = args.includes("serve") || args.includes("edge");
+if (isServer) exitOnUnhandledSignals();
+else await leaveProcessOne();
+
 // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
 // and an operator cannot fix.
 process.noDeprecation = true;
@@ -10,8 +17,6 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit(0);
 });
 
-const args = process.argv.slice(2);
-const isServer = args.includes("serve") || args.includes("edge");
 // A server starts rarely, and writes only the files that its configuration names.
 if (!isServer) enableCompileCache();
 const { runCommandLine } = await import("./program.js");
@@ -27,7 +32,7 @@ if (!isServer && process.stdout.writableLength + process.stderr.writableLength =
  * temporary directory, where another user could plant code.
  */
 function enableCompileCache(): void {
-  // eslint-disable-next-line no-restricted-syntax -- this runs before any other module is loaded
+  // eslint-disable-next-line no-restricted-syntax -- this runs before the program is loaded
   const { HOME = "", XDG_CACHE_HOME = "" } = process.env;
   const isXdg = XDG_CACHE_HOME.startsWith("/");
   const base = isXdg ? XDG_CACHE_HOME : HOME;

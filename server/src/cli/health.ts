@@ -17,6 +17,7 @@ import {
   withDefaultHost,
 } from "../base/address.js";
 import { systemClock } from "../base/clock.js";
+import { exitOnUnhandledSignals } from "../base/process-one.js";
 import { readHealthVariables } from "../configuration/environment/health-variables.js";
 import { HEALTH_DEADLINE_MS } from "./common/deadlines.js";
 
@@ -103,6 +104,7 @@ function finish(line: string, exitCode: number): void {
   process.stdout.write(`${line}\n`, () => process.exit(exitCode));
 }
 
+exitOnUnhandledSignals();
 try {
   const status = await check(process.argv.slice(2));
   finish(JSON.stringify({ status }), status === "SERVING" ? 0 : 1);

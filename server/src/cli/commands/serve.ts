@@ -24,7 +24,7 @@ export function addServeCommand(program: Command): void {
     )
     .action(async () => {
       refuseClientFile(program.opts<{ env?: readonly LoadedFile[] }>().env ?? []);
-      await import("../../main.js");
+      await import("../../serve.js");
       // The authority serves until a signal ends the process.
       await new Promise<never>(() => undefined);
     });

@@ -1,0 +1,163 @@
+import { setFlagsFromString } from "node:v8";
+
+import { formatBanner, logStartWarnings } from "./authority/banner.js";
+import {
+  type Authority,
+  type AuthorityOptions,
+  createAuthority,
+} from "./authority/create-authority.js";
+import type { Log } from "./base/log.js";
+import { SERVER_VERSION } from "./base/version.js";
+import {
+  type EnvironmentSettings,
+  EnvironmentError,
+  readEnvironment,
+  readEnvironmentWarnings,
+} from "./configuration/environment/read-environment.js";
+import { ConfigurationFileError } from "./configuration/read-file.js";
+import { PasswordFileError, redisCredentials } from "./configuration/redis-credentials.js";
+import { UnsafeRedisError } from "./store/redis/doctor/preflight.js";
+import { createRedisStore } from "./store/redis/redis-store.js";
+import { createProcessLog, stopOnUncaught } from "./telemetry/logging.js";
+import { exitImmediately, queueConsole, stdout, writeFatal } from "./telemetry/output.js";
+import { CertificateError } from "./transport/certificate-files.js";
+
+/*
+ * The program of the authority process. It reads the configuration, starts the authority,
+ * prints the start-up output and handles signals.
+ *
+ * Exit codes:
+ * - 0: a clean shutdown after SIGTERM or SIGINT.
+ * - 1: the start failed, or an error was not caught.
+ * - 2: the configuration is invalid.
+ * - 4: Redis failed the preflight check.
+ * - 130: a second signal interrupted the shutdown.
+ */
+
+// Without a listener, Node opens a debugger on SIGUSR1. Anyone who can send that signal could then
+// read every token that passes through the process (S-30).
+process.on("SIGUSR1", () => undefined);
+
+// After a burst, V8 would allocate the objects of all later calls in the old generation, where they
+// retain each call's other objects until a full collection.
+setFlagsFromString("--no-allocation-site-pretenuring");
+
+await main();
+
+async function main(): Promise<void> {
+  queueConsole();
+  const config = readEnvironmentOrExit();
+  const log = createProcessLog(config.logLevel);
+  for (const warning of readEnvironmentWarnings()) {
+    log.warn({ doubt: warning }, "an environment variable has an invalid value and is ignored");
+  }
+  let authority: Authority;
+  try {
+    authority = await createAuthority({ ...authorityOptions(config, log), log });
+  } catch (error) {
+    exitWithError(
+      error instanceof Error ? error.message : "Cannot start the authority",
+      exitCodeOf(error),
+    );
+  }
+  stopOnSignals(authority, log);
+  process.on("SIGHUP", () => {
+    authority.reload();
+  });
+  const bannerInfo = {
+    address: authority.address,
+    version: SERVER_VERSION,
+    config,
+    hasCallers: authority.hasCallers,
+    isFromSource: import.meta.filename.endsWith(".ts"),
+    isColoured: process.stdout.isTTY,
+  };
+  logStartWarnings(bannerInfo, log);
+  stdout.write(formatBanner(bannerInfo));
+}
+
+function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptions {
+  const { redisUrl, namespace } = config;
+  const credentials = redisCredentials(config.redisLogin, log);
+  return {
+    listen: config.listen,
+    maxStalenessMs: config.maxStalenessMs,
+    reflection: config.reflection,
+    metricsListen: config.metricsListen,
+    healthListen: config.healthListen,
+    otlp: config.otlp,
+    auditPath: config.auditPath,
+    noAudit: config.noAudit,
+    noWriteStreams: config.noWriteStreams,
+    archivePath: config.archivePath,
+    dangerousPlaintext: config.dangerousPlaintext,
+    tls: config.tls,
+    configurationPath: config.configurationPath,
+    ...(redisUrl === undefined
+      ? {}
+      : {
+          createStore: (options) =>
+            createRedisStore({
+              ...options,
+              url: redisUrl,
+              namespace,
+              journalPath: config.journalPath,
+              credentials,
+              log,
+              dangerousRedis: config.dangerousRedis,
+              ...config.redisSafety,
+            }),
+        }),
+  };
+}
+
+function exitCodeOf(error: unknown): number {
+  if (error instanceof UnsafeRedisError) return 4;
+  return isConfigurationError(error) ? 2 : 1;
+}
+
+function isConfigurationError(error: unknown): boolean {
+  return (
+    error instanceof ConfigurationFileError ||
+    error instanceof CertificateError ||
+    error instanceof PasswordFileError ||
+    error instanceof RangeError
+  );
+}
+
+function readEnvironmentOrExit(): EnvironmentSettings {
+  try {
+    return readEnvironment();
+  } catch (error) {
+    if (!(error instanceof EnvironmentError)) throw error;
+    exitWithError(error.message, 2);
+  }
+}
+
+function exitWithError(message: string, exitCode: number): never {
+  writeFatal(`${message}\n`);
+  process.exit(exitCode);
+}
+
+function stopOnSignals(authority: Authority, log: Log): void {
+  let isStopping = false;
+  for (const signal of ["SIGTERM", "SIGINT"] as const) {
+    process.on(signal, () => {
+      if (isStopping) exitImmediately(130);
+      isStopping = true;
+      drainAndExit(authority, 0);
+    });
+  }
+  stopOnUncaught(log, () => {
+    if (isStopping) process.exit(1);
+    isStopping = true;
+    drainAndExit(authority, 1);
+  });
+}
+
+function drainAndExit(authority: Authority, exitCode: number): void {
+  authority.drain().then(
+    () => process.exit(exitCode),
+    () => process.exit(1),
+  );
+}
