@@ -44,7 +44,7 @@ const SLOW = [
   ...["guarantee/fault/", "kit/redis/", ...MODELS],
 ];
 
-/** Tests that wait for Redis failovers and frozen processes, which is too slow for CI. */
+/** Tests that wait for Redis failovers and frozen processes. */
 const TOPOLOGIES = ["store/redis/topologies/"];
 
 /** Tests that need more than Node and Redis: apt, Chromium, Python, Go, proxies, Helm, git. */
