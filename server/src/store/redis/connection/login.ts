@@ -1,6 +1,7 @@
 import type { Redis, RedisOptions } from "ioredis";
 
 import { systemClock, type Timer } from "../../../base/clock.js";
+import { replyCode } from "./redis-error.js";
 import type { RedisTarget } from "./redis-url.js";
 
 /** The passwords and TLS settings for Redis and its Sentinels. */
@@ -68,7 +69,9 @@ export class Login {
     };
     connection.on("ready", schedule);
     connection.on("close", () => timer?.cancel());
-    connection.on("error", this.#onRejected);
+    connection.on("error", (error) => {
+      this.#onRejected(error, connection.options.password);
+    });
   }
 
   /** Sends AUTH once for a new password. If Redis refuses it, the previous login stays valid. */
@@ -79,7 +82,9 @@ export class Login {
     const { username, password: current } = options;
     if (typeof current !== "string" || current === before) return;
     const login = typeof username === "string" ? [username, current] : [current];
-    connection.call("AUTH", login).catch(this.#onRejected);
+    connection.call("AUTH", login).catch((error: unknown) => {
+      this.#onRejected(error, current);
+    });
   }
 
   #current(): string | undefined {
@@ -87,10 +92,9 @@ export class Login {
     return passwords[this.#attempt % passwords.length];
   }
 
-  readonly #onRejected = (error: Error & { command?: { args?: unknown[] } }): void => {
+  #onRejected(error: unknown, password: RedisOptions["password"]): void {
     // Several connections may report the same password, which must advance the turn only once.
-    if (error.message.startsWith("WRONGPASS") && error.command?.args?.at(-1) === this.#current()) {
-      this.#attempt += 1;
-    }
-  };
+    // eslint-disable-next-line no-restricted-syntax -- both come from our own settings, not a peer
+    if (replyCode(error) === "WRONGPASS" && password === this.#current()) this.#attempt += 1;
+  }
 }
