@@ -2,10 +2,12 @@
 // The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
 import { exitOnUnhandledSignals, leaveProcessOne } from "../base/process-one.js";
+import { SUMMARIES } from "./summaries.js";
 
 const args = process.argv.slice(2);
-const isServer = args.includes("serve") || args.includes("edge");
-if (isServer) exitOnUnhandledSignals();
+const commands = Object.keys(SUMMARIES).map((usage) => usage.split(" ")[0]);
+const command = args.find((word) => commands.includes(word));
+if (command === "serve" || command === "edge") exitOnUnhandledSignals();
 else await leaveProcessOne();
 
 // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
@@ -17,6 +19,7 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit(0);
 });
 
+const isServer = args.includes("serve") || args.includes("edge");
 // A server starts rarely, and writes only the files that its configuration names.
 if (!isServer) enableCompileCache();
 const { runCommandLine } = await import("./program.js");

@@ -188,7 +188,10 @@ async function stop(child: Child, signal: NodeJS.Signals): Promise<number | null
 
 async function startBlockedCommand(): Promise<Child> {
   const pipe = createPipe();
-  const child = start([COMMAND, "console"], { COATCHECK_SERVICE_KEY_FILE: pipe });
+  // The tenant must not make this count as the command `edge`.
+  const child = start([COMMAND, "console", "--tenant", "edge"], {
+    COATCHECK_SERVICE_KEY_FILE: pipe,
+  });
   // This waits until the command has opened the other end.
   deployment.use(await open(pipe, "w"));
   return child;
