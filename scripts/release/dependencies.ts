@@ -2,16 +2,16 @@ import { mkdirSync, mkdtempSync, cpSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../run-tool.js";
 import { attempt, run } from "./command.js";
-import { readManifest, tarballName, WORKSPACES, writeJson } from "./manifests.js";
+import { tarballName, WORKSPACES, writeJson } from "./manifests.js";
 
 /** The outcome of `npm audit`. Only findings that are high or critical count (B-21). */
 export type Audit = "passed" | "failed" | "unavailable";
 
 /**
  * Writes a CycloneDX SBOM beside each tarball in `folder`, and audits the dependencies. Both use
- * freshly resolved versions, because users do not get our lock file, and include the embedded packages.
+ * freshly resolved versions, because users do not get our lock file. Embedded packages have the
+ * versions that ship.
  */
 export async function inspectDependencies(folder: string, version: string): Promise<Audit> {
   const scratch = mkdtempSync(join(tmpdir(), "coatcheck-sbom-"));
@@ -23,8 +23,7 @@ export async function inspectDependencies(folder: string, version: string): Prom
     for (const workspace of WORKSPACES) {
       const tarball = tarballName(workspace, version);
       cpSync(join(folder, tarball), join(project, tarball));
-      const { embeddedDependencies = {} } = readManifest(ROOT, workspace);
-      const embedded = Object.entries(embeddedDependencies).map((entry) => entry.join("@"));
+      const embedded = workspace === "server" ? await embeddedIn(tarball, project) : [];
       const install = ["npm", "install", "--package-lock-only", "--no-audit"] as const;
       await run([...install, `./${tarball}`, ...embedded], project);
       const sbom = await run(
@@ -43,6 +42,15 @@ export async function inspectDependencies(folder: string, version: string): Prom
   } finally {
     rmSync(scratch, { recursive: true });
   }
+}
+
+/** Returns `name@version` of each package that scripts/embed.mjs has built into a tarball. */
+async function embeddedIn(tarball: string, folder: string): Promise<string[]> {
+  const text = await run(
+    ["tar", "-xzOf", tarball, "package/dist/THIRD-PARTY-LICENSES.txt"],
+    folder,
+  );
+  return [...text.matchAll(/^==== (\S+) (\S+) ====$/gm)].map((match) => match.slice(1).join("@"));
 }
 
 /** Reads the output of `npm audit --json`, whose exit code is 1 for findings and failures alike. */
