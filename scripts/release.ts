@@ -1,10 +1,11 @@
-// `npm run release`: the three steps of a release, one per call. See docs/internals/releasing.md.
+// `npm run release`: the steps of a release, one per call. See docs/internals/releasing.md.
 //
 //   --set-version <version>    sets the version everywhere and starts its section of the changelog
+//   --check-version            fails unless the version is above that of every release
 //   [--repository <address>]   packs into release/, with bills of materials, audit and checksums
 //   --publish <registry>       publishes release/ [--skip-audit] [--skip-provenance]
 
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
@@ -13,7 +14,7 @@ import { inspectDependencies } from "./release/dependencies.js";
 import { tarballName, WORKSPACES } from "./release/manifests.js";
 import { pack } from "./release/pack.js";
 import { publishBlockers, readRecord, writeRecord } from "./release/record.js";
-import { isInChangelog, readVersion, setVersion } from "./release/version.js";
+import { isInChangelog, readVersion, requireRaisedVersion, setVersion } from "./release/version.js";
 import { ROOT } from "./run-tool.js";
 
 const FOLDER = join(ROOT, "release");
@@ -29,6 +30,7 @@ async function main(): Promise<void> {
   const { values } = parseArgs({
     options: {
       "set-version": { type: "string" },
+      "check-version": { type: "boolean" },
       repository: { type: "string" },
       publish: { type: "string" },
       "skip-audit": { type: "boolean", default: false },
@@ -39,7 +41,10 @@ async function main(): Promise<void> {
   if ([version, repository, registry].filter((value) => value !== undefined).length > 1) {
     throw new Error("Give one of --set-version, --repository and --publish at a time");
   }
-  if (version !== undefined) {
+  if (values["check-version"] === true) {
+    const releases = readFileSync(join(ROOT, "test/compat/releases.txt"), "utf8");
+    await requireRaisedVersion(ROOT, releases.match(/^\w+/gm) ?? []);
+  } else if (version !== undefined) {
     setVersion(ROOT, version);
     console.log(`The version is ${version}. Describe its changes in CHANGELOG.md.`);
   } else if (registry !== undefined) {
