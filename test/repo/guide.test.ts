@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 
@@ -170,10 +171,14 @@ class Reader {
 
   async #expectEndOfStream(rest: string): Promise<void> {
     const { curl, shown } = this.#stream ?? assert.fail("No command printed this output");
-    const expected = `${shown}\n${rest}\n`;
+    const expected = `${shown}\n${rest}\n(closed)`;
     const options = { expected, unavailable: UNAVAILABLE, staleUntilMs: this.#staleUntilMs };
-    expect(await readWithinBound(() => curl.stdout, options)).toBe(expected);
-    await eventually(() => curl.hasEnded);
+    async function read(): Promise<string> {
+      // After a stall, this process must first read what has arrived.
+      await Promise.race([curl.exited, sleep(100)]);
+      return curl.stdout + (curl.hasEnded ? "(closed)" : "");
+    }
+    expect(await readWithinBound(read, options)).toBe(expected);
   }
 }
 

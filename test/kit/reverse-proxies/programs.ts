@@ -79,9 +79,8 @@ export function installOnce(name: string, install: (folder: string) => void): st
   return folder;
 }
 
-export function run(command: string, args: readonly string[], env: object = {}): void {
+export function run(command: string, args: readonly string[]): void {
   execFileSync(command, args, {
-    env: { ...process.env, ...env },
     timeout: INSTALL_TIMEOUT_MS,
     stdio: ["ignore", 2, 2],
   });
