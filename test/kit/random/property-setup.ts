@@ -8,5 +8,7 @@ import { SEED } from "./seed.js";
 fc.configureGlobal({ seed: SEED, defaultSizeToMaxWhenMaxSpecified: true });
 
 // The first call is for the clients that a file opens before its tests.
-seedSdks();
-beforeEach(seedSdks);
+seedSdks(SEED);
+beforeEach(() => {
+  seedSdks(SEED);
+});

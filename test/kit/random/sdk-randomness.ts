@@ -1,13 +1,12 @@
 import { type Randomness, systemRandomness } from "#client/base/random.js";
 
-import { SEED } from "./seed.js";
 import { seededRandom } from "./seeded-random.js";
 
 let seeds: (() => number) | undefined;
 
 /** Restarts the sequence of seeds, so that a test's clients do not depend on earlier tests. */
-export function seedSdks(): void {
-  seeds = seededRandom(SEED);
+export function seedSdks(seed: number): void {
+  seeds = seededRandom(seed);
 }
 
 /**

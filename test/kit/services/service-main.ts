@@ -1,7 +1,11 @@
+import { crc32 } from "node:zlib";
+
 import { machineNowMs, systemClock } from "#server/base/clock.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
 import { endWithParent } from "../process/end-with-parent.js";
+import { sdkRandomness, seedSdks } from "../random/sdk-randomness.js";
+import { SEED } from "../random/seed.js";
 import { eventually } from "../time/eventually.js";
 import type {
   CallMessage,
@@ -23,12 +27,15 @@ type Handlers = {
 };
 
 const [clientName = "service", target = "", watchTarget = ""] = process.argv.slice(2);
+// Each service has its own seed, so that several do not act in step.
+seedSdks(crc32(clientName, SEED));
 const client = createSessionClient({
   target,
   watchTarget,
   tenantId: "acme",
   clientName,
   credentials: "plaintext",
+  randomness: sdkRandomness(),
 });
 
 const handlers: Handlers = {
