@@ -41,7 +41,7 @@ const SLOW = [
   ...within("unit/server/", "overload/limits/rate-limits rpc/validation/rules-of"),
   ...within("unit/server/configuration/", "yaml-input live-file"),
   ...within("repo/", "readme guide snippets documents interrupted-run"),
-  ...["guarantee/fault/", "kit/redis/", ...MODELS],
+  ...["guarantee/fault/", "guarantee/fleet/", "kit/redis/", ...MODELS],
 ];
 
 /** Tests that wait for Redis failovers and frozen processes. */

@@ -32,6 +32,10 @@ export class AuthorityClocks {
     return this.#readings.size > 0;
   }
 
+  get hasSeveralInstances(): boolean {
+    return this.#readings.size > 1;
+  }
+
   /** Returns the metadata of a unary call. */
   callMetadata(method: string, startByMs: number | undefined): Metadata {
     const isFresh = this.#clock.monotonicMs() - this.#newestAtMs < REFRESH_AFTER_MS;

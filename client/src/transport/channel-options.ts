@@ -1,3 +1,6 @@
+import { randomUUID } from "node:crypto";
+import { isIP } from "node:net";
+
 import { omitIpServerName } from "@coatcheck/proto";
 import {
   credentials,
@@ -47,6 +50,7 @@ const KEEPALIVE_TIME_MS = 20_000;
 const KEEPALIVE_TIMEOUT_MS = 10_000;
 /** With the grpc-js default of 30 s, a name would keep resolving to a dead address for too long. */
 const RESOLUTION_INTERVAL_MS = 1_000;
+/** How often grpc-js asks to reconnect. The owner decides whether a socket is opened. */
 const RECONNECT_BACKOFF_MIN_MS = 100;
 const RECONNECT_BACKOFF_MAX_MS = 500;
 /** Large enough for a page of 500 sessions with 8 KiB of attributes each. */
@@ -81,10 +85,22 @@ export const SHARED_CHANNEL: ChannelOptions = {
  * The options of a channel with its own connections, so that a flood of calls on another channel
  * does not delay it.
  */
-export const DEDICATED_CHANNEL: ChannelOptions = {
+const DEDICATED_CHANNEL: ChannelOptions = {
   ...SHARED_CHANNEL,
   "grpc.use_local_subchannel_pool": 1,
 };
+
+/** True for `host:port`, `dns:host:port` and `dns://server/host:port`. The port is optional. */
+export function isDnsName(target: string): boolean {
+  const [, host] = /^(?:dns:(?:\/\/[^/]*\/)?)?([^:/[]+)(?::\d+)?$/.exec(target) ?? [];
+  return host !== undefined && isIP(host) === 0;
+}
+
+/** A local pool would end at a lookup. A unique option keeps connections apart just as well. */
+export function dedicatedChannel(target: string): ChannelOptions {
+  if (!isDnsName(target)) return DEDICATED_CHANNEL;
+  return { ...SHARED_CHANNEL, "coatcheck.pool": randomUUID() };
+}
 
 /**
  * HTTP/2's default flow-control window of 64 KiB admits about 200 validation results per round trip,

@@ -21,7 +21,9 @@ import { connectivityState } from "@grpc/grpc-js";
 import { type Clock, sleep, type Timer } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
 import { inBackground } from "../tracing/background.js";
-import type { ChannelClient, RedialingChannel } from "./redialing-channel.js";
+import type { DialBudget } from "./owner/dial-budget.js";
+import type { RedialingChannel } from "./redialing-channel.js";
+import type { ScheduledChannel } from "./scheduled-channel.js";
 import { type ProbeClient, probeInstances, type InstanceSurvey } from "./store-probe.js";
 
 /** The pause after a search, in ms, by its outcome. Failures during the pause start no search. */
@@ -33,54 +35,23 @@ const DIALS_MAX = 10;
 /** The random delay before a dial grows by this step with each dial, in ms. */
 const DIAL_STEP_MS = 15;
 
-const BLIND_DIALS_MAX = 10;
-const BLIND_DIAL_INTERVAL_MS = 4_000;
-
 const RESTORE_MIN_MS = 4_000;
 const RESTORE_MAX_MS = 30_000;
 /** The time for all addresses to complete their handshakes before they are probed, in ms. */
 const HANDSHAKES_MS = 1_000;
 
-/**
- * A token bucket for the dials that a client makes without knowing of a healthy instance. All of
- * its channels share it, which prevents a reconnect storm when every instance has lost the store.
- */
-export class DialBudget {
-  readonly #clock: Clock;
-  /** The time at which the bucket was, or would have been, empty. */
-  #emptyAtMs = Number.NEGATIVE_INFINITY;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /**
-   * Takes a token, and returns false if there is none. If the search has met several failing
-   * instances, the store itself is probably down, and the dial empties the bucket.
-   */
-  take(failingInstances: number): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    const sinceMs = Math.max(this.#emptyAtMs, nowMs - BLIND_DIALS_MAX * BLIND_DIAL_INTERVAL_MS);
-    if (nowMs - sinceMs < BLIND_DIAL_INTERVAL_MS) return false;
-    this.#emptyAtMs = failingInstances > 1 ? nowMs : sinceMs + BLIND_DIAL_INTERVAL_MS;
-    return true;
-  }
-
-  /** Adds tokens, because some instance has proved healthy. By default it fills the bucket. */
-  refill(tokens = BLIND_DIALS_MAX): void {
-    this.#emptyAtMs -= tokens * BLIND_DIAL_INTERVAL_MS;
-  }
-}
-
-interface EjectorOptions<Client extends ChannelClient> {
-  readonly channel: RedialingChannel<Client>;
+interface EjectorOptions {
+  readonly channel: RedialingChannel<ProbeClient>;
+  readonly clientOf: (channel: ScheduledChannel) => ProbeClient;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly dials: DialBudget;
+  /** The tokens of `dials` that this channel must leave to Syncs and revocations. */
+  readonly reserved: number;
   /** Opens a channel with new connections to all addresses of the target. */
-  readonly openAll: () => Client;
+  readonly openAll: () => ScheduledChannel;
   /** Opens a channel with one new connection, to `address` or else to the target. */
-  readonly openOne: (address: string | undefined) => Client;
+  readonly openOne: (address: string | undefined) => ScheduledChannel;
   /** True if the channel has only some of the target's addresses. */
   readonly isSubset: boolean;
   /** Called after the channel was replaced. */
@@ -88,18 +59,18 @@ interface EjectorOptions<Client extends ChannelClient> {
 }
 
 /** Keeps one channel away from failing instances. The comment at the top has the rules. */
-export class Ejector<Client extends ChannelClient & ProbeClient> {
-  readonly #options: EjectorOptions<Client>;
-  readonly #candidates = new Set<Client>();
-  /** The single connection that last replaced the channel. */
-  #singleConnection: Client | undefined;
+export class Ejector {
+  readonly #options: EjectorOptions;
+  readonly #candidates = new Set<ScheduledChannel>();
+  /** The client of the single connection that last replaced the channel. */
+  #singleConnection: ProbeClient | undefined;
   #search: Promise<void> | undefined;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
   #lastOutcome: Outcome = "stayed";
   #restoreTimer: Timer | undefined;
   #isClosed = false;
 
-  constructor(options: EjectorOptions<Client>) {
+  constructor(options: EjectorOptions) {
     this.#options = options;
   }
 
@@ -156,7 +127,7 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
   }
 
   async #findHealthy(): Promise<Outcome> {
-    const { channel, clock, randomness, dials, openOne, isSubset } = this.#options;
+    const { channel, clock, randomness, dials, reserved, openOne, isSubset } = this.#options;
     const failing = new Set<string>();
     for (let dial = 1; dial <= DIALS_MAX; dial += 1) {
       const current = await probeInstances(channel.client, clock);
@@ -173,7 +144,7 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
         : current.failing;
       for (const instance of counted) failing.add(instance);
       const address = current.healthy[Math.floor(randomness.fraction() * current.healthy.length)];
-      if (address === undefined && !dials.take(failing.size)) return "stayed";
+      if (address === undefined && !dials.take(failing.size, reserved)) return "stayed";
       await sleep(clock, randomness.fraction() * DIAL_STEP_MS * dial);
       const candidate = this.#openCandidate(() => openOne(address));
       const hasMoved = await this.#adoptIf(candidate, (survey) => {
@@ -181,7 +152,7 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
         return survey.healthy.length > 0 && survey.failing.length === 0;
       });
       if (hasMoved) {
-        this.#singleConnection = candidate;
+        this.#singleConnection = channel.client;
         dials.refill();
         this.#restoreAfter(RESTORE_MIN_MS);
         this.#restoreOnDisconnect(candidate);
@@ -207,16 +178,15 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
 
   async #restore(): Promise<void> {
     const candidate = this.#openCandidate(this.#options.openAll);
-    candidate.getChannel().getConnectivityState(true);
+    candidate.getConnectivityState(true);
     await sleep(this.#options.clock, HANDSHAKES_MS);
     await this.#adoptIf(candidate, ({ failing }) => failing.length === 0);
   }
 
   /** Returns to all addresses if the single connection closes, because its address may be gone. */
-  #restoreOnDisconnect(single: Client): void {
-    const connection = single.getChannel();
-    connection.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, () => {
-      if (connection.getConnectivityState(false) === connectivityState.SHUTDOWN) return;
+  #restoreOnDisconnect(single: ScheduledChannel): void {
+    single.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, () => {
+      if (single.is(connectivityState.SHUTDOWN)) return;
       this.#pausedUntilMs = Number.NEGATIVE_INFINITY;
       this.#reopenAll();
     });
@@ -229,7 +199,7 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
   }
 
   /** Opens a candidate channel. Throws after `close`, which ends the search. */
-  #openCandidate(open: () => Client): Client {
+  #openCandidate(open: () => ScheduledChannel): ScheduledChannel {
     if (this.#isClosed) throw new Error("The transport is closed");
     const candidate = open();
     this.#candidates.add(candidate);
@@ -237,11 +207,15 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
   }
 
   /** Probes a candidate. It replaces the channel if `accept` returns true, and is closed if not. */
-  async #adoptIf(candidate: Client, accept: (survey: InstanceSurvey) => boolean): Promise<boolean> {
-    const { channel, clock, onMoved } = this.#options;
+  async #adoptIf(
+    candidate: ScheduledChannel,
+    accept: (survey: InstanceSurvey) => boolean,
+  ): Promise<boolean> {
+    const { channel, clientOf, clock, onMoved } = this.#options;
     let isAdopted = false;
     try {
-      isAdopted = accept(await probeInstances(candidate, clock)) && channel.adopt(candidate);
+      isAdopted =
+        accept(await probeInstances(clientOf(candidate), clock)) && channel.adopt(candidate);
     } finally {
       this.#candidates.delete(candidate);
       if (!isAdopted) candidate.close();

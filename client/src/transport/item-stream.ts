@@ -112,6 +112,7 @@ export class ItemStream {
   readonly #context: StreamContext;
   readonly #listener: StreamListener;
   readonly #initialChannelCall: ChannelCall;
+  readonly #generation: number;
   readonly #call: ClientDuplexStream<Buffer, ResultFrames>;
   readonly #outstandingItems = new Map<number, SentItem>();
   readonly #outstandingByPartition = new Uint16Array(QUEUE_COUNT);
@@ -146,6 +147,7 @@ export class ItemStream {
     this.#context = context;
     this.#listener = listener;
     this.#initialChannelCall = context.channel.call();
+    this.#generation = context.channel.generation;
     this.#serviceKey = context.serviceKey?.();
     this.#openedAtMs = clock.monotonicMs();
     this.#retiresAtMs = this.#openedAtMs + STREAM_LIFETIME_MIN_MS * (1 + randomness.fraction());
@@ -207,7 +209,7 @@ export class ItemStream {
   }
 
   get #isChannelReplaced(): boolean {
-    return this.#initialChannelCall.client !== this.#context.channel.client;
+    return this.#generation !== this.#context.channel.generation;
   }
 
   /**

@@ -1,270 +1,159 @@
-/**
- * A gRPC channel to the authority that reconnects when its peer stops responding.
- *
- * A peer can disappear silently, for example if a machine loses power or a middlebox drops the
- * connection. TCP retries for minutes and keepalive needs 30 s. Until then, every call on that
- * connection times out, even if the authority would accept a new connection.
- *
- * The channel therefore tracks timeouts per peer. It considers a connection dead after two
- * consecutive timeouts, if the second call was sent after the first had timed out. One stall is not
- * enough, however many calls it affects. A single timeout is enough if the same peer has since
- * responded on another channel.
- *
- * A new channel is dialled alongside the current one, and replaces it after a successful handshake.
- * Until then another dial starts every second, because a connection attempt made during a network
- * failure does not recover when the network does.
- *
- * A peer that completes handshakes but does not respond to calls is slow rather than gone. To avoid
- * redialling it constantly, the delay between replacements doubles from 2 s to 8 s until a response
- * arrives.
- */
-import {
-  type ChannelInterface,
-  connectivityState,
-  type ServiceError,
-  status as Code,
-} from "@grpc/grpc-js";
+import { connectivityState, type ServiceError, status as Code } from "@grpc/grpc-js";
 
-import type { Clock, Timer } from "../base/clock.js";
+import { realClock } from "../base/clock.js";
 import { inBackground } from "../tracing/background.js";
+import type { ConnectionOwner, OwnedChannel, Role } from "./owner/connection-owner.js";
+import type { ScheduledChannel } from "./scheduled-channel.js";
 
-const DIAL_INTERVAL_MS = 1_000;
-/**
- * The maximum number of concurrent dials, which gives each handshake this many intervals to
- * complete.
- */
-const DIALS_MAX = 4;
-const REDIAL_BACKOFF_MIN_MS = 2_000;
-const REDIAL_BACKOFF_MAX_MS = 8_000;
+const { READY, SHUTDOWN, TRANSIENT_FAILURE } = connectivityState;
+
+/** Closing a channel fails the calls that it has not written yet, so a lookup waits this long. */
+const DRAIN_MS = 100;
 
 /** The status codes that do not prove that the peer is reachable. */
 const INCONCLUSIVE_CODES: ReadonlySet<Code> = new Set([Code.UNAVAILABLE, Code.CANCELLED]);
 
-/** The methods of a grpc-js client that the channel uses. */
-export interface ChannelClient {
-  close(): void;
-  getChannel(): Pick<ChannelInterface, "getConnectivityState" | "watchConnectivityState">;
-}
-
 interface RedialingChannelOptions<Client> {
-  readonly clock: Clock;
+  readonly owner: ConnectionOwner;
+  readonly role: Role;
+  readonly target: string;
   /** Opens a channel that shares no connection with the previous one. */
-  open(): Client;
-  /**
-   * True if a new channel can reach other peers. The two timeouts may then be from different peers,
-   * if none has responded in between.
-   */
-  readonly hasSparePeers?: boolean;
-  /** Called after replacing a channel that had been unresponsive since `sinceMs`. */
-  readonly onReplaced?: (sinceMs: number) => void;
-  /** Called when `peer` answered a call that was sent at `sentAtMs`. */
-  readonly onResponse?: (peer: string, sentAtMs: number) => void;
+  readonly open: () => ScheduledChannel;
+  readonly clientOf: (channel: ScheduledChannel) => Client;
 }
 
-/**
- * One call on the channel. The caller must report its result with exactly one of the two methods.
- */
+/** One call on the channel. The caller must report its result with one of the two methods. */
 interface ChannelCall<Client> {
   readonly client: Client;
-  /**
-   * Records that the call completed. `error` comes from the peer or from grpc-js, and is null on
-   * success.
-   */
+  /** `error` comes from the peer or from grpc-js, and is null on success. */
   recordEnd(peer: string, error: ServiceError | null): void;
   /** Records that the deadline passed without a response from `peer`. */
   recordTimeout(peer: string): void;
 }
 
-/**
- * A channel that replaces unresponsive connections. The comment at the top of this file has the
- * rules.
- */
-export class RedialingChannel<Client extends ChannelClient> {
+/** A replaceable gRPC channel. It reports its calls to the owner, and carries out its decisions. */
+export class RedialingChannel<Client> implements OwnedChannel {
+  client: Client;
+  /** Changes when the connections are replaced, but not when the name is looked up. */
+  generation = 0;
   readonly #options: RedialingChannelOptions<Client>;
-  #client: Client;
-  /** For each unresponsive peer, the time of its first timeout since its last response. */
-  #silentSinceMs = new Map<string, number>();
-  #replacedAtMs = Number.NEGATIVE_INFINITY;
-  #replacementsSinceResponse = 0;
-  #lastCallAtMs = Number.NEGATIVE_INFINITY;
-  #lastResponseAtMs = Number.NEGATIVE_INFINITY;
-  /** The dials in progress, oldest first. */
-  readonly #dials: Client[] = [];
-  #nextDial: Timer | undefined;
-  /** True from `connect` until the first call. */
-  #isPreconnecting = false;
-  #isClosed = false;
+  #current: ScheduledChannel;
+  #candidate: ScheduledChannel | undefined;
+  #lookup: ScheduledChannel | undefined;
 
-  constructor(options: RedialingChannelOptions<Client>) {
+  constructor(first: ScheduledChannel, options: RedialingChannelOptions<Client>) {
     this.#options = options;
-    this.#client = options.open();
+    this.client = options.clientOf((this.#current = first));
+    options.owner.add(options.role, options.target, this);
   }
 
-  get client(): Client {
-    return this.#client;
+  get state(): OwnedChannel["state"] {
+    if (this.#current.isDialling) return "dialling";
+    return this.#current.is(TRANSIENT_FAILURE) ? "failed" : "other";
   }
 
-  /** Connects ahead of the first call, so that the call does not wait for a handshake. */
+  /** Connects ahead of a call, or for a stream that is not reported with `call`. */
   connect(): void {
-    this.#isPreconnecting = !this.#isClosed && this.#lastCallAtMs === Number.NEGATIVE_INFINITY;
-    if (this.#isPreconnecting) this.#client.getChannel().getConnectivityState(true);
+    if (this.#current.is(SHUTDOWN)) return;
+    this.#options.owner.recordUse(this.#options.role, "connection");
+    inBackground(() => this.#current.getConnectivityState(true));
   }
 
   call(): ChannelCall<Client> {
-    const client = this.#client;
-    const sentAtMs = this.#options.clock.monotonicMs();
-    this.#lastCallAtMs = sentAtMs;
-    this.#isPreconnecting = false;
+    const { owner, role } = this.#options;
+    const { client, generation } = this;
+    const sentAtMs = owner.recordUse(role, "calls");
     return {
       client,
       recordEnd: (peer, error) => {
-        if (client !== this.#client) return;
-        if (error?.code === Code.DEADLINE_EXCEEDED) this.#recordTimeout(peer, sentAtMs);
+        if (generation !== this.generation) return;
+        if (error?.code === Code.DEADLINE_EXCEEDED) owner.recordTimeout(role, peer, sentAtMs);
         else if (error === null || !INCONCLUSIVE_CODES.has(error.code)) {
-          this.#recordResponse(peer, sentAtMs);
+          owner.recordResponse(role, peer, sentAtMs);
         }
       },
       recordTimeout: (peer) => {
-        if (client === this.#client) this.#recordTimeout(peer, sentAtMs);
+        if (generation === this.generation) owner.recordTimeout(role, peer, sentAtMs);
       },
     };
   }
 
-  /**
-   * Records that a peer responded on another channel to a call sent at `sentAtMs`. If that peer is
-   * unresponsive on this channel, this channel redials.
-   */
-  recordResponseElsewhere(peer: string, sentAtMs: number): void {
-    if (this.#isPreconnecting && this.#hasFailed()) this.#reconnect();
-    const sinceMs = this.#silentSinceMs.get(peer);
-    if (sinceMs !== undefined && sentAtMs >= sinceMs) this.#redial();
+  ping(address: string, onPong: () => void): void {
+    this.#current.ping(address, onPong);
   }
 
-  /** Redials if the channel is in use and has received no response since `sinceMs`. */
-  redialIfSilentSince(sinceMs: number): void {
-    if (this.#isPreconnecting) this.#reconnect();
-    if (this.#lastCallAtMs > Number.NEGATIVE_INFINITY && this.#lastResponseAtMs < sinceMs)
-      this.#redial();
-  }
-
-  /** Replaces the channel immediately. Calls on the old one are left to complete or fail. */
-  replace(): void {
-    if (!this.#isClosed) this.#switchTo(this.#options.open());
-  }
-
-  /** Replaces the channel with `client` if that is connected. Returns true if it did. */
-  adopt(client: Client): boolean {
-    if (this.#isClosed) return false;
-    if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) return false;
-    this.#switchTo(client);
+  openCandidate(): boolean {
+    if (this.#current.is(SHUTDOWN) || this.#candidate?.isDialling === true) return false;
+    this.closeCandidate();
+    const candidate = (this.#candidate = this.#options.open());
+    whenIn([READY], candidate, () => {
+      this.#candidate = undefined;
+      this.#switchTo(candidate, true);
+    });
     return true;
   }
 
+  closeCandidate(): void {
+    this.#candidate?.close();
+    this.#candidate = undefined;
+  }
+
   /**
-   * Closes the channel permanently.
-   *
-   * @public Called through an interface in routes.ts.
+   * An equal channel shares the connections of this one. It therefore connects to added addresses,
+   * drains removed ones, and leaves the other connections and their streams as they are. If the
+   * lookup fails, or none of its addresses accepts a connection, the current ones stay.
    */
+  lookUp(): void {
+    if (this.#current.is(SHUTDOWN) || !this.#current.reopen) return;
+    this.#lookup?.close();
+    const lookup = (this.#lookup = this.#current.reopen());
+    whenIn([READY, TRANSIENT_FAILURE], lookup, () => {
+      const unused = (this.#lookup = lookup.is(READY) ? this.#use(lookup) : lookup);
+      realClock.setTimer(DRAIN_MS, unused.close.bind(unused));
+    });
+  }
+
+  replace(): void {
+    if (!this.#current.is(SHUTDOWN)) this.#switchTo(this.#options.open(), false);
+  }
+
+  /** Replaces the channel with `candidate` if that is connected. Returns true if it did. */
+  adopt(candidate: ScheduledChannel): boolean {
+    if (this.#current.is(SHUTDOWN) || !candidate.is(READY)) return false;
+    this.#switchTo(candidate, false);
+    return true;
+  }
+
+  /** @public Called through an interface in routes.ts. */
   close(): void {
-    this.#isClosed = true;
-    this.#isPreconnecting = false;
-    this.#stopDialling();
-    this.#client.close();
+    for (const each of [this.#candidate, this.#lookup, this.#current]) each?.close();
   }
 
-  #hasFailed(): boolean {
-    const state = this.#client.getChannel().getConnectivityState(false);
-    return state === connectivityState.TRANSIENT_FAILURE;
+  #switchTo(channel: ScheduledChannel, wasDead: boolean): void {
+    this.generation += 1;
+    this.#lookup?.close();
+    this.#use(channel).close();
+    this.#options.owner.recordReplacement(this.#options.role, wasDead);
   }
 
-  /**
-   * Replaces a connection that `connect` attempted during an outage, which would fail the first
-   * call.
-   */
-  #reconnect(): void {
-    this.replace();
-    this.connect();
+  /** Returns the previous channel. */
+  #use(channel: ScheduledChannel): ScheduledChannel {
+    const previous = this.#current;
+    this.client = this.#options.clientOf((this.#current = channel));
+    return previous;
   }
+}
 
-  #recordResponse(peer: string, sentAtMs: number): void {
-    this.#lastResponseAtMs = this.#options.clock.monotonicMs();
-    this.#replacementsSinceResponse = 0;
-    this.#silentSinceMs.delete(peer);
-    if (this.#silentSinceMs.size === 0) this.#stopDialling();
-    this.#options.onResponse?.(peer, sentAtMs);
+/** Connects a new channel, and calls `run` once it is in one of the states, unless it is closed. */
+function whenIn(states: connectivityState[], channel: ScheduledChannel, run: () => void): void {
+  if (channel.is(SHUTDOWN)) return;
+  const state = inBackground(() => channel.getConnectivityState(true));
+  if (states.includes(state)) {
+    run();
+    return;
   }
-
-  #recordTimeout(peer: string, sentAtMs: number): void {
-    const isSecond = [...this.#silentSinceMs].some(
-      ([other, sinceMs]) =>
-        sentAtMs >= sinceMs &&
-        (other === peer ||
-          (this.#options.hasSparePeers === true && this.#lastResponseAtMs < sinceMs)),
-    );
-    if (!this.#silentSinceMs.has(peer)) {
-      this.#silentSinceMs.set(peer, this.#options.clock.monotonicMs());
-    }
-    if (isSecond) this.#redial();
-  }
-
-  #redial(): void {
-    if (this.#isClosed || this.#nextDial !== undefined) return;
-    const backoffMs = REDIAL_BACKOFF_MIN_MS * 2 ** Math.max(0, this.#replacementsSinceResponse - 1);
-    const sinceMs = this.#options.clock.monotonicMs() - this.#replacedAtMs;
-    if (sinceMs < Math.min(REDIAL_BACKOFF_MAX_MS, backoffMs)) return;
-    inBackground(() => {
-      this.#dial();
-    });
-  }
-
-  #dial(): void {
-    const client = this.#options.open();
-    this.#dials.push(client);
-    if (this.#dials.length > DIALS_MAX) this.#dials.shift()?.close();
-    this.#nextDial = this.#options.clock.setTimer(DIAL_INTERVAL_MS, () => {
-      this.#dial();
-    });
-    this.#awaitHandshake(client);
-  }
-
-  /**
-   * Starts a dial and waits for its handshake. A closed dial is skipped, because querying it would
-   * reconnect it.
-   */
-  #awaitHandshake(client: Client): void {
-    if (!this.#dials.includes(client)) return;
-    const channel = client.getChannel();
-    const state = channel.getConnectivityState(true);
-    if (state === connectivityState.READY) {
-      this.#onHandshake(client);
-      return;
-    }
-    channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => {
-      this.#awaitHandshake(client);
-    });
-  }
-
-  #onHandshake(client: Client): void {
-    const { clock, onReplaced } = this.#options;
-    const sinceMs = Math.min(...this.#silentSinceMs.values());
-    this.#dials.splice(this.#dials.indexOf(client), 1);
-    this.#switchTo(client);
-    this.#replacedAtMs = clock.monotonicMs();
-    this.#replacementsSinceResponse += 1;
-    onReplaced?.(sinceMs);
-  }
-
-  #switchTo(client: Client): void {
-    this.#stopDialling();
-    this.#silentSinceMs = new Map();
-    this.#client.close();
-    this.#client = client;
-  }
-
-  #stopDialling(): void {
-    if (this.#nextDial === undefined) return;
-    this.#nextDial.cancel();
-    this.#nextDial = undefined;
-    for (const client of this.#dials.splice(0)) client.close();
-  }
+  channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => {
+    // Let the load balancers finish their update, which moves the streams of a subset.
+    queueMicrotask(whenIn.bind(undefined, states, channel, run));
+  });
 }

@@ -1,18 +1,21 @@
 import { RevocationServiceClient, SessionServiceClient } from "@coatcheck/proto";
 import type {
   ChannelCredentials,
+  ChannelInterface,
   ChannelOptions,
   Client as GrpcClient,
   ClientOptions,
 } from "@grpc/grpc-js";
 import type { Tracer } from "@opentelemetry/api";
 
+import { realClock } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
-import { inBackground } from "../tracing/background.js";
+import { backgroundClock, inBackground } from "../tracing/background.js";
 import { AuthorityClocks } from "./authority-clocks.js";
 import {
+  dedicatedChannel,
   directChannel,
-  DEDICATED_CHANNEL,
+  isDnsName,
   NO_KEEPALIVE,
   SHARED_CHANNEL,
   SINGLE_CHANNEL,
@@ -20,12 +23,13 @@ import {
   WIDE_WINDOW,
 } from "./channel-options.js";
 import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
-import { DialBudget, Ejector } from "./ejector.js";
+import { Ejector } from "./ejector.js";
+import { ConnectionOwner, type Role } from "./owner/connection-owner.js";
 import { PauseDetector } from "./pause-detector.js";
 import { reportFullProxy } from "./proxy-failure.js";
 import { RedialingChannel } from "./redialing-channel.js";
-import { withDnsRefresh } from "./refreshing-channel.js";
 import { type Ejection, RetryBudget } from "./retry.js";
+import { ScheduledChannel } from "./scheduled-channel.js";
 import { Subset } from "./subset.js";
 import { type CallContext, OpenCalls } from "./unary-call.js";
 
@@ -77,15 +81,11 @@ type ClientClass<Client> = new (
   options: ClientOptions,
 ) => Client;
 
-interface Route<Client> extends Pick<
-  ConstructorParameters<typeof RedialingChannel>[0],
-  "onResponse" | "onReplaced"
-> {
+interface Route<Client> {
+  readonly role: Role;
   readonly target?: string;
-  /** True if the first connections may be shared with other clients in this process. */
-  readonly isShared?: boolean;
   /** Channel options in addition to the common ones. */
-  readonly extra?: ClientOptions;
+  readonly extra?: ChannelOptions;
   readonly onMoved?: () => void;
   readonly Class: ClientClass<Client>;
 }
@@ -93,49 +93,29 @@ interface Route<Client> extends Pick<
 /** Builds the channels. Each connects when its first call is made. */
 export function openRoutes(options: RouteOptions, listener: RouteListener): Routes {
   const { target, watchTarget, tracer, logger } = options;
-  const factory = new RouteFactory(options);
-  const Class = SessionServiceClient;
-  const calls = factory.open({ Class, isShared: true, extra: WIDE_WINDOW });
-  const watch = factory.open({
-    Class,
-    target: watchTarget,
-    onReplaced: listener.onWatchMoved,
-    onMoved: listener.onWatchMoved,
+  const factory = new RouteFactory(options, (role) => {
+    if (role === "syncs") listener.onSyncsLost();
+    if (role === "watch") listener.onWatchMoved();
   });
+  const { owner } = factory;
+  const Class = SessionServiceClient;
+  const calls = factory.open({ role: "calls", Class, extra: WIDE_WINDOW });
+  const onMoved = listener.onWatchMoved;
+  const watch = factory.open({ role: "watch", Class, target: watchTarget, onMoved });
   // Under load, the authority limits the concurrent calls on a connection that carries validations.
   // Revocations avoid that connection, and need no fourth one to the same instance (P-119).
-  const revocations = watchTarget === target ? watch : factory.open({ Class });
+  const revocations = watchTarget === target ? watch : factory.open({ role: "revocations", Class });
   const syncs = factory.open({
+    role: "syncs",
     Class: RevocationServiceClient,
     extra: NO_KEEPALIVE,
     onMoved: listener.onSyncsMoved,
-    // Syncs are sent about once per second, so they are the first to notice that a peer is back.
-    onResponse: (peer, sentAtMs) => {
-      calls.channel.recordResponseElsewhere(peer, sentAtMs);
-      revocations.channel.recordResponseElsewhere(peer, sentAtMs);
-    },
-    onReplaced: (sinceMs) => {
-      listener.onSyncsLost();
-      calls.channel.redialIfSilentSince(sinceMs);
-      if (revocations !== watch) {
-        revocations.channel.redialIfSilentSince(sinceMs);
-        return;
-      }
-      // A stream to the same target is probably dead too, and reopening it costs only one call.
-      redialWatch();
-    },
   });
-  function redialWatch(): void {
-    watch.channel.replace();
-    listener.onWatchMoved();
-  }
   const pauses = new PauseDetector(options.hasSystemClock, (pausedMs) => {
     logger?.info("this process was paused, or its clock jumped; the client is reconnecting", {
       pausedMs: Math.round(pausedMs),
     });
-    for (const route of [calls, revocations, syncs]) if (route !== watch) route.channel.replace();
-    listener.onSyncsLost();
-    redialWatch();
+    owner.recordPause();
   });
   factory.watchFiles();
   return {
@@ -144,15 +124,15 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
     syncs: { ...syncs, logger },
     watch: {
       ...watch,
-      redial: redialWatch,
+      redial: owner.recordLoss.bind(owner, "watch"),
       client: () => {
-        const borrowed = { channelOverride: watch.channel.client.getChannel() };
-        return factory.client(RevocationServiceClient, watchTarget, borrowed);
+        watch.channel.connect();
+        return factory.client(RevocationServiceClient, watch.channel.client.getChannel());
       },
     },
     pauses,
     recordSyncSuccess: () => {
-      factory.dials.refill(1);
+      owner.searches.refill(1);
     },
     close: () => {
       pauses.close();
@@ -161,9 +141,9 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
   };
 }
 
-/** Opens channels that share the credentials, the retry budget and the dial budget. */
+/** Opens channels that share the credentials, the retry budget and the owner. */
 class RouteFactory {
-  readonly dials: DialBudget;
+  readonly owner: ConnectionOwner;
   readonly #options: RouteOptions;
   readonly #security: ChannelSecurity;
   readonly #clocks: AuthorityClocks;
@@ -174,12 +154,16 @@ class RouteFactory {
   readonly #subsets = new Map<string, Subset>();
   readonly #closables: { close(): void }[] = [];
 
-  constructor(options: RouteOptions) {
+  constructor(options: RouteOptions, onLost: (role: Role) => void) {
     this.#options = options;
     this.#security = openSecurity(options);
     this.#clocks = new AuthorityClocks(options.clock);
-    this.dials = new DialBudget(options.clock);
     const { subsetSize: size, randomness, clock } = options;
+    this.owner = new ConnectionOwner({
+      ...{ clock, dialClock: backgroundClock(realClock), randomness, onLost },
+      hasSparePeers: size !== undefined,
+      hasMetSeveralInstances: () => this.#clocks.hasSeveralInstances,
+    });
     if (size === undefined) return;
     const seed = randomness.requestId();
     for (const target of [options.target, options.watchTarget]) {
@@ -187,14 +171,14 @@ class RouteFactory {
     }
   }
 
-  client<Client>(Class: ClientClass<Client>, target: string, options: ClientOptions): Client {
+  client<Client>(Class: ClientClass<Client>, channelOverride: ChannelInterface): Client {
     const { credentials } = this.#security;
     const interceptors = [
       ...this.#security.interceptors,
       reportFullProxy(this.#onProxyFull),
       START_IN_BACKGROUND,
     ];
-    return inBackground(() => new Class(target, credentials, { ...options, interceptors }));
+    return new Class(channelOverride.getTarget(), credentials, { channelOverride, interceptors });
   }
 
   /** Starts reloading the files of the credentials. */
@@ -204,29 +188,28 @@ class RouteFactory {
 
   open<Client extends GrpcClient>(route: Route<Client>): CallContext<Client> {
     const { clock, randomness } = this.#options;
-    const { Class, target = this.#options.target, isShared, extra, onMoved, ...callbacks } = route;
-    const dial = (address: string, options: ClientOptions): Client =>
-      this.client(Class, address, { ...options, ...extra });
+    const { Class, role, target = this.#options.target, extra, onMoved } = route;
+    const { owner } = this;
+    const { credentials, serviceKey } = this.#security;
+    const dial = owner.dial.bind(owner, role);
+    const open = (name: string, options: ChannelOptions): ScheduledChannel =>
+      inBackground(() => new ScheduledChannel(dial, name, credentials, { ...options, ...extra }));
+    const clientOf = (channel: ScheduledChannel): Client => this.client(Class, channel);
     const subset = this.#subsets.get(target);
     const policy = subset?.channelOptions({ onDropped: onMoved });
     const single = { ...SINGLE_CHANNEL, ...subset?.channelOptions({ isSingle: true }) };
-    const dialAll = (options: ChannelOptions): Client =>
-      dial(target, withDnsRefresh(target, { ...options, ...policy }, this.#options));
-    let next = isShared === true ? SHARED_CHANNEL : DEDICATED_CHANNEL;
-    const channel = new RedialingChannel({
-      ...callbacks,
-      clock,
-      hasSparePeers: subset !== undefined,
-      open: () => {
-        const client = dialAll(next);
-        // A replacement needs its own connections, because the shared ones may be dead.
-        next = DEDICATED_CHANNEL;
-        return client;
-      },
-    });
-    const direct = directChannel(channel.client.getChannel().getTarget());
-    const ejector = new Ejector<Client>({
-      ...{ channel, clock, randomness, dials: this.dials },
+    function openAll(options = dedicatedChannel(target)): ScheduledChannel {
+      const opened = open(target, { ...options, ...policy });
+      if (isDnsName(target)) opened.reopen = () => openAll(options);
+      return opened;
+    }
+    // A replacement needs its own connections, because the shared ones may be dead.
+    const first = openAll(role === "calls" ? SHARED_CHANNEL : undefined);
+    const channel = new RedialingChannel(first, { owner, role, target, clientOf, open: openAll });
+    const direct = directChannel(first.getTarget());
+    const ejector = new Ejector({
+      ...{ channel, clientOf, clock, randomness, openAll, dials: owner.searches },
+      reserved: role === "calls" ? 1 : 0,
       onMoved: () => {
         onMoved?.();
         // Streams stay on one instance, so the other channels may not have met the failing one yet.
@@ -235,14 +218,11 @@ class RouteFactory {
         }
       },
       isSubset: subset !== undefined,
-      openAll: () => dialAll(DEDICATED_CHANNEL),
-      openOne: (address) =>
-        address === undefined ? dial(target, single) : dial(`dns:///${address}`, direct),
+      openOne: (address) => (address ? open(`dns:///${address}`, direct) : open(target, single)),
     });
     this.#ejectors.push(ejector);
     this.#closables.push(ejector, channel);
     const retries = { clock, randomness, budget: this.#budget, ejector };
-    const { serviceKey } = this.#security;
     const shared = { open: this.#openCalls, onProxyFull: this.#onProxyFull, clocks: this.#clocks };
     return { ...shared, channel, retries, serviceKey };
   }

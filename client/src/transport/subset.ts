@@ -19,8 +19,17 @@ import type { Clock, Timer } from "../base/clock.js";
 /** An address that has not completed a handshake within this time is down, in ms. */
 const HANDSHAKE_MS = 2_000;
 
+/** The experimental members of grpc-js that a subset needs. None is used when this module loads. */
+const REQUIRED = [
+  ...["ChildLoadBalancerHandler", "createChildChannelControlHelper", "parseLoadBalancingConfig"],
+  ...["registerLoadBalancerType", "statusOrFromValue", "subchannelAddressToString"],
+  "SUBCHANNEL_ARGS_EXCLUDE_KEY_PREFIX",
+];
+
 /** The channel option that holds a `ChannelRole`. Its prefix keeps it from separating connections. */
-const ROLE_OPTION = `${experimental.SUBCHANNEL_ARGS_EXCLUDE_KEY_PREFIX}.coatcheck_subset`;
+function roleOption(): string {
+  return `${experimental.SUBCHANNEL_ARGS_EXCLUDE_KEY_PREFIX}.coatcheck_subset`;
+}
 
 /** The policy's name is unique, because several versions of the SDK can share one grpc-js. */
 const POLICY = `coatcheck_subset_${randomUUID()}`;
@@ -46,6 +55,13 @@ export class Subset {
 
   constructor(options: Subset["options"]) {
     this.options = options;
+    const missing = REQUIRED.find((name) => Reflect.get(experimental, name) === undefined);
+    if (missing !== undefined) {
+      throw new Error(
+        `Cannot use subsetSize with this version of @grpc/grpc-js, which lacks experimental.${missing}. ` +
+          "Remove the option, install @grpc/grpc-js 1.14, or upgrade Coatcheck",
+      );
+    }
     experimental.registerLoadBalancerType(POLICY, SubsetBalancer, SubsetConfig);
   }
 
@@ -54,7 +70,7 @@ export class Subset {
     return {
       "grpc.service_config": JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] }),
       // A function, because grpc-js converts its options to JSON for tracing.
-      [ROLE_OPTION]: (): ChannelRole => ({ ...role, subset: this }),
+      [roleOption()]: (): ChannelRole => ({ ...role, subset: this }),
     };
   }
 
@@ -79,7 +95,11 @@ interface Member {
 }
 
 /** Passes the subset of one channel's addresses to `round_robin`. */
-class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
+class SubsetBalancer implements experimental.LoadBalancer {
+  readonly exitIdle: () => void;
+  readonly resetBackoff: () => void;
+  readonly getTypeName = (): string => POLICY;
+  readonly #child: experimental.ChildLoadBalancerHandler;
   readonly #members = new Map<string, Member>();
   #latest: { role: ChannelRole; options: ChannelOptions; note: string } | undefined;
   #ranking: Ranking = new Map();
@@ -87,7 +107,7 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
   #hasNewRanking = false;
 
   constructor(helper: experimental.ChannelControlHelper) {
-    super(
+    this.#child = new experimental.ChildLoadBalancerHandler(
       experimental.createChildChannelControlHelper(helper, {
         createSubchannel: (address, options) => {
           const connection = helper.createSubchannel(address, options);
@@ -104,19 +124,22 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
         },
       }),
     );
+    this.exitIdle = this.#child.exitIdle.bind(this.#child);
+    this.resetBackoff = this.#child.resetBackoff.bind(this.#child);
   }
 
-  override updateAddressList(...[endpoints, , options, note]: Update): boolean {
-    const role = (options[ROLE_OPTION] as () => ChannelRole)();
+  updateAddressList(...[endpoints, , options, note]: Update): boolean {
+    const role = (options[roleOption()] as () => ChannelRole)();
     this.#latest = { role, options, note };
-    if (!endpoints.ok) return super.updateAddressList(endpoints, childOf(role), options, note);
+    if (!endpoints.ok)
+      return this.#child.updateAddressList(endpoints, childOf(role), options, note);
     this.#ranking = role.subset.rank(endpoints.value);
     this.#hasNewRanking = true;
     if (role.isSingle !== true) role.subset.balancers.add(this);
     return this.#apply();
   }
 
-  override destroy(): void {
+  destroy(): void {
     const { subset, isSingle } = this.#latest?.role ?? {};
     subset?.balancers.delete(this);
     this.#latest = undefined;
@@ -128,7 +151,7 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
       subset?.searched.add(address);
     }
     this.#members.clear();
-    super.destroy();
+    this.#child.destroy();
   }
 
   #checkMembers(): void {
@@ -209,7 +232,7 @@ class SubsetBalancer extends experimental.ChildLoadBalancerHandler {
     const list = experimental.statusOrFromValue(
       [...selected.keys()].flatMap((address) => this.#ranking.get(address) ?? []),
     );
-    const isAccepted = super.updateAddressList(list, childOf(role), options, note);
+    const isAccepted = this.#child.updateAddressList(list, childOf(role), options, note);
     if (hasDropped) role.onDropped?.();
     return isAccepted;
   }

@@ -67,8 +67,6 @@ export class SyncStreams {
   maintain(): void {
     const stream = this.#stream;
     if (this.#context.open.isClosed) return;
-    // This lets a DNS name be looked up when that is due, so the next stream has current addresses.
-    this.#context.channel.client.getChannel().getConnectivityState(true);
     if (this.#context.retries.clock.monotonicMs() < this.#givenUpUntilMs) return;
     if (stream?.isConfirmed === false) {
       if (stream.ageMs < this.#confirmWithinMs) return;
@@ -115,7 +113,7 @@ type Settle = (outcome: SyncReply | SessionAuthorityError | undefined) => void;
 /** One StreamSyncs call. */
 class SyncStream {
   readonly #context: Context;
-  readonly #client: RevocationServiceClient;
+  readonly #generation: number;
   readonly #call: ClientDuplexStream<Buffer, ResultFrames>;
   readonly #items = new SyncItems();
   readonly #serviceKey: string | undefined;
@@ -131,11 +129,11 @@ class SyncStream {
   constructor(context: Context) {
     const { clock, randomness } = context.retries;
     this.#context = context;
-    this.#client = context.channel.client;
+    this.#generation = context.channel.generation;
     this.#serviceKey = context.serviceKey?.();
     this.#openedAtMs = clock.monotonicMs();
     this.#lifetimeMs = LIFETIME_MIN_MS * (1 + randomness.fraction());
-    this.#call = this.#client.makeBidiStreamRequest(
+    this.#call = context.channel.client.makeBidiStreamRequest(
       RevocationServiceService.streamSyncs.path,
       (message: Buffer) => message,
       (message) => decodeResultFrames(message, RESULT_FIELDS),
@@ -161,7 +159,7 @@ class SyncStream {
       this.#state === "open" &&
       this.isConfirmed &&
       !this.#items.isWaiting &&
-      this.#client === channel.client &&
+      this.#generation === channel.generation &&
       // eslint-disable-next-line no-restricted-syntax -- both are this client's own keys
       this.#serviceKey === serviceKey?.()
     );

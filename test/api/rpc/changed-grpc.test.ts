@@ -20,11 +20,19 @@ const CHANGES = [
 const ca = suiteDeployment().certificateAuthority();
 const target = `127.0.0.1:${await freePort()}`;
 
-/** Creates a client, which does not connect yet, in a process with a changed grpc-js. */
-async function createClient(change: readonly string[], credentials: unknown): Promise<Child> {
-  const options = { target, tenantId: "acme", clientName: "test", credentials };
+/** Creates a client and runs `code`, in a process with a changed grpc-js. */
+async function createClient(change: readonly string[], extra: object, code = ""): Promise<Child> {
+  const options = {
+    target,
+    tenantId: "acme",
+    clientName: "test",
+    credentials: "plaintext",
+    ...extra,
+  };
   const program = `import { createSessionClient } from "@coatcheck/client";
-    await createSessionClient(${JSON.stringify(options)}).close();
+    const client = createSessionClient(${JSON.stringify(options)});
+    ${code}
+    await client.close();
     console.log("created");`;
   const flags = ["--conditions=@coatcheck/source", "--import=tsx", PRELOAD, "--input-type=module"];
   const child = startProcess(process.execPath, [...flags, "--eval", program], {
@@ -36,14 +44,16 @@ async function createClient(change: readonly string[], credentials: unknown): Pr
 
 describe("a grpc-js whose private TLS members have changed", () => {
   it.each(CHANGES)("is refused when a client is created: %s", async (...change) => {
-    const { stdout, stderr } = await createClient(change, { rootCertificatesFile: ca.path });
+    const { stdout, stderr } = await createClient(change, {
+      credentials: { rootCertificatesFile: ca.path },
+    });
 
     expect(stdout).toBe("");
     expect(stderr).toContain(`Error: ${MESSAGE}`);
   });
 
   it("still serves a client without TLS", async () => {
-    expect((await createClient(RENAMED_FACTORY, "plaintext")).stdout).toBe("created\n");
+    expect((await createClient(RENAMED_FACTORY, {})).stdout).toBe("created\n");
   });
 
   it("is refused by the command line", async () => {
@@ -55,5 +65,32 @@ describe("a grpc-js whose private TLS members have changed", () => {
 
     expect((await child.exited).code).not.toBe(0);
     expect(child.stderr).toContain(MESSAGE);
+  });
+});
+
+describe("a grpc-js that lacks another member", () => {
+  it.each(["ChildLoadBalancerHandler", "internalChannel", "tcpConnect"])(
+    "still serves a client, also after a dead handshake: %s",
+    async (name) => {
+      const authority = await deployment.startAuthority();
+      const silent = await deployment.startProxy(authority);
+      silent.blackhole();
+      const { address } = await deployment.startProxy({
+        port: (index) => (index === 0 ? silent : authority).port,
+      });
+      const code = "while (!(await client.create({ deadlineMs: 500 }).catch(() => false)));";
+
+      const { stdout } = await createClient([name, "renamed"], { target: address }, code);
+
+      expect([stdout, silent.acceptedCount]).toEqual(["created\n", 1]);
+    },
+  );
+
+  it("refuses only subsetSize if that member is the load balancer's", async () => {
+    const change = ["ChildLoadBalancerHandler", "renamed"];
+
+    expect((await createClient(change, { subsetSize: 1 })).stderr).toContain(
+      "Error: Cannot use subsetSize with this version of @grpc/grpc-js",
+    );
   });
 });

@@ -1,4 +1,6 @@
 import { promises as dns, type LookupAddress } from "node:dns";
+import { once } from "node:events";
+import { createServer } from "node:net";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
@@ -54,6 +56,21 @@ describe("a name that resolves to a new address", () => {
       timeoutMs: TIMEOUT_MS,
     });
     expect(lookups).toBeGreaterThan(lookupsBefore);
+  });
+
+  it("is looked up again while its old address accepts connections but hangs", async () => {
+    const { token } = await createAt(authority.address);
+    const hung = createServer((socket) => socket.on("error", () => undefined).resume());
+    await once(hung.listen(authority.port, DEAD_ADDRESS), "listening");
+    deployment.defer(() => void hung.close());
+    const service = deployment.sdk(`dns:///${NAME}:${String(authority.port)}`);
+    expect(await validationOutcome(service, token)).toBe("unavailable");
+
+    address = "127.0.0.1";
+
+    // The watch stream makes no calls, so no periodic lookup could move it.
+    await eventually(() => service.status().isStreaming, { timeoutMs: TIMEOUT_MS });
+    await eventually(async () => (await validationOutcome(service, token)) === "valid");
   });
 
   it("logs no user out while its lookup fails, and is looked up again", async () => {

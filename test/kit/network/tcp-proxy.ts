@@ -52,6 +52,8 @@ export class TcpProxy {
     faultCount: 0,
     bytes: { "client-to-server": 0, "server-to-client": 0 },
   };
+  /** Includes the sockets that are still in their TLS handshake. */
+  readonly #sockets = new Set<Socket>();
   #acceptedCount = 0;
   #port = 0;
 
@@ -61,6 +63,9 @@ export class TcpProxy {
     const settings = { allowHalfOpen: true, noDelay: true, ...options.tls };
     const accept = this.#accept.bind(this);
     this.#server = options.tls ? createTlsServer(settings, accept) : createServer(settings, accept);
+    this.#server.on("connection", (socket: Socket) => {
+      this.#sockets.add(socket.once("close", () => this.#sockets.delete(socket)));
+    });
   }
 
   /** Called once, by `startTcpProxy`. */
@@ -178,6 +183,7 @@ export class TcpProxy {
   /** Stops listening, and resets the open connections. */
   async close(): Promise<void> {
     this.resetAll();
+    if (this.#options.tls) for (const socket of this.#sockets) socket.destroy();
     await new Promise((resolve) => this.#server.close(resolve));
   }
 

@@ -70,6 +70,7 @@ export class FakeValidationCall extends EventEmitter {
 export class FakeValidationChannel {
   readonly calls: FakeValidationCall[] = [];
   timeouts = 0;
+  generation = 0;
   client = this.#newClient();
   onCall: ((call: FakeValidationCall) => void) | undefined;
 
@@ -93,6 +94,7 @@ export class FakeValidationChannel {
   }
 
   replace(): void {
+    this.generation += 1;
     this.client = this.#newClient();
   }
 

@@ -1,0 +1,216 @@
+/**
+ * The owner of a client's connections: a state machine without I/O (P-31). It decides when a channel
+ * is replaced, and its `Peer`s decide when a socket is opened, whichever mechanism needs it.
+ *
+ * A peer can disappear silently, and TCP then retries for minutes. So a connection counts as dead
+ * after two consecutive timeouts, if the second call was sent after the first had timed out. One
+ * stall is not enough, however many calls it affects. One timeout is enough if the same peer has
+ * since responded to a Sync. A candidate channel is then opened alongside the current one, and
+ * replaces it once it has connected.
+ */
+import type { Clock } from "../../base/clock.js";
+import { DialBudget } from "./dial-budget.js";
+import { type Dial, Peer, type Timing, withJitter } from "./peer.js";
+
+/** A peer that connects but does not respond is slow, so the delay between candidates doubles. */
+const REDIAL_MIN_MS = 2_000;
+const REDIAL_MAX_MS = 8_000;
+/** A ping that takes this long shows a busy peer or process, which handshakes would slow further. */
+const BUSY_PING_MS = 200;
+/** A channel in use looks its name up, because grpc-js does so only when a connection closes. */
+const LOOKUP_MS = { min: 15_000, jitter: 10_000 };
+
+/** The channels, with the priority of their dials. */
+const PRIORITIES = { calls: 0, watch: 1, revocations: 1, syncs: 2 } as const;
+export type Role = keyof typeof PRIORITIES;
+
+/** A channel as its owner sees and controls it. */
+export interface OwnedChannel {
+  /** A channel is `dialling` while it has no connection, and waits for a `Peer`. */
+  readonly state: "dialling" | "failed" | "other";
+  /** Opens a candidate and returns true, unless one is already dialling. */
+  openCandidate(): boolean;
+  closeCandidate(): void;
+  connect(): void;
+  lookUp(): void;
+  ping(address: string, onPong: () => void): void;
+  /** Replaces the channel at once. Calls on the old one are left to complete or fail. */
+  replace(): void;
+}
+
+interface ChannelState {
+  readonly channel: OwnedChannel;
+  /** The peers of the channel's target, by address. */
+  readonly peers: Map<string, Peer>;
+  /** The first timeout of each peer since its last response. */
+  readonly timeouts: Map<string, { readonly sentAtMs: number; readonly atMs: number }>;
+  use?: "connection" | "calls";
+  lookupAtMs?: number;
+  respondedAtMs: number;
+  /** When a candidate was last opened or adopted, and the number opened since a response. */
+  redialledAtMs: number;
+  redials: number;
+}
+
+interface OwnerOptions extends Timing {
+  /** Times the dials, which must continue while a test holds `clock` still. */
+  readonly dialClock: Clock;
+  /** True if a candidate can reach other peers. The two timeouts may then be from different ones. */
+  readonly hasSparePeers: boolean;
+  readonly hasMetSeveralInstances: () => boolean;
+  /** Called when a channel was replaced because its connections may be dead. */
+  readonly onLost: (role: Role) => void;
+}
+
+/** Receives the reports of all channels. The comment at the top of this file has the rules. */
+export class ConnectionOwner {
+  readonly searches: DialBudget;
+  readonly #options: OwnerOptions;
+  readonly #channels = new Map<Role, ChannelState>();
+  readonly #peersByTarget = new Map<string, Map<string, Peer>>();
+
+  constructor(options: OwnerOptions) {
+    const { clock, hasSparePeers, hasMetSeveralInstances } = options;
+    this.#options = options;
+    this.searches = new DialBudget(clock, () => hasSparePeers || hasMetSeveralInstances());
+  }
+
+  get #nowMs(): number {
+    return this.#options.clock.monotonicMs();
+  }
+
+  add(role: Role, target: string, channel: OwnedChannel): void {
+    const peers = this.#peersByTarget.get(target) ?? new Map<string, Peer>();
+    const times = { respondedAtMs: -Infinity, redialledAtMs: -Infinity, redials: 0 };
+    this.#peersByTarget.set(target, peers);
+    this.#channels.set(role, { channel, peers, timeouts: new Map(), ...times });
+  }
+
+  /** Schedules a channel's dial, and returns the function that withdraws it. */
+  dial(role: Role, address: string, request: Omit<Dial, "priority">): () => void {
+    const peer = this.#peer(role, address);
+    const dial = { ...request, priority: PRIORITIES[role] };
+    peer.request(dial);
+    return peer.withdraw.bind(peer, dial);
+  }
+
+  /** Records that a channel is used, and returns the `sentAtMs` of its call. */
+  recordUse(role: Role, use: "connection" | "calls"): number {
+    const state = this.#stateOf(role);
+    const nowMs = this.#nowMs;
+    if (state.use !== "calls") state.use = use;
+    if (nowMs < (state.lookupAtMs ?? nowMs)) return nowMs;
+    if (state.lookupAtMs !== undefined) state.channel.lookUp();
+    const jitterMs = LOOKUP_MS.jitter * this.#options.randomness.fraction();
+    state.lookupAtMs = nowMs + LOOKUP_MS.min + jitterMs;
+    return nowMs;
+  }
+
+  recordResponse(role: Role, address: string, sentAtMs: number): void {
+    const state = this.#stateOf(role);
+    state.redials = 0;
+    this.#endSilence(state, address);
+    if (role !== "syncs") return;
+    // Syncs are sent about once per second, so they are the first to notice that a peer is back.
+    for (const [other, { use, channel, timeouts }] of this.#followers()) {
+      // A connection that was attempted during an outage would fail the first call.
+      const isUnused = other === "calls" && use === "connection";
+      if (isUnused && channel.state === "failed") this.recordLoss(other);
+      if (sentAtMs >= (timeouts.get(address)?.atMs ?? Infinity)) this.#redial(other);
+    }
+  }
+
+  recordTimeout(role: Role, address: string, sentAtMs: number): void {
+    const state = this.#stateOf(role);
+    const { channel, timeouts, respondedAtMs } = state;
+    if (channel.state === "dialling") {
+      this.recordReplacement(role);
+      return;
+    }
+    const isSecond = [...timeouts].some(
+      ([other, { atMs }]) =>
+        sentAtMs >= atMs &&
+        (other === address || (this.#options.hasSparePeers && respondedAtMs < atMs)),
+    );
+    const first = timeouts.get(address) ?? { sentAtMs, atMs: this.#nowMs };
+    if (!timeouts.has(address)) {
+      timeouts.set(address, first);
+      channel.ping(address, () => {
+        const isBusy = this.#nowMs - first.atMs >= BUSY_PING_MS;
+        if (isBusy && timeouts.get(address) === first) this.#endSilence(state, address);
+      });
+    }
+    if (!isSecond || !this.#redial(role)) return;
+    this.#peer(role, address).recordSilence(this.#nowMs - first.sentAtMs);
+  }
+
+  /** Records that a channel has left its old connections. `wereDead` if a candidate replaced them. */
+  recordReplacement(role: Role, wereDead = false): void {
+    const state = this.#stateOf(role);
+    const sinceMs = Math.min(...Array.from(state.timeouts.values(), ({ atMs }) => atMs));
+    state.timeouts.clear();
+    state.channel.closeCandidate();
+    if (!wereDead) return;
+    state.redialledAtMs = this.#nowMs;
+    this.#options.onLost(role);
+    if (role !== "syncs") return;
+    for (const [other, { use, channel, respondedAtMs }] of this.#followers()) {
+      if (channel.state === "dialling") continue;
+      // The watch stream is probably dead too, and reopening it costs only one call.
+      if (other === "watch" || use === "connection") this.recordLoss(other);
+      else if (use === "calls" && respondedAtMs < sinceMs) this.#redial(other);
+    }
+  }
+
+  /** Records a sign other than timeouts that a channel's connections are dead. */
+  recordLoss(role: Role): void {
+    const { channel, use } = this.#stateOf(role);
+    channel.replace();
+    if (role === "calls" && use === "connection") channel.connect();
+    this.#options.onLost(role);
+  }
+
+  /** Records that the process was frozen, which outdates its connections and its backoffs. */
+  recordPause(): void {
+    for (const { peers } of this.#channels.values()) peers.clear();
+    for (const role of this.#channels.keys()) this.recordLoss(role);
+  }
+
+  #stateOf(role: Role): ChannelState {
+    const state = this.#channels.get(role);
+    if (state === undefined) throw new Error(`The client has no channel for ${role}`);
+    return state;
+  }
+
+  #peer(role: Role, address: string): Peer {
+    const { peers } = this.#stateOf(role);
+    const { dialClock: clock, randomness } = this.#options;
+    const peer = peers.get(address) ?? new Peer({ clock, randomness });
+    for (const [other, { isIdle }] of peers) if (isIdle) peers.delete(other);
+    peers.set(address, peer);
+    return peer;
+  }
+
+  #endSilence(state: ChannelState, address: string): void {
+    const wasSilent = state.timeouts.delete(address);
+    state.respondedAtMs = this.#nowMs;
+    if (state.timeouts.size === 0) state.channel.closeCandidate();
+    state.peers.get(address)?.recordResponse(wasSilent);
+  }
+
+  /** The other channels to the target of the Syncs. */
+  #followers(): [Role, ChannelState][] {
+    const syncs = this.#stateOf("syncs");
+    return [...this.#channels].filter(([, each]) => each !== syncs && each.peers === syncs.peers);
+  }
+
+  #redial(role: Role): boolean {
+    const state = this.#stateOf(role);
+    const delayMs = Math.min(REDIAL_MAX_MS, REDIAL_MIN_MS * 2 ** Math.max(0, state.redials - 1));
+    const dueAtMs = state.redialledAtMs + withJitter(delayMs, this.#options.randomness);
+    if (this.#nowMs < dueAtMs || !state.channel.openCandidate()) return false;
+    state.redials += 1;
+    state.redialledAtMs = this.#nowMs;
+    return true;
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * Schedules a client's dials to one address (P-31).
+ *
+ * Dials start at once until one fails or the peer is silent. From then on one channel probes the
+ * peer, with exponential backoff and jitter, and the others follow its success.
+ *
+ * A handshake without progress may be dead, or waiting for a busy peer. So a probe runs alongside
+ * the earlier attempts, which keep their place in the peer's queue until they expire.
+ */
+import type { Clock, Timer } from "../../base/clock.js";
+import type { Randomness } from "../../base/random.js";
+
+/** The range of the delay after a failed attempt, and of the interval between silent probes. */
+const FAILED_MS = { min: 100, early: 1_000, max: 4_000 };
+const SILENT_MS = { min: 2_000, early: 2_000, max: 8_000 };
+/** The limit `early` applies for this long, so that a client recovers soon from a short fault. */
+const EARLY_MS = 10_000;
+/** A peer is silent once its handshakes have made no progress for this long. */
+const FIRST_PROBE_MS = 3_000;
+/** The time for a handshake that is not a probe. A probe has two intervals. */
+const HANDSHAKE_MS = 20_000;
+/** A timer that is this late shows a busy event loop, which may not have read the response yet. */
+const LATE_MS = 100;
+/** The peer may close this many new connections in a row before further dials are delayed. */
+const DROPS_MAX = 9;
+/** The time within which grpc-js asks again for a channel that has failed to connect. */
+const YIELD_MS = 600;
+
+export interface Timing {
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+}
+
+/** The events of one attempt to connect. Those that follow its end are ignored. */
+export interface AttemptListener {
+  /** The TCP or the TLS handshake has completed. */
+  readonly onProgress: () => void;
+  /** Returns true if this attempt has won. */
+  readonly onConnected: () => boolean;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/** A channel's request for a connection. */
+export interface Dial {
+  /** The dial with the highest priority probes. Only ordinary calls have 0. */
+  readonly priority: number;
+  /** True if the peer closed this channel's last connection right after its handshake. */
+  readonly wasDropped: boolean;
+  /** Opens a socket, and returns the function that destroys it. */
+  attempt(listener: AttemptListener): () => void;
+  fail(cause: unknown): void;
+  /** Called for each probe of a silent peer, whose name may have other addresses by now. */
+  resolveAgain(): void;
+}
+
+interface Attempt {
+  readonly expiresAtMs: number;
+  readonly destroy: () => void;
+}
+
+/** The state of a peer that is silent or fails. */
+interface Outage {
+  readonly sinceMs: number;
+  /** The last delay, without its jitter. */
+  delayMs: number;
+  probeAtMs: number;
+  /** The priority of the dial that has caused the delay. */
+  priority: number;
+  /** Until the next probe, dials fail with this cause, so that calls report it without waiting. */
+  failure?: { readonly cause: unknown } | undefined;
+}
+
+/** Shortens a delay by up to a quarter. */
+export function withJitter(delayMs: number, randomness: Randomness): number {
+  return delayMs * (1 - randomness.fraction() / 4);
+}
+
+/** Syncs and revocations never wait for a delay that other calls have caused, and get the next turn. */
+function turnAtMs(dial: Dial, { priority, probeAtMs }: Outage): number {
+  if (dial.priority > 0) return priority > 0 ? probeAtMs : -Infinity;
+  return probeAtMs + (priority > 0 ? YIELD_MS : 0);
+}
+
+/** One address of one target. The comment at the top of this file has the rules. */
+export class Peer {
+  readonly #timing: Timing;
+  /** The attempts of each dial, oldest first. A dial without any waits for a probe. */
+  readonly #dials = new Map<Dial, Attempt[]>();
+  #outage: Outage | undefined;
+  #timer: Timer | undefined;
+  #drops = 0;
+
+  constructor(timing: Timing) {
+    this.#timing = timing;
+  }
+
+  /** True if there is no dial, and no backoff to remember. */
+  get isIdle(): boolean {
+    const probeAtMs = this.#outage?.probeAtMs ?? -Infinity;
+    return this.#dials.size + this.#drops === 0 && this.#nowMs > probeAtMs + SILENT_MS.max;
+  }
+
+  get #nowMs(): number {
+    return this.#timing.clock.monotonicMs();
+  }
+
+  request(dial: Dial): void {
+    const outage = this.#outage;
+    this.#dials.set(dial, []);
+    this.#drops = dial.wasDropped ? this.#drops + 1 : 0;
+    if (outage === undefined) {
+      if (this.#drops <= DROPS_MAX) this.#attempt(dial, FIRST_PROBE_MS);
+      else if (!this.#timer) this.#probeIn(withJitter(SILENT_MS.min, this.#timing.randomness));
+    } else if (this.#nowMs >= turnAtMs(dial, outage)) {
+      this.#probe(dial, Math.max(outage.delayMs, SILENT_MS.min));
+    } else if (outage.failure) this.#fail(dial, outage.failure.cause);
+    else if (!this.#timer) this.#probeIn(turnAtMs(dial, outage) - this.#nowMs);
+  }
+
+  /** Ends a dial, and destroys the sockets of its attempts. */
+  withdraw(dial: Dial): void {
+    this.#destroyAttempts(dial, () => true);
+    this.#dials.delete(dial);
+    if (this.#dials.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** Records that the peer has not responded for `durationMs`. */
+  recordSilence(durationMs = 0): Outage {
+    const sinceMs = this.#nowMs - durationMs;
+    return (this.#outage ??= { sinceMs, delayMs: 0, probeAtMs: sinceMs, priority: 0 });
+  }
+
+  /** Records a response on an established connection. */
+  recordResponse(endsSilence: boolean): void {
+    this.#drops = 0;
+    if (endsSilence) this.#recover(false);
+  }
+
+  /** Ends the backoff. With `areAttemptsStale`, dials that are in a handshake start another. */
+  #recover(areAttemptsStale: boolean): void {
+    this.#outage = undefined;
+    for (const [dial, attempts] of this.#dials) {
+      if (areAttemptsStale || attempts.length === 0) this.#attempt(dial, FIRST_PROBE_MS);
+    }
+  }
+
+  #backOff(outage: Outage, { min, early, max }: typeof FAILED_MS): number {
+    const limitMs = this.#nowMs - outage.sinceMs < EARLY_MS ? early : max;
+    return (outage.delayMs = Math.min(limitMs, Math.max(min, 2 * outage.delayMs)));
+  }
+
+  #probeIn(delayMs: number, mayPostpone = true): void {
+    const dueAtMs = this.#nowMs + delayMs;
+    this.#timer?.cancel();
+    this.#timer = this.#timing.clock.setTimer(delayMs, () => {
+      const lateMs = this.#nowMs - dueAtMs;
+      if (mayPostpone && lateMs >= LATE_MS) {
+        this.#probeIn(Math.min(lateMs, FIRST_PROBE_MS), false);
+        return;
+      }
+      const dials = [...this.#dials.keys()];
+      const first = dials.reduce((a, b) => (b.priority > a.priority ? b : a));
+      this.#probe(first, this.#backOff(this.recordSilence(delayMs), SILENT_MS));
+      for (const dial of dials) dial.resolveAgain();
+    });
+  }
+
+  #probe(dial: Dial, intervalMs: number): void {
+    const nowMs = this.#nowMs;
+    const outage = this.recordSilence();
+    const delayMs = withJitter(intervalMs, this.#timing.randomness);
+    outage.probeAtMs = nowMs + delayMs;
+    outage.priority = dial.priority;
+    outage.failure = undefined;
+    for (const each of this.#dials.keys()) {
+      this.#destroyAttempts(each, ({ expiresAtMs }) => expiresAtMs <= nowMs);
+    }
+    this.#attempt(dial, delayMs, 1.5 * intervalMs);
+  }
+
+  /** Starts an attempt. The next probe follows after `patienceMs` without progress. */
+  #attempt(dial: Dial, patienceMs: number, probeLifetimeMs?: number): void {
+    const attempts = (): Attempt[] => this.#dials.get(dial) ?? [];
+    const destroy = dial.attempt({
+      onProgress: () => {
+        if (attempts().includes(attempt)) this.#probeIn(patienceMs);
+      },
+      onConnected: () => {
+        if (!attempts().includes(attempt)) return false;
+        attempts().splice(attempts().indexOf(attempt), 1);
+        this.withdraw(dial);
+        // A probe has overtaken the attempts that were made before it.
+        this.#recover(probeLifetimeMs !== undefined && this.#outage !== undefined);
+        return true;
+      },
+      onFailure: (cause) => {
+        if (attempts().at(-1) === attempt) this.#recordFailure(dial, cause);
+        else this.#destroyAttempts(dial, (each) => each === attempt);
+      },
+    });
+    const attempt = { destroy, expiresAtMs: this.#nowMs + (probeLifetimeMs ?? HANDSHAKE_MS) };
+    attempts().push(attempt);
+    this.#probeIn(patienceMs);
+  }
+
+  #recordFailure(dial: Dial, cause: unknown): void {
+    const outage = this.recordSilence();
+    // Attempts that ran together count as one failure.
+    if (!outage.failure) {
+      const delayMs = withJitter(this.#backOff(outage, FAILED_MS), this.#timing.randomness);
+      outage.probeAtMs = this.#nowMs + delayMs;
+    }
+    outage.failure = { cause };
+    outage.priority = Math.max(outage.priority, dial.priority);
+    for (const [each, attempts] of this.#dials) {
+      if (each === dial || attempts.length === 0) this.#fail(each, cause);
+    }
+  }
+
+  #fail(dial: Dial, cause: unknown): void {
+    this.withdraw(dial);
+    dial.fail(cause);
+  }
+
+  #destroyAttempts(dial: Dial, isSelected: (attempt: Attempt) => boolean): void {
+    const attempts = this.#dials.get(dial) ?? [];
+    for (const attempt of attempts.filter(isSelected)) {
+      attempts.splice(attempts.indexOf(attempt), 1);
+      attempt.destroy();
+    }
+  }
+}

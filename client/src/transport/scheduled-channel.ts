@@ -1,0 +1,162 @@
+/**
+ * A grpc-js channel that hands each dial to the owner's `Peer`, including grpc-js's own reconnects.
+ *
+ * grpc-js has no API to delay a dial, end a handshake or send a ping, so this uses private members
+ * of the SDK's own channels and subchannels. If one is missing, grpc-js dials by itself.
+ */
+import { once } from "node:events";
+import type { ClientHttp2Session } from "node:http2";
+import { connect, type NetConnectOpts, type Socket } from "node:net";
+import { promisify } from "node:util";
+
+import { Channel, connectivityState, type experimental } from "@grpc/grpc-js";
+
+import { realClock } from "../base/clock.js";
+import { inBackground } from "../tracing/background.js";
+import type { AttemptListener, Dial } from "./owner/peer.js";
+
+/** A connection that ends this soon after its handshake was dropped by the peer, in ms. */
+const DROPPED_WITHIN_MS = 1_000;
+/** The time that the peer has to close its side of a finished connection, in ms. */
+const LINGER_MS = 1_000;
+
+interface Connector {
+  connect: (...args: unknown[]) => Promise<unknown>;
+  tcpConnect: (address: NetConnectOpts) => Promise<Socket>;
+  createSession: (secured: { readonly socket: Socket }, ...rest: unknown[]) => Promise<unknown>;
+}
+
+interface Subchannel extends experimental.SubchannelInterface {
+  readonly connector?: Connector;
+  readonly transport?: { readonly session?: ClientHttp2Session } | null;
+}
+
+interface InternalChannel {
+  subchannelPool?: { getOrCreateSubchannel?: (...args: unknown[]) => Subchannel };
+  readonly resolvingLoadBalancer?: { updateResolution?: () => void };
+}
+
+/** Passes a dial to the owner, and returns the function that withdraws it. */
+type Schedule = (address: string, dial: Omit<Dial, "priority">) => () => void;
+
+/** The channels that share a subchannel. The client of the newest one schedules its dials. */
+const users = new WeakMap<Subchannel, ScheduledChannel[]>();
+/** Clients that share a connection share its ping, because Node allows only ten at a time. */
+const pings = new WeakMap<ClientHttp2Session, Promise<unknown>>();
+
+export class ScheduledChannel extends Channel {
+  /** Opens an equal channel, if this one follows the addresses of a DNS name. */
+  reopen: (() => ScheduledChannel) | undefined;
+  readonly #schedule: Schedule;
+  readonly #internal = (Reflect.get(this, "internalChannel") ?? {}) as InternalChannel;
+  readonly #subchannels = new Map<string, Subchannel>();
+
+  constructor(schedule: Schedule, ...args: ConstructorParameters<typeof Channel>) {
+    super(...args);
+    this.#schedule = schedule;
+    const { subchannelPool: pool, resolvingLoadBalancer: resolver } = this.#internal;
+    const getOrCreate = pool?.getOrCreateSubchannel?.bind(pool);
+    if (!pool || !getOrCreate || !resolver?.updateResolution) return;
+    const join = (...rest: unknown[]): Subchannel => this.#join(getOrCreate(...rest));
+    // The pool may be the global one, which must stay as it is.
+    this.#internal.subchannelPool = new Proxy(pool, {
+      get: (_, key): unknown => (key === "getOrCreateSubchannel" ? join : Reflect.get(pool, key)),
+    });
+  }
+
+  /** True if the channel has no connection, and the owner is scheduling its dials. */
+  get isDialling(): boolean {
+    return this.#subchannels.size > 0 && this.is(connectivityState.CONNECTING);
+  }
+
+  is(state: connectivityState): boolean {
+    return this.getConnectivityState(false) === state;
+  }
+
+  /** Sends an HTTP/2 ping, if there is a connection to the address. */
+  ping(address: string, onPong: () => void): void {
+    const session = this.#subchannels.get(address)?.transport?.session;
+    if (session === undefined) return;
+    const pong = pings.get(session) ?? promisify(session.ping.bind(session))();
+    pings.set(session, pong);
+    pong.finally(() => pings.delete(session)).then(onPong, () => undefined);
+  }
+
+  #join(subchannel: Subchannel): Subchannel {
+    if (!users.has(subchannel) && !this.#takeOver(subchannel)) return subchannel;
+    users.set(subchannel, [...new Set([...openUsersOf(subchannel), this])]);
+    this.#subchannels.set(subchannel.getAddress(), subchannel);
+    return subchannel;
+  }
+
+  /** Returns false if grpc-js has changed, or another copy of the SDK has taken the subchannel. */
+  #takeOver(subchannel: Subchannel): boolean {
+    const { connector } = subchannel;
+    if (!connector || Object.hasOwn(connector, "connect")) return false;
+    if (!["connect", "tcpConnect", "createSession"].every((it) => it in connector)) return false;
+    const original = connector.connect;
+    let connectedAtMs = -Infinity;
+    let withdraw: (() => void) | undefined;
+    // A subchannel stops connecting without a result only when no channel uses it any longer.
+    subchannel.addConnectivityStateListener((_, previous, state) => {
+      if (state === connectivityState.READY) connectedAtMs = realClock.monotonicMs();
+      if (previous === connectivityState.CONNECTING) withdraw?.();
+    });
+    connector.connect = async (...args) =>
+      await new Promise((resolve, fail) => {
+        const user = openUsersOf(subchannel).at(-1);
+        if (user === undefined) throw new Error("Socket closed");
+        withdraw = user.#schedule(subchannel.getAddress(), {
+          wasDropped: realClock.monotonicMs() - connectedAtMs < DROPPED_WITHIN_MS,
+          fail,
+          attempt: (listener) => {
+            const copy = Object.create(connector) as Connector;
+            const destroy = ownSocket(copy, listener);
+            inBackground(() => original.apply(copy, args)).then((transport) => {
+              if (listener.onConnected()) resolve(transport);
+            }, listener.onFailure);
+            return destroy;
+          },
+          resolveAgain: () => {
+            for (const each of openUsersOf(subchannel)) {
+              each.#internal.resolvingLoadBalancer?.updateResolution?.();
+            }
+          },
+        });
+      });
+    return true;
+  }
+}
+
+function openUsersOf(subchannel: Subchannel): ScheduledChannel[] {
+  return users.get(subchannel)?.filter((each) => !each.is(connectivityState.SHUTDOWN)) ?? [];
+}
+
+/** Makes the connector of one attempt use a socket that the returned function destroys. */
+function ownSocket(connector: Connector, { onProgress }: AttemptListener): () => void {
+  const createSession = connector.createSession.bind(connector);
+  let socket: Socket | undefined;
+  let isDestroyed = false;
+  function destroy(): void {
+    isDestroyed = true;
+    socket?.destroy();
+  }
+  connector.tcpConnect = async (address) => {
+    if (isDestroyed) throw new Error("Socket closed");
+    await once((socket = connect(address)), "connect");
+    onProgress();
+    // Only a call may keep the process alive. The HTTP/2 session takes that over.
+    return socket.unref();
+  };
+  connector.createSession = (secured, ...rest) => {
+    socket?.ref();
+    // HTTP/2 ends the socket after its last call, and would wait for a dead peer for ever.
+    socket = secured.socket.once("finish", () => {
+      const linger = realClock.setTimer(LINGER_MS, destroy);
+      secured.socket.once("close", linger.cancel.bind(linger));
+    });
+    onProgress();
+    return createSession(secured, ...rest);
+  };
+  return destroy;
+}

@@ -1,0 +1,76 @@
+// P-31 in simulated time. The benchmark fleet/recovery measures real clients.
+
+import { systemRandomness } from "#client/base/random.js";
+import { describe, expect, it } from "vitest";
+
+import { SEED } from "../../kit/random/seed.js";
+import { seededRandom } from "../../kit/random/seeded-random.js";
+import { startClient } from "./simulated-client.js";
+import { type Fault, HANDSHAKE_MS, SimulatedInstance } from "./simulated-instance.js";
+import { createSimulationClock } from "./simulation-clock.js";
+
+/** Starts a fleet, injects a fault, and waits until every channel has a live connection again. */
+function simulate(size: number, fault: Fault, { seconds = 0, seed = SEED }) {
+  const clock = createSimulationClock();
+  const randomness = { ...systemRandomness, fraction: seededRandom(seed) };
+  const instance = new SimulatedInstance(clock);
+  const clients = Array.from({ length: size }, () => startClient({ clock, randomness, instance }));
+  const channels = clients.flatMap((client) => client.channels);
+  function msUntilConnected(): number {
+    let ms = 0;
+    for (; ms < 600_000 && !channels.every(({ isAlive }) => isAlive()); ms += 50) clock.advance(50);
+    clock.advance(10_000);
+    return ms;
+  }
+  msUntilConnected();
+  instance.dials = 0;
+  for (const { sockets } of clients) sockets.most = 0;
+  instance.begin(fault);
+  for (const { onFault } of channels) onFault(fault);
+  clock.advance(seconds * 1_000);
+  const during = instance.dials / size;
+  instance.fault = undefined;
+  const recoveryMs = msUntilConnected();
+  const sockets = Math.max(...clients.map((client) => client.sockets.most));
+  return { recoveryMs, sockets, during, after: instance.dials / size - during };
+}
+
+describe("3,000 clients", () => {
+  const SIZE = 3_000;
+
+  it.each([
+    { fault: "stall", seconds: 5, during: 3, after: 0.1, lost: 0 },
+    { fault: "stall", seconds: 30, during: 10, after: 9, lost: 2 },
+    { fault: "stall", seconds: 600, during: 95, after: 9, lost: 2 },
+    { fault: "silent proxy", seconds: 30, during: 10, after: 12, lost: 3 },
+    { fault: "restart", seconds: 5, during: 14, after: 14, lost: 3 },
+  ] as const)(
+    "recover from a $fault of $seconds s, with at most $during and then $after dials each",
+    (row) => {
+      const result = simulate(SIZE, row.fault, row);
+      console.log(row, result);
+      expect(result.during).toBeLessThanOrEqual(row.during);
+      expect(result.after).toBeLessThanOrEqual(row.after);
+      expect(result.sockets).toBeLessThanOrEqual(9);
+      // Twice the time of the handshakes that replace the lost connections.
+      expect(result.recoveryMs).toBeLessThanOrEqual(2 * row.lost * SIZE * HANDSHAKE_MS);
+    },
+  );
+});
+
+describe.each(["stall", "silent proxy", "partition", "restart"] as const)(
+  "a lone client after a %s",
+  (fault) => {
+    it.each([
+      { from: 2, to: 10, withinMs: 2_100 },
+      { from: 10, to: 90, withinMs: 8_100 },
+    ])("of $from to $to s is connected within $withinMs ms", ({ from, to, withinMs }) => {
+      const runs = Array.from({ length: 50 }, (_, run) =>
+        simulate(1, fault, { seconds: to - ((to - from) * run) / 50, seed: SEED + run }),
+      );
+      console.log(fault, to, Math.max(...runs.map(({ recoveryMs }) => recoveryMs)));
+      expect(Math.max(...runs.map(({ recoveryMs }) => recoveryMs))).toBeLessThanOrEqual(withinMs);
+      expect(Math.max(...runs.map(({ sockets }) => sockets))).toBeLessThanOrEqual(9);
+    });
+  },
+);
