@@ -50,13 +50,18 @@ export function callService<Result>(callback: () => Result): Result {
   return withoutStores(ROOT_CONTEXT, callback);
 }
 
-/** Returns a clock whose timers are set and run in the background. */
+/**
+ * Returns a clock whose timers are set and run in the background. A delay that is negative, as for
+ * an overdue deadline, or NaN becomes 0, because Node prints a warning for it.
+ */
 export function backgroundClock(clock: Clock): Clock {
   return {
     monotonicMs: () => clock.monotonicMs(),
     // eslint-disable-next-line no-restricted-syntax -- only passed through
     wallMs: () => clock.wallMs(),
     setTimer: (delayMs, run, keepsAlive) =>
-      inBackground(() => clock.setTimer(delayMs, inBackground.bind(undefined, run), keepsAlive)),
+      inBackground(() =>
+        clock.setTimer(delayMs > 0 ? delayMs : 0, inBackground.bind(undefined, run), keepsAlive),
+      ),
   };
 }

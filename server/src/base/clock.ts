@@ -18,12 +18,12 @@ export interface Clock {
   setTimer(delayMs: number, run: () => void): Timer;
 }
 
-/** The clock of this process. */
+/** The clock of this process. It clamps delays, because Node warns if one is negative or NaN. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   setTimer: (delayMs, run) => {
-    const handle = setTimeout(run, delayMs);
+    const handle = setTimeout(run, delayMs > 0 ? delayMs : 0);
     handle.unref();
     return {
       cancel: () => {
@@ -43,7 +43,7 @@ export function setRealTimer(delayMs: number, run: () => void, keepsAlive?: "kee
   // Jest and Vitest use @sinonjs/fake-timers, whose fakes lead to the functions that they replace.
   const { clock } = setTimeout as { clock?: Originals };
   const { _setTimeout: set = setTimeout, _clearTimeout: clear = clearTimeout } = clock ?? {};
-  const handle = set(run, delayMs);
+  const handle = set(run, delayMs > 0 ? delayMs : 0);
   if (keepsAlive === undefined) handle.unref();
   return {
     cancel: () => {

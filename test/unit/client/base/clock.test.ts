@@ -1,0 +1,20 @@
+import { type Clock, systemClock } from "#client/base/clock.js";
+import { resolveOptions } from "#client/options/client-options.js";
+import { describe, expect, it, vi } from "vitest";
+
+describe("the clock option", () => {
+  it("never receives a delay that is negative or NaN", () => {
+    const setTimer = vi.fn<Clock["setTimer"]>(() => ({ cancel: vi.fn() }));
+    const { clock } = resolveOptions({
+      target: "127.0.0.1:7443",
+      credentials: "plaintext",
+      tenantId: "shop",
+      clientName: "web",
+      clock: { ...systemClock, setTimer },
+    });
+
+    for (const delayMs of [-5, NaN, 0, 2.5]) clock.setTimer(delayMs, vi.fn());
+
+    expect(setTimer.mock.calls.map(([delayMs]) => delayMs)).toEqual([0, 0, 0, 2.5]);
+  });
+});

@@ -1,0 +1,17 @@
+import { setRealTimer, systemClock } from "#server/base/clock.js";
+import { describe, expect, it, vi } from "vitest";
+
+describe.each([
+  ["systemClock", systemClock],
+  ["setRealTimer", { setTimer: setRealTimer }],
+])("%s", (_name, clock) => {
+  it("never passes Node a delay that is negative or NaN", () => {
+    const spy = vi.spyOn(globalThis, "setTimeout");
+
+    for (const delayMs of [-5, NaN, 0, 2.5]) clock.setTimer(delayMs, vi.fn()).cancel();
+
+    const delays = spy.mock.calls.map(([, delayMs]) => delayMs);
+    spy.mockRestore();
+    expect(delays).toEqual([0, 0, 0, 2.5]);
+  });
+});
