@@ -2,7 +2,12 @@
  * Recognizes the failures that a gRPC proxy causes (P-86, P-128). The authority's own errors never
  * have these messages, which are those of Envoy and of grpc-js.
  */
-import { InterceptingCall, type Interceptor } from "@grpc/grpc-js";
+import {
+  status as Code,
+  InterceptingCall,
+  type Interceptor,
+  type StatusObject,
+} from "@grpc/grpc-js";
 
 import { SessionAuthorityError } from "../base/errors.js";
 
@@ -48,6 +53,23 @@ const SYMPTOMS: readonly Symptom[] = [
 export const REFUSED_STREAM = "Stream refused by server";
 /** A retry can meet a second instance that stops at the same time, so two are too few. */
 const REFUSALS_MIN = 3;
+
+const WRITE_RESET = /^Write error: Stream closed with error code NGHTTP2_(\w+)$/;
+/** The status of grpc-js for each HTTP/2 error that the SDK distinguishes from a lost connection. */
+const RESETS: Readonly<Record<string, Pick<StatusObject, "code" | "details">>> = {
+  REFUSED_STREAM: { code: Code.UNAVAILABLE, details: REFUSED_STREAM },
+  INTERNAL_ERROR: { code: Code.INTERNAL, details: "Received RST_STREAM with code 2 (internal)" },
+  ENHANCE_YOUR_CALM: { code: Code.RESOURCE_EXHAUSTED, details: "Bandwidth or memory exhausted" },
+};
+
+/**
+ * Node 26 and later releases of Node 24 fail a pending write if the peer resets its stream, and
+ * grpc-js then reports the write error. This returns the status of the reset instead.
+ */
+export function unwrapReset(status: StatusObject): StatusObject {
+  const name = WRITE_RESET.exec(status.details)?.[1];
+  return name === undefined ? status : { ...status, ...RESETS[name] };
+}
 
 /** Ends the message of a failure that a full proxy and the authority can both cause. */
 export const MAYBE_FULL_PROXY =
@@ -101,7 +123,7 @@ export function reportFullProxy(listeners: ReadonlySet<() => void>): Interceptor
         next(metadata, {
           onReceiveStatus: (status, forward) => {
             openCalls -= 1;
-            if (status.details !== REFUSED_STREAM) refusals = 0;
+            if (unwrapReset(status).details !== REFUSED_STREAM) refusals = 0;
             else if (wasIdle) refusals += 1;
             const isFull = refusals >= REFUSALS_MIN || symptomOf(status.details)?.fault === "full";
             if (isFull) for (const each of listeners) each();

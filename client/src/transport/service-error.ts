@@ -6,7 +6,7 @@ import {
   RetryInfo,
   Status,
 } from "@coatcheck/proto";
-import { status as Code, type ServiceError } from "@grpc/grpc-js";
+import { status as Code, type StatusObject } from "@grpc/grpc-js";
 
 import {
   SessionAuthorityError,
@@ -76,6 +76,7 @@ const CODES: ReadonlyMap<Code, { reason: FailureReason; applied: "no" | "unknown
 /** The grpc-js message for an oversized request or response. */
 const TOO_LARGE = /^Received message larger than max \((\d+) vs (\d+)\)/;
 
+const CONNECTION_LOST = CONNECTION_FAILURES["connection-lost"] + MAYBE_FULL_PROXY;
 const DOMAIN = "coatcheck";
 const TYPE_PREFIX = "type.googleapis.com/";
 
@@ -88,7 +89,7 @@ interface Details {
  * Converts the failure of a call that was sent to a `SessionAuthorityError`. It uses the
  * authority's message, which never contains a token.
  */
-export function fromServiceError(method: string, error: ServiceError): SessionAuthorityError {
+export function fromServiceError(method: string, error: StatusObject): SessionAuthorityError {
   const [trailer] = error.metadata.get("grpc-status-details-bin");
   const details = detailsOf(() =>
     trailer instanceof Buffer ? Status.decode(trailer).details : [],
@@ -106,7 +107,7 @@ export function fromServiceError(method: string, error: ServiceError): SessionAu
  */
 function fromOversizedRequest(
   method: string,
-  { code, details }: ServiceError,
+  { code, details }: StatusObject,
 ): SessionAuthorityError | undefined {
   if (code !== Code.RESOURCE_EXHAUSTED) return undefined;
   const [, bytes, bytesMax] = TOO_LARGE.exec(details) ?? [];
@@ -144,7 +145,7 @@ export function fromItemStatus(
 
 function fromFailure(
   method: string,
-  error: Pick<ServiceError, "code" | "details">,
+  error: Pick<StatusObject, "code" | "details">,
   { info, retryAfterMs }: Details,
 ): SessionAuthorityError {
   const recognized = info && REASONS.get(info.reason);
@@ -152,7 +153,7 @@ function fromFailure(
   return new SessionAuthorityError({
     ...(recognized ?? CODES.get(error.code) ?? { reason: "internal", applied: "unknown" }),
     ...(info?.metadata.has("updated_count") === true && { applied: "unknown" }),
-    message: `${method} failed: ${isLost ? CONNECTION_FAILURES["connection-lost"] : error.details}`,
+    message: `${method} failed: ${isLost ? CONNECTION_LOST : error.details}`,
     retryable: error.code === Code.UNAVAILABLE,
     retryAfterMs,
     connectionFailure: isLost ? "connection-lost" : undefined,
@@ -164,7 +165,7 @@ function fromFailure(
  * Converts the failure of a call that never left this process, and so changed nothing. It uses the
  * SDK's own message, because those of grpc-js contain addresses and paths.
  */
-export function fromUnsentCall(method: string, error: ServiceError): SessionAuthorityError {
+export function fromUnsentCall(method: string, error: StatusObject): SessionAuthorityError {
   const { code, details } = error;
   if (code === Code.DEADLINE_EXCEEDED) return neverConnected(method, "connect-timeout");
   const recognized = connectionFailureOf(details);

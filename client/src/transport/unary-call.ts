@@ -13,7 +13,7 @@ import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.j
 import type { Logger } from "../base/logger.js";
 import { activeSpans, startCallSpan } from "../tracing/spans.js";
 import type { AuthorityClocks } from "./authority-clocks.js";
-import { MAYBE_FULL_PROXY, REFUSED_STREAM } from "./proxy-failure.js";
+import { MAYBE_FULL_PROXY, REFUSED_STREAM, unwrapReset } from "./proxy-failure.js";
 import type { RedialingChannel } from "./redialing-channel.js";
 import { withAppliedUnknown, withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";
@@ -130,9 +130,10 @@ interface StartedCall {
 /** Turns the status of a failed call into this library's error. */
 export function toCallError(
   method: string,
-  error: ServiceError,
+  received: ServiceError,
   started: StartedCall,
 ): SessionAuthorityError {
+  const error = unwrapReset(received);
   if (error.code === status.UNAVAILABLE && error.details === REFUSED_STREAM)
     return refusedError(method);
   return wasSent(started) ? fromServiceError(method, error) : fromUnsentCall(method, error);

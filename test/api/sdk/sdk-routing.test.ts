@@ -10,7 +10,7 @@ import { silentLog } from "#server/base/log.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
 import { Client, credentials } from "@grpc/grpc-js";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
@@ -78,6 +78,29 @@ describe("the SDK keeps its connections (P-118)", () => {
     expect(paths.filter((path) => String(path).endsWith("/StreamIssuerWrites"))).toHaveLength(30);
     expect(connections).toBeLessThanOrEqual(3);
   });
+
+  it.each([
+    ["REFUSED_STREAM", { reason: "overloaded", applied: "no" }, /full proxy/],
+    ["INTERNAL_ERROR", { reason: "unreachable", applied: "unknown" }, /reset the call/],
+    ["ENHANCE_YOUR_CALM", { reason: "overloaded", applied: "unknown" }, /exhausted/],
+  ] as const)(
+    "and recognizes %s while it is still writing the request (P-128)",
+    async (code, expected, message) => {
+      // Without a flow-control window, the client cannot complete its write.
+      const server = createServer({ settings: { initialWindowSize: 0 } }).on("stream", (stream) => {
+        stream.on("error", () => undefined).close(constants[`NGHTTP2_${code}`]);
+      });
+      await new Promise<void>((resolve) => deployment.use(server).listen(0, "127.0.0.1", resolve));
+      const logger = { info: vi.fn(), warn: vi.fn() };
+      const { port } = server.address() as AddressInfo;
+
+      const created = deployment.sdk(`127.0.0.1:${port}`, { logger }).create({ subject: "ada" });
+
+      await expect(created).rejects.toThrow(message);
+      await expect(created).rejects.toMatchObject(expected);
+      expect(logger.warn).toHaveBeenCalledTimes(code === "REFUSED_STREAM" ? 1 : 0);
+    },
+  );
 
   it("and warns once if a proxy refuses its calls as a full nginx does (P-128)", async () => {
     const server = createServer().on("stream", (stream) => {

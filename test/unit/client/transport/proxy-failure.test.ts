@@ -22,6 +22,7 @@ const ENVOY = "upstream connect error or disconnect/reset before headers. reset 
 const OVERFLOW = `${ENVOY} overflow`;
 const BAD_GATEWAY = "Received HTTP status code 502";
 const REFUSED = "Stream refused by server";
+const WRITE_RESET = "Write error: Stream closed with error code NGHTTP2_";
 
 function failure(details: string, code = status.UNAVAILABLE): SessionAuthorityError {
   return fromServiceError(
@@ -57,6 +58,13 @@ describe("a failure that a full proxy and the authority can both cause", () => {
     expect(HINT.test(neverConnected("M", cause).message)).toBe(isNamed);
   });
 
+  it("names the proxy as a possible cause of a lost connection", () => {
+    const error = failure("Connection dropped");
+
+    expect(error).toMatchObject({ connectionFailure: "connection-lost", applied: "unknown" });
+    expect(error.message).toMatch(HINT);
+  });
+
   it("names the proxy as a possible cause of a refused stream", () => {
     const refusal = { code: status.UNAVAILABLE, details: REFUSED, metadata: new Metadata() };
     const started = {} as Parameters<typeof toCallError>[2];
@@ -65,6 +73,28 @@ describe("a failure that a full proxy and the authority can both cause", () => {
 
     expect(error).toMatchObject({ reason: "overloaded", applied: "no", retryable: true });
     expect(error.message).toMatch(HINT);
+  });
+});
+
+describe("a failed write", () => {
+  it.each([
+    [`${WRITE_RESET}REFUSED_STREAM`, ["overloaded", "no"], /full proxy/],
+    [`${WRITE_RESET}INTERNAL_ERROR`, ["unreachable", "unknown"], /reset the call/],
+    [`${WRITE_RESET}ENHANCE_YOUR_CALM`, ["overloaded", "unknown"], /exhausted/],
+    // The error code of a GOAWAY does not show whether the peer has processed this stream.
+    ["Write error: Session closed with error code 7", ["unreachable", "unknown"], /was lost/],
+    ["Write error: read ECONNRESET", ["unreachable", "unknown"], /was lost/],
+  ])("is reported by its cause: %s", (details, [reason, applied], message) => {
+    const failed = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
+    const sent = {
+      client: { getChannel: () => ({ getTarget: () => "target" }) },
+      call: { getPeer: () => "peer" },
+    } as Parameters<typeof toCallError>[2];
+
+    const error = toCallError("M", Object.assign(new Error(), failed), sent);
+
+    expect(error).toMatchObject({ reason, applied });
+    expect(error.message).toMatch(message);
   });
 });
 
@@ -95,6 +125,17 @@ describe("refused streams (P-128)", () => {
     expect(reportsAfter([REFUSED], [REFUSED])).toBe(0);
     expect(reportsAfter([REFUSED], [REFUSED], [REFUSED])).toBe(1);
   });
+
+  it("count if they interrupt a write", () => {
+    expect(reportsAfter([REFUSED], [`${WRITE_RESET}REFUSED_STREAM`], [REFUSED])).toBe(1);
+  });
+
+  it.each(["Connection dropped", "Write error: read ECONNRESET", `${WRITE_RESET}INTERNAL_ERROR`])(
+    "do not include the calls of a killed instance: %s",
+    (details) => {
+      expect(reportsAfter([details], [details], [details])).toBe(0);
+    },
+  );
 
   it("count once if a stopping or overloaded instance refuses concurrent calls", () => {
     expect(reportsAfter([REFUSED, REFUSED, REFUSED, REFUSED])).toBe(0);
