@@ -17,18 +17,23 @@ import type { AttemptListener, Dial } from "./owner/peer.js";
 
 /** A connection that ends this soon after its handshake was dropped by the peer, in ms. */
 const DROPPED_WITHIN_MS = 1_000;
-/** The time that the peer has to close its side of a finished connection, in ms. */
+/** How often a connection that takes no further calls is checked, until it has none, in ms. */
 const LINGER_MS = 1_000;
 
+interface Transport {
+  readonly session?: ClientHttp2Session;
+  readonly activeCalls?: ReadonlySet<unknown>;
+}
+
 interface Connector {
-  connect: (...args: unknown[]) => Promise<unknown>;
+  connect: (...args: unknown[]) => Promise<Transport>;
   tcpConnect: (address: NetConnectOpts) => Promise<Socket>;
   createSession: (secured: { readonly socket: Socket }, ...rest: unknown[]) => Promise<unknown>;
 }
 
 interface Subchannel extends experimental.SubchannelInterface {
   readonly connector?: Connector;
-  readonly transport?: { readonly session?: ClientHttp2Session } | null;
+  readonly transport?: Transport | null;
 }
 
 interface InternalChannel {
@@ -96,24 +101,26 @@ export class ScheduledChannel extends Channel {
     if (!["connect", "tcpConnect", "createSession"].every((it) => it in connector)) return false;
     const original = connector.connect;
     let connectedAtMs = -Infinity;
-    let withdraw: (() => void) | undefined;
-    // A subchannel stops connecting without a result only when no channel uses it any longer.
-    subchannel.addConnectivityStateListener((_, previous, state) => {
-      if (state === connectivityState.READY) connectedAtMs = realClock.monotonicMs();
-      if (previous === connectivityState.CONNECTING) withdraw?.();
+    let release: (() => void) | undefined;
+    // A subchannel becomes idle if its connection ends, or if no channel uses it any longer.
+    subchannel.addConnectivityStateListener((_, __, state) => {
+      if (state === connectivityState.IDLE) release?.();
     });
     connector.connect = async (...args) =>
       await new Promise((resolve, fail) => {
         const user = openUsersOf(subchannel).at(-1);
         if (user === undefined) throw new Error("Socket closed");
-        withdraw = user.#schedule(subchannel.getAddress(), {
+        release = user.#schedule(subchannel.getAddress(), {
           wasDropped: realClock.monotonicMs() - connectedAtMs < DROPPED_WITHIN_MS,
           fail,
           attempt: (listener) => {
             const copy = Object.create(connector) as Connector;
             const destroy = ownSocket(copy, listener);
             inBackground(() => original.apply(copy, args)).then((transport) => {
-              if (listener.onConnected()) resolve(transport);
+              if (!listener.onConnected()) return;
+              connectedAtMs = realClock.monotonicMs();
+              release = destroyWhenUnused.bind(undefined, transport, destroy);
+              resolve(transport);
             }, listener.onFailure);
             return destroy;
           },
@@ -130,6 +137,17 @@ export class ScheduledChannel extends Channel {
 
 function openUsersOf(subchannel: Subchannel): ScheduledChannel[] {
   return users.get(subchannel)?.filter((each) => !each.is(connectivityState.SHUTDOWN)) ?? [];
+}
+
+/** Node would wait for ever for a dead peer to close its side, or for a cancelled stream to be read. */
+function destroyWhenUnused(transport: Transport, destroy: () => void): void {
+  const check = realClock.setTimer(LINGER_MS, () => {
+    transport.session?.off("close", stop);
+    if (transport.activeCalls?.size === 0) destroy();
+    else if (transport.activeCalls) destroyWhenUnused(transport, destroy);
+  });
+  const stop = check.cancel.bind(check);
+  transport.session?.once("close", stop);
 }
 
 /** Makes the connector of one attempt use a socket that the returned function destroys. */
@@ -150,11 +168,7 @@ function ownSocket(connector: Connector, { onProgress }: AttemptListener): () =>
   };
   connector.createSession = (secured, ...rest) => {
     socket?.ref();
-    // HTTP/2 ends the socket after its last call, and would wait for a dead peer for ever.
-    socket = secured.socket.once("finish", () => {
-      const linger = realClock.setTimer(LINGER_MS, destroy);
-      secured.socket.once("close", linger.cancel.bind(linger));
-    });
+    ({ socket } = secured);
     onProgress();
     return createSession(secured, ...rest);
   };

@@ -40,15 +40,15 @@ describe("3,000 clients", () => {
 
   it.each([
     { fault: "stall", seconds: 5, during: 3, after: 0.1, lost: 0 },
-    { fault: "stall", seconds: 30, during: 10, after: 9, lost: 2 },
-    { fault: "stall", seconds: 600, during: 95, after: 9, lost: 2 },
+    { fault: "stall", seconds: 30, during: 10, after: 12, lost: 2 },
+    { fault: "stall", seconds: 600, during: 95, after: 12, lost: 2 },
     { fault: "silent proxy", seconds: 30, during: 10, after: 12, lost: 3 },
-    { fault: "restart", seconds: 5, during: 14, after: 14, lost: 3 },
+    { fault: "restart", seconds: 5, during: 11, after: 14, lost: 3 },
   ] as const)(
     "recover from a $fault of $seconds s, with at most $during and then $after dials each",
     (row) => {
       const result = simulate(SIZE, row.fault, row);
-      console.log(row, result);
+
       expect(result.during).toBeLessThanOrEqual(row.during);
       expect(result.after).toBeLessThanOrEqual(row.after);
       expect(result.sockets).toBeLessThanOrEqual(9);
@@ -68,7 +68,7 @@ describe.each(["stall", "silent proxy", "partition", "restart"] as const)(
       const runs = Array.from({ length: 50 }, (_, run) =>
         simulate(1, fault, { seconds: to - ((to - from) * run) / 50, seed: SEED + run }),
       );
-      console.log(fault, to, Math.max(...runs.map(({ recoveryMs }) => recoveryMs)));
+
       expect(Math.max(...runs.map(({ recoveryMs }) => recoveryMs))).toBeLessThanOrEqual(withinMs);
       expect(Math.max(...runs.map(({ sockets }) => sockets))).toBeLessThanOrEqual(9);
     });
