@@ -28,6 +28,8 @@ export interface Setup {
   readonly caller: (name: "login" | "orders" | "operator" | "load-test") => Variables;
   /** The variables of the instance. */
   readonly variables: Variables;
+  /** Starts the instance again after `child` has ended, without waiting for it to be ready. */
+  readonly startInstance: () => Child;
 }
 
 export const SETUP_NOTE =
@@ -64,12 +66,15 @@ export async function startSetup(
 
   const redis = await startRedisOf(bench, directory, redisPort);
   const variables = variablesOf("authority-1");
-  const child = startBuilt(bench, "server/src/cli/coatcheck.ts", {
-    args: ["serve"],
-    build,
-    nodeArgs: profileFlags(bench, name),
-    env: { ...cleanEnvironment(), ...variables },
-  });
+  function startInstance(): Child {
+    return startBuilt(bench, "server/src/cli/coatcheck.ts", {
+      args: ["serve"],
+      build,
+      nodeArgs: profileFlags(bench, name),
+      env: { ...cleanEnvironment(), ...variables },
+    });
+  }
+  const child = startInstance();
   // Node writes a profile only at an orderly exit.
   if (bench.profileFolder !== undefined) bench.defer(() => child.kill("SIGTERM"));
   const readiness = `http://127.0.0.1:${healthPort}/readyz`;
@@ -77,7 +82,7 @@ export async function startSetup(
     timeoutMs: 120_000,
   });
   assert(!child.hasEnded, child.stderr);
-  return { child, redis, caller: variablesOf, variables };
+  return { child, redis, caller: variablesOf, variables, startInstance };
 }
 
 async function startRedisOf(bench: Bench, directory: string, port: number): Promise<BenchRedis> {

@@ -12,7 +12,10 @@ import { compileRelease } from "../../test/kit/process/release.js";
 import type { Bench } from "./scenario.js";
 
 /** The releases that a scenario can compare with, by passing one as `build` when it starts a process. */
-const COMMITS = { e436f6c3: "e436f6c33314214806cc9bc635a85883d0c2f972" };
+const COMMITS = {
+  e436f6c3: "e436f6c33314214806cc9bc635a85883d0c2f972",
+  "483b531e": "483b531e39fc7032f4b52398172645459207360a",
+};
 
 /** Compiles a build into a temporary directory, and returns the directory. */
 function compileBuild(build: Build): string {

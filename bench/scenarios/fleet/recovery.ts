@@ -1,132 +1,138 @@
-import { setTimeout as sleep } from "node:timers/promises";
+import {
+  type Fleet,
+  measureHandshakes,
+  measureOutage,
+  type Outage,
+  RECOVERY_MAX_MS,
+  SETTLE_MS,
+} from "../../load/outages.js";
+import { SETUP_NOTE } from "../../load/setup.js";
+import type { Figure, Scenario } from "../../runner/scenario.js";
+import { cost, count, ratio } from "../../runner/statistics.js";
 
-import { sharedMs } from "../../../test/kit/services/service-fleet.js";
-import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
-import type { BusyFleet } from "../../load/processes/busy-fleet.js";
-import { startRemote } from "../../load/remote.js";
-import { pinToCores } from "../../runner/cores.js";
-import { formatNumber } from "../../runner/report/format.js";
-import type { Bench, Scenario } from "../../runner/scenario.js";
-import { seedSessions } from "../../runner/seed.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost } from "../../runner/statistics.js";
+/** A release whose SDK dials without backoff, and leaves abandoned handshakes open. */
+const RELEASE = "483b531e";
 
-const FULL = {
-  rounds: 3,
-  sdks: 40,
-  sessions: 2_000,
-  perSecond: 20_000,
-  coldMs: 18_000,
-  frozenMs: 6_000,
-  resumedMs: 8_000,
+const MEASURES = {
+  faultDials: "Dials during the fault",
+  dials: "Dials in total",
+  seconds: "Time until all are served",
 };
-const QUICK = {
-  rounds: 1,
-  sdks: 4,
-  sessions: 50,
-  perSecond: 400,
-  coldMs: 500,
-  frozenMs: 500,
-  resumedMs: 500,
+type Measure = keyof typeof MEASURES;
+
+interface Part extends Outage {
+  readonly label: string;
+  /** The measured fleet and then its baseline, by name. */
+  readonly fleets: Readonly<Record<string, Fleet>>;
+  readonly atMost?: Partial<Record<Measure, number>>;
+  /** The targets relative to the baseline. */
+  readonly ratioAtMost?: Partial<Record<Measure, number>>;
+}
+
+const CURRENT = { SDKs: { kind: "sdk" }, "plain clients": { kind: "plain" } } as const;
+const STALL = {
+  label: "30 s instance stall",
+  clients: 100,
+  fault: { kind: "stall", ms: 30_000 },
+} as const;
+
+const PARTS: Readonly<Record<string, Part>> = {
+  stall: { ...STALL, fleets: CURRENT, atMost: { faultDials: 1_200 }, ratioAtMost: { seconds: 2 } },
+  start: { label: "Cold start", clients: 200, fleets: CURRENT, atMost: { dials: 900 } },
+  restart: {
+    label: "Restart after 5 s",
+    clients: 200,
+    fault: { kind: "kill", ms: 5_000 },
+    fleets: CURRENT,
+    ratioAtMost: { dials: 2, seconds: 1.25 },
+  },
+  redis: {
+    label: "15 s Redis stall",
+    clients: 100,
+    fault: { kind: "redis", ms: 15_000 },
+    fleets: CURRENT,
+    atMost: { dials: 500 },
+  },
+  released: {
+    ...STALL,
+    fleets: {
+      [`SDKs of ${RELEASE}`]: { kind: "sdk", build: RELEASE },
+      [`SDKs and authority of ${RELEASE}`]: { kind: "sdk", build: RELEASE, authority: RELEASE },
+    },
+    ratioAtMost: { seconds: 0.5 },
+  },
 };
-/** The SDK's default `deadlineMs`. */
-const DEADLINE_MS = 1_000;
-const INTERVAL_MS = 250;
-const SERVED_MIN = 0.95;
 
 export const scenario: Scenario = {
-  title: "Cold start and recovery of a busy fleet",
-  question:
-    "How soon is a busy fleet served when it starts with empty caches, and after the authority was frozen?",
+  title: "Recovery of a fleet",
+  question: "How often does a fleet dial during an outage, and how soon is it served afterwards?",
+  parts: [...Object.keys(PARTS), "handshake"],
+  options: {
+    "skip-baselines": { type: "boolean", description: "run only the first fleet of each part" },
+  },
   tables: [
     {
-      heading: "Until 95% are served",
-      rows: { "from cold": "From cold", "after the authority resumes": "After the freeze" },
-      columns: {
-        Time: "Time until 95% are served, *",
-      },
+      heading: "Event and fleet",
+      rows: Object.fromEntries(
+        Object.values(PARTS)
+          .flatMap((part) => Object.keys(part.fleets).map((name) => rowOf(part, name)))
+          .map((row) => [row, row]),
+      ),
+      columns: Object.fromEntries(
+        Object.values(MEASURES).map((heading) => [heading, `*: ${heading.toLowerCase()}`]),
+      ),
     },
   ],
   async run(bench) {
-    const plan = bench.quick ? QUICK : FULL;
-    const rounds: Awaited<ReturnType<typeof runRound>>[] = [];
-    while (rounds.length < plan.rounds) {
-      bench.progress(`round ${rounds.length + 1} of ${plan.rounds}`);
-      rounds.push(await runRound(bench, plan));
+    const figures: Figure[] = [];
+    let pinning = "";
+    for (const part of bench.parts.flatMap((name) => PARTS[name] ?? [])) {
+      const results: FleetResult[] = [];
+      for (const [name, fleet] of Object.entries(part.fleets)) {
+        bench.progress(rowOf(part, name));
+        const result = await measureOutage(bench, fleet, part);
+        results.push({ name, ...result });
+        ({ pinning } = result);
+        if (bench.options["skip-baselines"] === true) break;
+        // One baseline is enough to check the plain clients and the ratios.
+        if (bench.quick && part !== PARTS["restart"]) break;
+      }
+      for (const measure of Object.keys(MEASURES) as Measure[]) {
+        figures.push(...figuresOf(part, measure, results));
+      }
     }
-    const cold = rounds.map(({ coldMs }) => coldMs / 1000);
-    const resumed = rounds.map(({ resumedMs }) => resumedMs / 1000);
-    const points = rounds.flatMap(({ shares }, round) =>
-      shares.map((share, index) => ({
-        series: `Round ${round + 1}`,
-        x: (index * INTERVAL_MS) / 1000,
-        y: 100 * share,
-      })),
-    );
-    const frozen = `${plan.coldMs / 1000} s to ${(plan.coldMs + plan.frozenMs) / 1000} s`;
+    if (bench.parts.includes("handshake")) {
+      const samples = await measureHandshakes(bench);
+      figures.push({ ...cost("Instance CPU per TLS handshake", "ms", samples), target: {} });
+    }
     return {
-      figures: [
-        { ...cost("Time until 95% are served, from cold", "s", cold), target: { atMost: 12 } },
-        {
-          ...cost("Time until 95% are served, after the authority resumes", "s", resumed),
-          target: { atMost: 2 },
-        },
-      ],
-      plots: [
-        {
-          title: `Validations served; the authority is frozen from ${frozen}`,
-          x: { title: "Time since the cold start (s)" },
-          y: { title: "Served (% of offered)" },
-          points,
-        },
-      ],
+      figures,
       notes: [
-        `One process runs ${plan.sdks} SDK clients and offers ${formatNumber(plan.perSecond)} validations per second in an open loop, each with a random client and a random one of ${formatNumber(plan.sessions)} sessions. The clients and the authority have default settings. Each round starts new processes, and the load begins when \`ready()\` has resolved. The authority is frozen with SIGSTOP from ${frozen}. ${rounds[0]?.pinning ?? ""}`,
-        `A validation is served if its result is valid and arrives within ${DEADLINE_MS / 1000} s of the time at which it was due. A validation that the generator cannot issue by then is skipped and counts as not served. Validations are grouped by due time into intervals of ${INTERVAL_MS} ms, and each figure is the end of the last interval in which less than 95% were served. A fleet that never recovers shows the length of the phase: ${plan.coldMs / 1000} s from cold, or ${plan.resumedMs / 1000} s after the freeze.`,
+        `Each row is a single run, with a new authority instance, a new Redis and one process for all clients. ${SETUP_NOTE} A stall is a SIGSTOP, and the restart follows a SIGKILL. ${pinning}`,
+        "Each client validates another session every second, so no call is a cache hit. The SDKs have default options. A plain client is grpc-js with its default backoff. Like an SDK, it keeps three channels connected, and validates on one of them with a deadline of 1 s.",
+        `The time runs from the end of the stall, or the start of the clients or of the new instance's process, until the latest call of every client has succeeded. A fleet that does not recover shows ${RECOVERY_MAX_MS / 1000} s. A dial is a TCP connection attempt, even a refused one. The total runs from the start of the event until ${SETTLE_MS / 1000} s after the recovery. The CPU time of a handshake includes opening and closing the HTTP/2 connection.`,
       ],
     };
   },
 };
 
-async function runRound(bench: Bench, plan: typeof FULL) {
-  const redis = await startRedis(bench);
-  const limits = bench.quick ? {} : DEFAULT_LIMITS;
-  const { address, child } = await startAuthority(bench, redis, { limits });
-  const sessions = await seedSessions(address, plan.sessions);
-  const args = [address, String(plan.sdks)];
-  const fleet = await startRemote<BusyFleet>(bench, "busy-fleet", { args });
-  const pinning = pinToCores(
-    { "the authority": child.pid, Redis: redis.pid },
-    { "the clients": fleet.child.pid },
-  );
-  async function freeze(): Promise<number> {
-    await sleep(plan.coldMs);
-    child.pause();
-    await sleep(plan.frozenMs);
-    child.resume();
-    return sharedMs();
-  }
-  const [{ startMs, shares }, resumedAtMs] = await Promise.all([
-    fleet.call("offer", {
-      sessions,
-      perSecond: plan.perSecond,
-      durationMs: plan.coldMs + plan.frozenMs + plan.resumedMs,
-      deadlineMs: DEADLINE_MS,
-      intervalMs: INTERVAL_MS,
-    }),
-    freeze(),
-  ]);
-  await fleet.child.kill();
-  await child.kill("SIGTERM");
-  return {
-    shares,
-    pinning,
-    coldMs: recoveryMs(shares.slice(0, plan.coldMs / INTERVAL_MS)),
-    resumedMs: Math.max(0, startMs + recoveryMs(shares) - resumedAtMs),
-  };
+type FleetResult = { name: string } & Record<Measure, number | undefined>;
+
+function rowOf({ label, clients }: Part, fleet: string): string {
+  return `${label}, ${clients} ${fleet}`;
 }
 
-/** The end of the last interval in which too few validations were served. */
-function recoveryMs(shares: readonly number[]): number {
-  return (shares.findLastIndex((share) => share < SERVED_MIN) + 1) * INTERVAL_MS;
+function figuresOf(part: Part, measure: Measure, results: readonly FleetResult[]): Figure[] {
+  const [measured, baseline] = results.map(({ name: fleet, [measure]: value }) => {
+    if (value === undefined) return undefined;
+    const name = `${rowOf(part, fleet)}: ${MEASURES[measure].toLowerCase()}`;
+    return measure === "seconds" ? cost(name, "s", [value]) : count(name, value);
+  });
+  if (measured === undefined) return [];
+  const [atMost, ratioAtMost] = [part.atMost?.[measure], part.ratioAtMost?.[measure]];
+  const figure = atMost === undefined ? measured : { ...measured, target: { atMost } };
+  if (baseline === undefined) return [figure];
+  if (ratioAtMost === undefined) return [figure, baseline];
+  const name = `${measured.name}, relative to ${results[1]?.name ?? ""}`;
+  return [figure, baseline, ratio(name, [measured, baseline], { atMost: ratioAtMost })];
 }
