@@ -26,6 +26,13 @@ export interface Outage {
   readonly fault?: { readonly kind: keyof typeof FAULTS; readonly ms: number };
 }
 
+interface Recovery {
+  readonly seconds: number;
+  readonly dials: number;
+  readonly faultDials: number | undefined;
+  readonly pinning: string;
+}
+
 export const RECOVERY_MAX_MS = 90_000;
 /** Lets a fleet that is served open its remaining connections. */
 export const SETTLE_MS = 3_000;
@@ -37,7 +44,7 @@ const FAULTS = {
   stall: ({ child }: Setup) => freeze(child.pid),
   redis: ({ redis }: Setup) => freeze(redis.pid),
   kill: ({ child, startInstance }: Setup) => {
-    void child.kill();
+    process.kill(child.pid, "SIGKILL");
     return () => pinToCores({ instance: startInstance().pid }, {});
   },
 };
@@ -48,7 +55,11 @@ function freeze(pid: number): () => void {
 }
 
 /** Takes a new fleet, authority instance and Redis through one outage. */
-export async function measureOutage(bench: Bench, fleet: Fleet, { clients, fault }: Outage) {
+export async function measureOutage(
+  bench: Bench,
+  fleet: Fleet,
+  { clients, fault }: Outage,
+): Promise<Recovery> {
   const { setup, remote, pinning, stop } = await startProcesses(bench, fleet);
   const tokens = await createTokens(setup);
   const settleMs = bench.quick ? 0 : SETTLE_MS;

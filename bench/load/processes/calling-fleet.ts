@@ -81,17 +81,24 @@ function openPlain(): Validate {
 async function keepCalling(validate: Validate, index: number, tokens: string[]): Promise<void> {
   await sleep((index * INTERVAL_MS) / served.length);
   for (const token of tokens) {
-    void validate(token).then((isServed) => (served[index] = isServed));
+    validate(token).then((isServed) => (served[index] = isServed), fail);
     await sleep(INTERVAL_MS);
   }
   throw new Error("No unused token is left");
+}
+
+function fail(error: unknown): never {
+  console.error(error);
+  process.exit(1);
 }
 
 const calls = {
   start(kind: "sdk" | "plain", size: number, tokens: string[]): void {
     served = new Array<boolean>(size).fill(false);
     const clients = served.map(kind === "sdk" ? openSdk : openPlain);
-    for (const [index, validate] of clients.entries()) void keepCalling(validate, index, tokens);
+    for (const [index, validate] of clients.entries()) {
+      keepCalling(validate, index, tokens).catch(fail);
+    }
   },
   /** The TCP connection attempts so far, including refused ones. */
   dials: () => dials,
