@@ -154,6 +154,7 @@ export function listenerContext({
   const { connections, heldBytes, metadata, backpressure, shedder } = overloadControl;
   return {
     connections,
+    handshakes: overloadControl.handshakes,
     heldBytes,
     backpressure,
     clock,

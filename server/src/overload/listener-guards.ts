@@ -5,15 +5,18 @@ import type {
   ServerHttp2Stream,
 } from "node:http2";
 import type { Socket } from "node:net";
+import { Server as TlsServer } from "node:tls";
 
 import type { Server as GrpcServer } from "@grpc/grpc-js";
 
-import type { Clock } from "../base/clock.js";
-import { listenersOf } from "../transport/internals/grpc-server.js";
+import { type Clock, systemClock } from "../base/clock.js";
+import { listenersOf, setBacklog } from "../transport/internals/grpc-server.js";
 import type { Connections } from "./limits/connections.js";
 import type { HeldBytes } from "./limits/held-bytes.js";
 import { Transfer } from "./limits/transfers.js";
 import type { Backpressure } from "./queues/backpressure.js";
+import type { HandshakeQueue } from "./queues/handshake-queue.js";
+import { paceHandshakes } from "./queues/pace-handshakes.js";
 import type { CallKind } from "./queues/stream-limit.js";
 
 /*
@@ -23,6 +26,8 @@ import type { CallKind } from "./queues/stream-limit.js";
 
 /** The default of 64 KiB would limit all item streams of a connection together. */
 const CONNECTION_WINDOW_BYTES = 1024 * 1024;
+/** Node's default is 511. Linux lowers it to `net.core.somaxconn`. */
+const BACKLOG = 16_384;
 
 /** The headers of a new request, as Node provides them. */
 interface RequestHead {
@@ -34,6 +39,7 @@ interface RequestHead {
 /** The limiters that decide which connections and calls reach grpc-js. */
 export interface ListenerContext {
   readonly connections: Connections;
+  readonly handshakes: HandshakeQueue;
   readonly heldBytes: HeldBytes;
   readonly backpressure: Backpressure;
   readonly clock: Clock;
@@ -66,6 +72,11 @@ export function installListenerGuards(server: GrpcServer, context: ListenerConte
 
 function guardConnections(listener: Http2Server, context: ListenerContext): void {
   const { connections, connectionsMax } = context;
+  if (listener instanceof TlsServer) {
+    paceHandshakes(listener, context.handshakes, systemClock);
+    // A dial that overflows the backlog is retransmitted, and then looks new even if it was abandoned.
+    setBacklog(listener, BACKLOG);
+  }
   // Accept one connection above the limit, so that `enforceLimit` can choose which one to close.
   listener.maxConnections = connectionsMax + 1;
   listener.on("drop", () => {

@@ -6,6 +6,7 @@ import { MetadataLimit } from "./limits/metadata-limit.js";
 import { PeerStreamLimit } from "./limits/peer-stream-limit.js";
 import { type RateLimitSettings, RateLimits } from "./limits/rate-limits.js";
 import { Backpressure, type BackpressureLimits } from "./queues/backpressure.js";
+import { HandshakeQueue } from "./queues/handshake-queue.js";
 import { EventLoopDelay, SustainedDelay } from "./shedding/event-loop-delay.js";
 import { LoadShedder, type SheddingLimits } from "./shedding/load-shedder.js";
 
@@ -24,6 +25,7 @@ export class OverloadControl {
   readonly streams: PeerStreamLimit;
   readonly metadata: MetadataLimit;
   readonly connections: Connections;
+  readonly handshakes = new HandshakeQueue(systemClock);
   readonly claims: ConnectionClaims;
   /** Tracks the memory of requests and responses in transit. */
   readonly heldBytes: HeldBytes;
@@ -40,6 +42,7 @@ export class OverloadControl {
       const storeMs = storeWaitMs();
       this.#storeWait.add(storeMs);
       this.backpressure.sample({ eventLoopMs, storeMs });
+      this.handshakes.sample(eventLoopMs);
       this.shedder.update();
     });
     this.shedder = new LoadShedder(limits, {

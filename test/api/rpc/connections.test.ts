@@ -4,9 +4,10 @@ import { connect as connectHttp2, type IncomingHttpHeaders } from "node:http2";
 import { connect as connectTcp } from "node:net";
 
 import type { Authority } from "#server/authority/create-authority.js";
+import { HandshakeQueue } from "#server/overload/queues/handshake-queue.js";
 import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { openCall } from "../../kit/clients/http2-streams.js";
 import { failure } from "../../kit/clients/session-api.js";
@@ -36,6 +37,18 @@ async function connectIdlePeer({ port }: Authority): Promise<IdlePeer> {
   await new Promise((resolve) => socket.once("connect", resolve));
   return { isClosed: () => isClosed };
 }
+
+it("passes TLS handshakes and the event loop's delay to the handshake queue", async () => {
+  const spies = (["add", "sample"] as const).map((name) =>
+    vi.spyOn(HandshakeQueue.prototype, name),
+  );
+  onTestFinished(() => void vi.restoreAllMocks());
+  const ca = deployment.certificateAuthority();
+  const authority = await deployment.startAuthority({ tls: ca.issue({ names: "IP:127.0.0.1" }) });
+  await deployment.api(authority, { security: credentials.createSsl(ca.cert) }).create();
+  await eventually(() => spies.every(({ mock }) => mock.calls.length > 0));
+  expect(spies[0]).toHaveBeenCalledOnce();
+});
 
 describe.each(["plaintext", "TLS"])(
   "an authority instance filled to connections_max by unauthenticated peers, over %s",

@@ -24,6 +24,11 @@ export function setHttp2Options(server: GrpcServer, options: object): void {
   Object.assign(common, options);
 }
 
+/** Resizes the kernel's accept queue of a bound listener, by calling listen(2) again. */
+export function setBacklog(listener: NetServer, backlog: number): void {
+  (Reflect.get(listener, "_handle") as { listen(backlog: number): number }).listen(backlog);
+}
+
 function notFound(member: string): Error {
   return new Error(
     `Cannot enforce connection limits: the HTTP/2 ${member} of @grpc/grpc-js were not ` +

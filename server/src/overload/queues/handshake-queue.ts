@@ -1,0 +1,79 @@
+import type { Clock } from "../../base/clock.js";
+
+export const HANDSHAKE_WAIT_MAX_MS = 10_000;
+/** The longest time for which accepting connections may delay the next handshake. */
+export const ACCEPT_PRIORITY_MS = 20;
+/** SDKs up to release 483b531e abandon a dial after this time, but leave its socket open. */
+export const STALL_MS = 4_000;
+/**
+ * More than `size` waiting handshakes within `ms` of a stall are mostly abandoned dials. For `ms`,
+ * the queue then keeps only the newest few, and none whose ClientHello was slow to arrive.
+ */
+export const FLOOD = { size: 1_024, ms: 10_000, waitingMax: 64, helloMaxMs: 500 };
+
+interface Handshake {
+  readonly acceptedAtMs: number;
+  start(): void;
+  close(): void;
+}
+
+/**
+ * Orders the TLS handshakes that wait to start, without I/O or timers. The newest goes first, because
+ * its client is the least likely to have given up. `connections_max` bounds the queue.
+ */
+export class HandshakeQueue {
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  /** Oldest first. */
+  readonly #waiting: { readonly handshake: Handshake; readonly sinceMs: number }[] = [];
+  #progressAtMs = 0;
+  #resumedAtMs = -Infinity;
+  #floodEndMs = -Infinity;
+
+  constructor(clock: Pick<Clock, "monotonicMs">) {
+    this.#clock = clock;
+  }
+
+  get size(): number {
+    return this.#waiting.length;
+  }
+
+  /** Takes the latest delay of the event loop. */
+  sample(eventLoopMs: number): void {
+    if (eventLoopMs >= STALL_MS) this.#resumedAtMs = this.#clock.monotonicMs();
+  }
+
+  /** Queues a handshake whose first bytes have arrived. */
+  add(handshake: Handshake): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.size === 0) this.#progressAtMs = nowMs;
+    if (this.size >= FLOOD.size && nowMs - this.#resumedAtMs < FLOOD.ms) {
+      this.#floodEndMs = nowMs + FLOOD.ms;
+    }
+    const isFlood = nowMs < this.#floodEndMs;
+    if (isFlood && nowMs - handshake.acceptedAtMs > FLOOD.helloMaxMs) handshake.close();
+    else this.#waiting.push({ handshake, sinceMs: nowMs });
+    if (isFlood) this.#closeOldest(this.size - FLOOD.waitingMax);
+  }
+
+  remove(handshake: Handshake): void {
+    const index = this.#waiting.findIndex((entry) => entry.handshake === handshake);
+    if (index >= 0) this.#waiting.splice(index, 1);
+  }
+
+  /**
+   * Starts at most one handshake at the end of a turn of the event loop. Node accepts one connection
+   * per turn, so after an accept the kernel may hold newer ones, which only short turns can reach.
+   */
+  endTurn(hasAccepted: boolean): void {
+    const nowMs = this.#clock.monotonicMs();
+    const live = this.#waiting.findIndex(({ sinceMs }) => nowMs - sinceMs < HANDSHAKE_WAIT_MAX_MS);
+    this.#closeOldest(live < 0 ? this.size : live);
+    if (hasAccepted && nowMs - this.#progressAtMs < ACCEPT_PRIORITY_MS) return;
+    this.#progressAtMs = nowMs;
+    this.#waiting.pop()?.handshake.start();
+  }
+
+  #closeOldest(count: number): void {
+    for (const { handshake } of this.#waiting.splice(0, count)) handshake.close();
+  }
+}
