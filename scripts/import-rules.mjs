@@ -98,7 +98,8 @@ const TABLE = {
   client: {
     base: "",
     tracing: "base",
-    transport: "base tracing",
+    "transport/owner": "base",
+    transport: "base tracing transport/owner",
     cache: "base",
     options: "base tracing transport cache",
     sync: "base tracing transport cache",

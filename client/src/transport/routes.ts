@@ -192,8 +192,11 @@ class RouteFactory {
     const { owner } = this;
     const { credentials, serviceKey } = this.#security;
     const dial = owner.dial.bind(owner, role);
-    const open = (name: string, options: ChannelOptions): ScheduledChannel =>
-      inBackground(() => new ScheduledChannel(dial, name, credentials, { ...options, ...extra }));
+    function open(name: string, options: ChannelOptions): ScheduledChannel {
+      return inBackground(
+        () => new ScheduledChannel(dial, name, credentials, { ...options, ...extra }),
+      );
+    }
     const clientOf = (channel: ScheduledChannel): Client => this.client(Class, channel);
     const subset = this.#subsets.get(target);
     const policy = subset?.channelOptions({ onDropped: onMoved });
@@ -218,7 +221,8 @@ class RouteFactory {
         }
       },
       isSubset: subset !== undefined,
-      openOne: (address) => (address ? open(`dns:///${address}`, direct) : open(target, single)),
+      openOne: (address) =>
+        address === undefined ? open(target, single) : open(`dns:///${address}`, direct),
     });
     this.#ejectors.push(ejector);
     this.#closables.push(ejector, channel);

@@ -77,7 +77,8 @@ it("has at most nine sockets in a fault of 30 s, recovers, and leaves none open"
       sockets.dials = 0;
       if (fault === "stall") proxy.stall("both");
       else proxy.blackhole();
-      for (const endMs = performance.now() + 30_000; performance.now() < endMs; await sleep(10)) {
+      for (const endMs = performance.now() + 30_000; performance.now() < endMs;) {
+        await sleep(10);
         await expect(service.create()).rejects.toThrow();
       }
       expect(sockets.most, `${name}, ${fault}`).toBeLessThanOrEqual(9);

@@ -71,7 +71,9 @@ function open({ clock, instance, owner, sockets }: Client, role: Role, onReady?:
 function addChannel(client: Client, role: Role) {
   const { clock, randomness, instance, owner } = client;
   let candidate: ReturnType<typeof open> | undefined;
-  const isAlive = () => current.connectedAtMs > instance.lostAtMs;
+  function isAlive() {
+    return current.connectedAtMs > instance.lostAtMs;
+  }
   function switchTo(next: ReturnType<typeof open>, wasDead: boolean): void {
     current.close();
     current = next;

@@ -26,7 +26,7 @@ function fakeChannel() {
     get isDialling() {
       return state === CONNECTING;
     },
-    close: () => void moveTo(SHUTDOWN),
+    close: () => moveTo(SHUTDOWN),
     ping: (_: string, onPong: () => void) => pongs.push(onPong),
     getConnectivityState: () => {
       // A real channel reconnects if it is queried after it was closed.
@@ -52,7 +52,9 @@ function createClient(hasSparePeers = false) {
       opened.push(Object.assign(fakeChannel(), { reopen: open }));
       return opened.at(-1) as unknown as ScheduledChannel;
     }
-    const clientOf = (each: unknown) => each;
+    function clientOf(each: unknown) {
+      return each;
+    }
     const channel = new RedialingChannel(open(), { owner, role, target: "t", open, clientOf });
     function timeOut(...peers: string[]) {
       for (const peer of peers) {
@@ -65,7 +67,9 @@ function createClient(hasSparePeers = false) {
       const error = Object.assign(new Error(), { code, details: "", metadata: new Metadata() });
       channel.call().recordEnd(peer, code === Code.OK ? null : error);
     }
-    const closed = () => opened.map((each) => each.is(SHUTDOWN));
+    function closed() {
+      return opened.map((each) => each.is(SHUTDOWN));
+    }
     return { channel, opened, timeOut, respond, closed };
   }
   return { clock, lost, calls: add("calls"), watch: add("watch"), syncs: add("syncs") };

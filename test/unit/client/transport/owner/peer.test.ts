@@ -9,7 +9,9 @@ const [CALLS, WATCH, SYNCS] = [0, 1, 2];
 function createPeer(fraction = 0) {
   const clock = new ManualClock();
   const startMs = clock.monotonicMs();
-  const now = () => clock.monotonicMs() - startMs;
+  function now() {
+    return clock.monotonicMs() - startMs;
+  }
   const peer = new Peer({ clock, randomness: { ...systemRandomness, fraction: () => fraction } });
   const sockets: (AttemptListener & { priority: number; atMs: number; livedMs?: number })[] = [];
   const failures: unknown[] = [];
@@ -28,8 +30,12 @@ function createPeer(fraction = 0) {
     peer.request(dial);
     return dial;
   }
-  const gaps = () => sockets.slice(1).map(({ atMs }, index) => atMs - (sockets[index]?.atMs ?? 0));
-  const priorities = () => sockets.map(({ priority }) => priority);
+  function gaps() {
+    return sockets.slice(1).map(({ atMs }, index) => atMs - (sockets[index]?.atMs ?? 0));
+  }
+  function priorities() {
+    return sockets.map(({ priority }) => priority);
+  }
   return { clock, peer, sockets, failures, lookups, request, gaps, priorities };
 }
 
