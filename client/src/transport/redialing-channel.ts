@@ -154,6 +154,6 @@ function whenIn(states: connectivityState[], channel: ScheduledChannel, run: () 
   }
   channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => {
     // Let the load balancers finish their update, which moves the streams of a subset.
-    queueMicrotask(whenIn.bind(undefined, states, channel, run));
+    process.nextTick(whenIn.bind(undefined, states, channel, run));
   });
 }

@@ -33,6 +33,7 @@ interface Connector {
 
 interface Subchannel extends experimental.SubchannelInterface {
   readonly connector?: Connector;
+  readonly refcount?: number;
   readonly transport?: Transport | null;
 }
 
@@ -55,6 +56,7 @@ export class ScheduledChannel extends Channel {
   readonly #schedule: Schedule;
   readonly #internal = (Reflect.get(this, "internalChannel") ?? {}) as InternalChannel;
   readonly #subchannels = new Map<string, Subchannel>();
+  #isClosed = false;
 
   constructor(schedule: Schedule, ...args: ConstructorParameters<typeof Channel>) {
     super(...args);
@@ -75,7 +77,14 @@ export class ScheduledChannel extends Channel {
   }
 
   is(state: connectivityState): boolean {
-    return this.getConnectivityState(false) === state;
+    return (
+      state === (this.#isClosed ? connectivityState.SHUTDOWN : this.getConnectivityState(false))
+    );
+  }
+
+  override close(): void {
+    this.#isClosed = true;
+    super.close();
   }
 
   /** Sends an HTTP/2 ping, if there is a connection to the address. */
@@ -88,6 +97,8 @@ export class ScheduledChannel extends Channel {
   }
 
   #join(subchannel: Subchannel): Subchannel {
+    // grpc-js revives a closed channel if its resolver was about to deliver an IP address.
+    if (this.#isClosed) process.nextTick(this.close.bind(this));
     if (!users.has(subchannel) && !this.#takeOver(subchannel)) return subchannel;
     users.set(subchannel, [...new Set([...openUsersOf(subchannel), this])]);
     this.#subchannels.set(subchannel.getAddress(), subchannel);
@@ -109,7 +120,8 @@ export class ScheduledChannel extends Channel {
     connector.connect = async (...args) =>
       await new Promise((resolve, fail) => {
         const user = openUsersOf(subchannel).at(-1);
-        if (user === undefined) throw new Error("Socket closed");
+        // A backoff timer of grpc-js can outlive the last use of its subchannel.
+        if (user === undefined || subchannel.refcount === 0) throw new Error("Socket closed");
         release = user.#schedule(subchannel.getAddress(), {
           wasDropped: realClock.monotonicMs() - connectedAtMs < DROPPED_WITHIN_MS,
           fail,
@@ -163,7 +175,7 @@ function ownSocket(connector: Connector, { onProgress }: AttemptListener): () =>
     if (isDestroyed) throw new Error("Socket closed");
     await once((socket = connect(address)), "connect");
     onProgress();
-    // Only a call may keep the process alive. The HTTP/2 session takes that over.
+    // A TLS handshake must not keep the process alive. The HTTP/2 session does so for its calls.
     return socket.unref();
   };
   connector.createSession = (secured, ...rest) => {

@@ -213,7 +213,7 @@ class SubsetBalancer implements experimental.LoadBalancer {
     const selected = [...this.#select(this.#latest.role).keys()];
     const isSame =
       selected.length === this.#members.size && selected.every((each) => this.#members.has(each));
-    if (!isSame) queueMicrotask(() => this.#apply());
+    if (!isSame) process.nextTick(() => this.#apply());
     return !isSame;
   }
 

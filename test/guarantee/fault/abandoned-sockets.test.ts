@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import {
@@ -153,4 +153,41 @@ it("reconnects while a test holds the client's clock still", async () => {
   proxy.heal();
 
   await expect.poll(() => proxy.connectionCount, { timeout: 30_000 }).toBe(1);
+});
+
+it.each(["", "ipv4:"])(
+  "does not dial %s127.0.0.1 if it is closed in the turn of its first call",
+  async (scheme) => {
+    const proxy = await deployment.startProxy(authority);
+    const service = deployment.sdk(scheme + proxy.address);
+
+    await Promise.allSettled([service.list("ada"), service.close()]);
+    await deployment.sdk(authority).ready();
+
+    expect(proxy.acceptedCount).toBe(0);
+  },
+);
+
+it("keeps a replaced connection until its last call has ended, also with Jest's fake microtasks", async () => {
+  const slow = await deployment.startProxy(authority);
+  const balancer = await deployment.startProxy({
+    port: (index) => (index === 0 ? slow : authority).port,
+  });
+  const sockets = countSockets(balancer.port);
+  const service = deployment.sdk(balancer, { deadlineMs: 60_000 });
+  await service.list("ada");
+  slow.stall("server-to-client");
+  let isSettled = false;
+  const listed = service.list("ada").finally(() => (isSettled = true));
+  vi.useFakeTimers({ toFake: ["queueMicrotask"] });
+  deployment.defer(() => void vi.useRealTimers());
+
+  await eventually(() => service.create({ deadlineMs: 500 }));
+  // Unused connections are destroyed after one second.
+  await sleep(1_500);
+  expect([isSettled, sockets.open > 1]).toEqual([false, true]);
+  slow.heal();
+
+  expect((await listed).sessions).toEqual([]);
+  await eventually(() => slow.connectionCount === 0);
 });

@@ -1,10 +1,12 @@
 import type { Clock } from "#client/base/clock.js";
 import type { AttemptListener } from "#client/transport/owner/peer.js";
+import { HandshakeQueue } from "#server/overload/queues/handshake-queue.js";
 
 /** The instance's CPU time for one handshake with mutual TLS, from the benchmark fleet/recovery. */
 export const HANDSHAKE_MS = 5;
-/** Node's default backlog. */
-const ACCEPT_QUEUE_MAX = 511;
+/** Node's default backlog, and Linux's default limit on that of today's instance. */
+const BACKLOGS = { released: 511, current: 4_096 };
+const ACCEPTS_PER_HANDSHAKE = 10;
 
 /**
  * `stall`: the kernel accepts connections until its queue is full, and nothing is lost.
@@ -15,8 +17,8 @@ const ACCEPT_QUEUE_MAX = 511;
 export type Fault = "stall" | "silent proxy" | "partition" | "restart";
 
 /**
- * An instance that does not defend itself, like a released one. It performs handshakes in the order
- * of their arrival, and an abandoned one costs as much as any other. Calls cost nothing.
+ * A released instance performs handshakes in the order of their arrival, and an abandoned one costs
+ * as much as any other. A current one has the real `HandshakeQueue`. Calls cost nothing.
  */
 export class SimulatedInstance {
   dials = 0;
@@ -26,8 +28,13 @@ export class SimulatedInstance {
   readonly #clock: Clock;
   readonly #acceptQueue: (() => void)[] = [];
   readonly #pings: (() => void)[] = [];
+  readonly #backlog: number;
+  readonly #handshakes: HandshakeQueue | undefined;
+  #ranAtMs = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, version: keyof typeof BACKLOGS) {
+    this.#backlog = BACKLOGS[version];
+    if (version === "current") this.#handshakes = new HandshakeQueue(clock);
     this.#clock = clock;
     this.#work();
   }
@@ -44,18 +51,31 @@ export class SimulatedInstance {
   /** Opens a socket, and returns the function that destroys it. */
   dial({ onProgress, onFailure }: AttemptListener, onConnected: () => void): () => void {
     this.dials += 1;
+    const handshake = {
+      acceptedAtMs: 0,
+      start: onConnected,
+      close: onFailure.bind(undefined, "closed"),
+    };
+    let isDestroyed = false;
+    const accept = (): void => {
+      handshake.acceptedAtMs = this.#clock.monotonicMs();
+      if (this.#handshakes === undefined) onConnected();
+      else if (!isDestroyed) this.#handshakes.add(handshake);
+    };
     const sendSyn = (retransmitMs: number): void => {
       if (this.fault === "restart") onFailure("refused");
-      else if (this.fault === "partition" || this.#acceptQueue.length >= ACCEPT_QUEUE_MAX) {
+      else if (this.fault === "partition" || this.#acceptQueue.length >= this.#backlog) {
         timer = this.#clock.setTimer(retransmitMs, sendSyn.bind(undefined, 2 * retransmitMs));
       } else {
         onProgress();
-        if (this.fault !== "silent proxy") this.#acceptQueue.push(onConnected);
+        if (this.fault !== "silent proxy") this.#acceptQueue.push(accept);
       }
     };
     let timer = this.#clock.setTimer(1, sendSyn.bind(undefined, 1_000));
     return () => {
       timer.cancel();
+      isDestroyed = true;
+      this.#handshakes?.remove(handshake);
     };
   }
 
@@ -63,6 +83,10 @@ export class SimulatedInstance {
     this.#clock.setTimer(HANDSHAKE_MS, this.#work.bind(this));
     if (this.fault !== undefined) return;
     for (const onPong of this.#pings.splice(0)) onPong();
-    this.#acceptQueue.shift()?.();
+    this.#handshakes?.sample(this.#clock.monotonicMs() - this.#ranAtMs);
+    this.#ranAtMs = this.#clock.monotonicMs();
+    const accepted = this.#acceptQueue.splice(0, this.#handshakes ? ACCEPTS_PER_HANDSHAKE : 1);
+    for (const accept of accepted) accept();
+    this.#handshakes?.endTurn(this.#acceptQueue.length > 0);
   }
 }

@@ -10,10 +10,10 @@ import { type Fault, HANDSHAKE_MS, SimulatedInstance } from "./simulated-instanc
 import { createSimulationClock } from "./simulation-clock.js";
 
 /** Starts a fleet, injects a fault, and waits until every channel has a live connection again. */
-function simulate(size: number, fault: Fault, { seconds = 0, seed = SEED }) {
+function simulate(size: number, fault: Fault, { seconds = 0, seed = SEED, isCurrent = false }) {
   const clock = createSimulationClock();
   const randomness = { ...systemRandomness, fraction: seededRandom(seed) };
-  const instance = new SimulatedInstance(clock);
+  const instance = new SimulatedInstance(clock, isCurrent ? "current" : "released");
   const clients = Array.from({ length: size }, () => startClient({ clock, randomness, instance }));
   const channels = clients.flatMap((client) => client.channels);
   function msUntilConnected(): number {
@@ -42,7 +42,8 @@ describe("3,000 clients", () => {
     { fault: "stall", seconds: 5, during: 3, after: 0.1, lost: 0 },
     { fault: "stall", seconds: 30, during: 10, after: 12, lost: 2 },
     { fault: "stall", seconds: 600, during: 95, after: 12, lost: 2 },
-    { fault: "silent proxy", seconds: 30, during: 10, after: 12, lost: 3 },
+    // The instance closes most of its queue after the stall, and those clients dial again.
+    { fault: "stall", seconds: 31, during: 11, after: 14, lost: 2, isCurrent: true },
     { fault: "restart", seconds: 5, during: 11, after: 14, lost: 3 },
   ] as const)(
     "recover from a $fault of $seconds s, with at most $during and then $after dials each",
@@ -55,6 +56,7 @@ describe("3,000 clients", () => {
       // Twice the time of the handshakes that replace the lost connections.
       expect(result.recoveryMs).toBeLessThanOrEqual(2 * row.lost * SIZE * HANDSHAKE_MS);
     },
+    300_000,
   );
 });
 

@@ -17,6 +17,8 @@ const REDIAL_MIN_MS = 2_000;
 const REDIAL_MAX_MS = 8_000;
 /** A ping that takes this long shows a busy peer or process, which handshakes would slow further. */
 const BUSY_PING_MS = 200;
+/** Slow pings keep a channel without responses for this long, which doubles with each candidate. */
+const BUSY_MS = { min: 6_000, max: 48_000 };
 /** A channel in use looks its name up, because grpc-js does so only when a connection closes. */
 const LOOKUP_MS = { min: 15_000, jitter: 10_000 };
 
@@ -46,6 +48,7 @@ interface ChannelState {
   readonly timeouts: Map<string, { readonly sentAtMs: number; readonly atMs: number }>;
   use?: "connection" | "calls";
   lookupAtMs?: number;
+  busyUntilMs?: number | undefined;
   respondedAtMs: number;
   /** When a candidate was last opened or adopted, and the number opened since a response. */
   redialledAtMs: number;
@@ -109,6 +112,7 @@ export class ConnectionOwner {
   recordResponse(role: Role, address: string, sentAtMs: number): void {
     const state = this.#stateOf(role);
     state.redials = 0;
+    state.busyUntilMs = undefined;
     this.#endSilence(state, address);
     if (role !== "syncs") return;
     // Syncs are sent about once per second, so they are the first to notice that a peer is back.
@@ -136,8 +140,9 @@ export class ConnectionOwner {
     if (!timeouts.has(address)) {
       timeouts.set(address, first);
       channel.ping(address, () => {
-        const isBusy = this.#nowMs - first.atMs >= BUSY_PING_MS;
-        if (isBusy && timeouts.get(address) === first) this.#endSilence(state, address);
+        if (this.#nowMs - first.atMs < BUSY_PING_MS || timeouts.get(address) !== first) return;
+        state.busyUntilMs ??= this.#nowMs + Math.min(BUSY_MS.max, BUSY_MS.min * 2 ** state.redials);
+        if (this.#nowMs < state.busyUntilMs) this.#endSilence(state, address);
       });
     }
     if (!isSecond || !this.#redial(role)) return;
@@ -149,6 +154,7 @@ export class ConnectionOwner {
     const state = this.#stateOf(role);
     const sinceMs = Math.min(...Array.from(state.timeouts.values(), ({ atMs }) => atMs));
     state.timeouts.clear();
+    state.busyUntilMs = undefined;
     state.channel.closeCandidate();
     if (!wereDead) return;
     state.redialledAtMs = this.#nowMs;

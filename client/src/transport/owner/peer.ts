@@ -89,6 +89,7 @@ export class Peer {
   #outage: Outage | undefined;
   #timer: Timer | undefined;
   #drops = 0;
+  #usedAtMs = -Infinity;
 
   constructor(timing: Timing) {
     this.#timing = timing;
@@ -96,8 +97,7 @@ export class Peer {
 
   /** True if there is no dial, and no backoff to remember. */
   get isIdle(): boolean {
-    const probeAtMs = this.#outage?.probeAtMs ?? -Infinity;
-    return this.#dials.size + this.#drops === 0 && this.#nowMs > probeAtMs + SILENT_MS.max;
+    return this.#dials.size === 0 && this.#nowMs > this.#usedAtMs + SILENT_MS.max;
   }
 
   get #nowMs(): number {
@@ -121,6 +121,7 @@ export class Peer {
   withdraw(dial: Dial): void {
     this.#destroyAttempts(dial, () => true);
     this.#dials.delete(dial);
+    this.#usedAtMs = this.#nowMs;
     if (this.#dials.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -128,7 +129,7 @@ export class Peer {
 
   /** Records that the peer has not responded for `durationMs`. */
   recordSilence(durationMs = 0): Outage {
-    const sinceMs = this.#nowMs - durationMs;
+    const sinceMs = (this.#usedAtMs = this.#nowMs) - durationMs;
     return (this.#outage ??= { sinceMs, delayMs: 0, probeAtMs: sinceMs, priority: 0 });
   }
 

@@ -1,3 +1,5 @@
+import { setImmediate } from "node:timers/promises";
+
 import { systemRandomness } from "#client/base/random.js";
 import { ConnectionOwner, type Role } from "#client/transport/owner/connection-owner.js";
 import { RedialingChannel } from "#client/transport/redialing-channel.js";
@@ -19,7 +21,7 @@ function fakeChannel() {
     state = next;
     watcher?.();
     watcher = undefined;
-    await Promise.resolve();
+    await setImmediate();
   }
   return {
     ...{ moveTo, pongs, is: (other: connectivityState) => state === other },
@@ -135,6 +137,23 @@ describe("a channel", () => {
     calls.timeOut("a");
 
     expect(calls.opened).toHaveLength(1 + count);
+  });
+
+  it("is kept by slow pings only for a limited, growing time", async () => {
+    const { clock, calls } = createClient();
+    const seconds = [0, 0];
+    for (const index of seconds.keys()) {
+      Reflect.deleteProperty(calls.opened[index] ?? {}, "reopen");
+      for (let second = 1; second < 60 && calls.opened.length === index + 1; second += 1) {
+        calls.timeOut("a");
+        clock.advance(250);
+        calls.opened[index]?.pongs.pop()?.();
+        seconds[index] = second;
+      }
+      await calls.opened[index + 1]?.moveTo(READY);
+    }
+
+    expect(seconds).toEqual([8, 14]);
   });
 
   it("needs no candidate while it has no connection", () => {
