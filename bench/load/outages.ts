@@ -36,6 +36,8 @@ interface Recovery {
 export const RECOVERY_MAX_MS = 90_000;
 /** Lets a fleet that is served open its remaining connections. */
 export const SETTLE_MS = 3_000;
+/** Before a fault, clients start one by one, so that their start is not an outage of its own. */
+const START_GAP_MS = 50;
 /** A client uses one session per second. */
 const SESSIONS = 240;
 
@@ -64,7 +66,10 @@ export async function measureOutage(
   const tokens = await createTokens(setup);
   const settleMs = bench.quick ? 0 : SETTLE_MS;
   let startMs = performance.now();
-  await remote.call("start", fleet.kind, bench.quick ? 2 : clients, tokens);
+  await remote.call("start", fleet.kind, tokens, {
+    size: bench.quick ? 2 : clients,
+    gapMs: fault === undefined ? 0 : START_GAP_MS,
+  });
   let dialsBefore = 0;
   let faultDials: number | undefined;
   if (fault !== undefined) {

@@ -93,11 +93,16 @@ function fail(error: unknown): never {
 }
 
 const calls = {
-  start(kind: "sdk" | "plain", size: number, tokens: string[]): void {
+  async start(
+    kind: "sdk" | "plain",
+    tokens: string[],
+    { size, gapMs }: { size: number; gapMs: number },
+  ): Promise<void> {
     served = new Array<boolean>(size).fill(false);
-    const clients = served.map(kind === "sdk" ? openSdk : openPlain);
-    for (const [index, validate] of clients.entries()) {
-      keepCalling(validate, index, tokens).catch(fail);
+    const open = kind === "sdk" ? openSdk : openPlain;
+    for (const index of served.keys()) {
+      keepCalling(open(), index, tokens).catch(fail);
+      if (gapMs > 0) await sleep(gapMs);
     }
   },
   /** The TCP connection attempts so far, including refused ones. */
