@@ -5,7 +5,7 @@ import type { Server as GrpcServer } from "@grpc/grpc-js";
 
 /*
  * Reaches the HTTP/2 listeners of a grpc-js server through its private fields, because it has no API
- * for them. Each function throws if its field is missing, so that no limit is disabled silently.
+ * for them. A missing field of grpc-js throws, so that no limit is disabled silently.
  */
 
 /** Returns the listeners that a server has bound. */
@@ -26,7 +26,7 @@ export function setHttp2Options(server: GrpcServer, options: object): void {
 
 /** Resizes the kernel's accept queue of a bound listener, by calling listen(2) again. */
 export function setBacklog(listener: NetServer, backlog: number): void {
-  (Reflect.get(listener, "_handle") as { listen(backlog: number): number }).listen(backlog);
+  (Reflect.get(listener, "_handle") as { listen?(size: number): void } | null)?.listen?.(backlog);
 }
 
 function notFound(member: string): Error {
