@@ -162,8 +162,9 @@ export class ConnectionOwner {
     if (role !== "syncs") return;
     for (const [other, { use, channel, respondedAtMs }] of this.#followers()) {
       if (channel.state === "dialling") continue;
-      // The watch stream is probably dead too, and reopening it costs only one call.
-      if (other === "watch" || use === "connection") this.recordLoss(other);
+      // The watch stream may be dead too. If revocations still work, they must not wait for a dial.
+      if (other === "watch" && respondedAtMs >= sinceMs) this.#redial(other);
+      else if (other === "watch" || use === "connection") this.recordLoss(other);
       else if (use === "calls" && respondedAtMs < sinceMs) this.#redial(other);
     }
   }

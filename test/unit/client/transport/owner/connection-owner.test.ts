@@ -297,3 +297,13 @@ it.each([
     expect([calls.closed(), lost[0], lost.at(-1)]).toEqual([closed, "syncs", "watch"]);
   },
 );
+
+it("keeps a connection that serves revocations until its replacement has connected", async () => {
+  const { watch, syncs } = createClient();
+  syncs.timeOut("a", "a");
+  watch.respond();
+
+  await syncs.opened[1]?.moveTo(READY);
+
+  expect(watch.closed()).toEqual([false, false]);
+});
