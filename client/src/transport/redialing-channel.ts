@@ -63,28 +63,31 @@ export class RedialingChannel<Client> implements OwnedChannel {
     const { owner, role } = this.#options;
     const { client, generation } = this;
     const sentAtMs = owner.recordUse(role, "calls");
-    return {
-      client,
-      recordEnd: (peer, error) => {
-        if (generation !== this.generation) return;
-        if (error?.code === Code.DEADLINE_EXCEEDED) owner.recordTimeout(role, peer, sentAtMs);
-        else if (error === null || !INCONCLUSIVE_CODES.has(error.code)) {
-          owner.recordResponse(role, peer, sentAtMs);
-        }
-      },
-      recordTimeout: (peer) => {
-        if (generation === this.generation) owner.recordTimeout(role, peer, sentAtMs);
-      },
+    const recordTimeout = (peer: string): void => {
+      // grpc-js repeats a failed lookup only if it is asked to connect.
+      if (this.#candidate?.is(TRANSIENT_FAILURE) === true) {
+        inBackground(() => this.#candidate?.getConnectivityState(true));
+      }
+      if (generation !== this.generation || this.#current.isHolding) return;
+      owner.recordTimeout(role, peer, sentAtMs);
     };
+    const recordEnd = (peer: string, error: ServiceError | null): void => {
+      if (error?.code === Code.DEADLINE_EXCEEDED) recordTimeout(peer);
+      else if (generation === this.generation && !INCONCLUSIVE_CODES.has(error?.code ?? Code.OK)) {
+        owner.recordResponse(role, peer, sentAtMs);
+      }
+    };
+    return { client, recordEnd, recordTimeout };
   }
 
   ping(address: string, onPong: () => void): void {
     this.#current.ping(address, onPong);
   }
 
-  openCandidate(): boolean {
+  openCandidate(mayHoldCalls: boolean): boolean {
     if (this.#current.is(SHUTDOWN) || this.#candidate?.isDialling === true) return false;
     this.closeCandidate();
+    this.#current.allowHolding(mayHoldCalls);
     const candidate = (this.#candidate = this.#options.open());
     whenIn([READY], candidate, () => {
       this.#candidate = undefined;
@@ -94,6 +97,7 @@ export class RedialingChannel<Client> implements OwnedChannel {
   }
 
   closeCandidate(): void {
+    this.#current.allowHolding(false);
     this.#candidate?.close();
     this.#candidate = undefined;
   }
@@ -104,7 +108,7 @@ export class RedialingChannel<Client> implements OwnedChannel {
    * lookup fails, or none of its addresses accepts a connection, the current ones stay.
    */
   lookUp(): void {
-    if (this.#current.is(SHUTDOWN) || !this.#current.reopen) return;
+    if (this.#current.is(SHUTDOWN) || this.#current.isHolding || !this.#current.reopen) return;
     this.#lookup?.close();
     const lookup = (this.#lookup = this.#current.reopen());
     whenIn([READY, TRANSIENT_FAILURE], lookup, () => {

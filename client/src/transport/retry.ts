@@ -150,7 +150,7 @@ export function planRetry(
   if (fault === "full") {
     return { attemptsMax: ATTEMPTS_MAX, backoffMs: (FULL_PROXY_STEP_MS + jitterMs) * attempts };
   }
-  const isAllowed = isFree || error.reason === "overloaded" || budget.spend();
+  const isAllowed = isFree || ["overloaded", "timeout"].includes(error.reason) || budget.spend();
   return {
     attemptsMax: isAllowed ? ATTEMPTS_MAX : 0,
     backoffMs: Math.max(jitterMs * attempts, hasMoved ? 0 : retryAfterMsOf(error)),

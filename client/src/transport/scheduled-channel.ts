@@ -9,7 +9,13 @@ import type { ClientHttp2Session } from "node:http2";
 import { connect, type NetConnectOpts, type Socket } from "node:net";
 import { promisify } from "node:util";
 
-import { Channel, connectivityState, type experimental } from "@grpc/grpc-js";
+import {
+  CallCredentials,
+  Channel,
+  connectivityState,
+  type experimental,
+  Metadata,
+} from "@grpc/grpc-js";
 
 import { realClock } from "../base/clock.js";
 import { inBackground } from "../tracing/background.js";
@@ -19,6 +25,8 @@ import type { AttemptListener, Dial } from "./owner/peer.js";
 const DROPPED_WITHIN_MS = 1_000;
 /** How often a connection that takes no further calls is checked, until it has none, in ms. */
 const LINGER_MS = 1_000;
+/** Beyond this number of held calls, the oldest is sent, unless it has ended. */
+const HELD_MAX = 256;
 
 interface Transport {
   readonly session?: ClientHttp2Session;
@@ -56,6 +64,8 @@ export class ScheduledChannel extends Channel {
   readonly #schedule: Schedule;
   readonly #internal = (Reflect.get(this, "internalChannel") ?? {}) as InternalChannel;
   readonly #subchannels = new Map<string, Subchannel>();
+  readonly #held: (() => void)[] = [];
+  #mayHold = false;
   #isClosed = false;
 
   constructor(schedule: Schedule, ...args: ConstructorParameters<typeof Channel>) {
@@ -82,7 +92,35 @@ export class ScheduledChannel extends Channel {
     );
   }
 
+  /** True while calls wait for a ping, so that a stalled peer finds no backlog of expired calls. */
+  get isHolding(): boolean {
+    if (!this.#mayHold) return false;
+    const sessions = [...this.#subchannels.values()].flatMap((it) => it.transport?.session ?? []);
+    return sessions.length > 0 && sessions.every((session) => pings.has(session));
+  }
+
+  allowHolding(mayHold: boolean): void {
+    this.#mayHold = mayHold;
+    while (!this.isHolding && this.#held.length > 0) this.#held.shift()?.();
+  }
+
+  /** @public Called by grpc-js, which waits for a call's credentials before it writes anything. */
+  override createCall(
+    ...args: Parameters<Channel["createCall"]>
+  ): ReturnType<Channel["createCall"]> {
+    const call = super.createCall(...args);
+    if (!this.isHolding) return call;
+    const wait = CallCredentials.createFromMetadataGenerator((_, send) => {
+      this.#held.push(send.bind(undefined, null, new Metadata()));
+      if (this.#held.length > HELD_MAX) this.#held.shift()?.();
+      this.allowHolding(this.#mayHold);
+    });
+    call.setCredentials(wait);
+    return call;
+  }
+
   override close(): void {
+    this.allowHolding(false);
     this.#isClosed = true;
     super.close();
   }
@@ -93,7 +131,11 @@ export class ScheduledChannel extends Channel {
     if (session === undefined) return;
     const pong = pings.get(session) ?? promisify(session.ping.bind(session))();
     pings.set(session, pong);
-    pong.finally(() => pings.delete(session)).then(onPong, () => undefined);
+    const onSettled = (): void => {
+      pings.delete(session);
+      this.allowHolding(this.#mayHold);
+    };
+    pong.finally(onSettled).then(onPong, () => undefined);
   }
 
   #join(subchannel: Subchannel): Subchannel {

@@ -73,6 +73,27 @@ describe("a name that resolves to a new address", () => {
     await eventually(async () => (await validationOutcome(service, token)) === "valid");
   });
 
+  it("is looked up again if a network failure has hit both the connections and DNS", async () => {
+    address = "127.0.0.1";
+    const proxy = await deployment.startProxy(authority);
+    const service = deployment.sdk(`dns:///${NAME}:${String(proxy.port)}`);
+    await eventually(() => service.create());
+    proxy.blackholeExisting();
+    [address, lookups] = [undefined, 0];
+    await eventually(
+      () =>
+        service.create({ deadlineMs: 100 }).then(
+          () => false,
+          () => lookups >= 5,
+        ),
+      { timeoutMs: TIMEOUT_MS },
+    );
+
+    address = "127.0.0.1";
+
+    expect(await eventually(() => service.create())).toHaveProperty("token");
+  });
+
   it("logs no user out while its lookup fails, and is looked up again", async () => {
     const { token } = await createAt(authority.address);
     address = undefined;

@@ -86,7 +86,7 @@ function addChannel(client: Client, role: Role) {
     connect: () => undefined,
     lookUp: () => undefined,
     ping: (_, onPong) => {
-      if (isAlive()) instance.ping(onPong);
+      if (isAlive()) instance.afterFault(onPong);
     },
     replace: () => {
       switchTo(open(client, role), false);
@@ -112,7 +112,9 @@ function addChannel(client: Client, role: Role) {
     clock.setTimer(isServed ? 1_000 : deadlineMs, () => {
       const isTimeout = !isServed && used === current && used.state !== "failed";
       if (isTimeout) owner.recordTimeout(role, ADDRESS, sentAtMs);
-      call(deadlineMs);
+      // Timeouts change nothing while the channel is dialling, so skip to the end of the fault.
+      if (candidate === undefined && current.state !== "dialling") call(deadlineMs);
+      else instance.afterFault(call.bind(undefined, deadlineMs));
     });
   }
   if (role === "syncs" || role === "calls") {
@@ -125,6 +127,7 @@ function addChannel(client: Client, role: Role) {
       if (current.state !== "other" || (isAlive() && instance.fault === undefined)) return;
       current.close();
       current.dial();
+      owner.recordReplacement(role);
     });
   }
   return { isAlive, onFault };

@@ -2,8 +2,8 @@ import type { Clock } from "#client/base/clock.js";
 import type { AttemptListener } from "#client/transport/owner/peer.js";
 import { HandshakeQueue } from "#server/overload/queues/handshake-queue.js";
 
-/** The instance's CPU time for one handshake with mutual TLS, from the benchmark fleet/recovery. */
-export const HANDSHAKE_MS = 5;
+/** The instance's CPU time for a handshake with mutual TLS, rounded up from the benchmark fleet/recovery. */
+export const HANDSHAKE_MS = 6;
 /** Node's default backlog, and Linux's default limit on that of today's instance. */
 const BACKLOGS = { released: 511, current: 4_096 };
 const ACCEPTS_PER_HANDSHAKE = 10;
@@ -27,7 +27,7 @@ export class SimulatedInstance {
   lostAtMs = -1;
   readonly #clock: Clock;
   readonly #acceptQueue: (() => void)[] = [];
-  readonly #pings: (() => void)[] = [];
+  readonly #waiting: (() => void)[] = [];
   readonly #backlog: number;
   readonly #handshakes: HandshakeQueue | undefined;
   #ranAtMs = 0;
@@ -44,8 +44,8 @@ export class SimulatedInstance {
     if (fault !== "stall") this.lostAtMs = this.#clock.monotonicMs();
   }
 
-  ping(onPong: () => void): void {
-    this.#pings.push(onPong);
+  afterFault(run: () => void): void {
+    this.#waiting.push(run);
   }
 
   /** Opens a socket, and returns the function that destroys it. */
@@ -82,7 +82,7 @@ export class SimulatedInstance {
   #work(): void {
     this.#clock.setTimer(HANDSHAKE_MS, this.#work.bind(this));
     if (this.fault !== undefined) return;
-    for (const onPong of this.#pings.splice(0)) onPong();
+    for (const run of this.#waiting.splice(0)) run();
     this.#handshakes?.sample(this.#clock.monotonicMs() - this.#ranAtMs);
     this.#ranAtMs = this.#clock.monotonicMs();
     const accepted = this.#acceptQueue.splice(0, this.#handshakes ? ACCEPTS_PER_HANDSHAKE : 1);

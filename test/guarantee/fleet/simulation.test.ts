@@ -39,24 +39,23 @@ describe("3,000 clients", () => {
   const SIZE = 3_000;
 
   it.each([
-    { fault: "stall", seconds: 5, during: 3, after: 0.1, lost: 0 },
-    { fault: "stall", seconds: 30, during: 10, after: 12, lost: 2 },
-    { fault: "stall", seconds: 600, during: 95, after: 12, lost: 2 },
-    // The instance closes most of its queue after the stall, and those clients dial again.
-    { fault: "stall", seconds: 31, during: 11, after: 14, lost: 2, isCurrent: true },
-    { fault: "restart", seconds: 5, during: 11, after: 14, lost: 3 },
+    { fault: "stall", seconds: 5, during: 3, lost: 0 },
+    { fault: "stall", seconds: 30, during: 10, lost: 2 },
+    { fault: "stall", seconds: 600, during: 95, lost: 2 },
+    { fault: "stall", seconds: 31, during: 11, lost: 2, isCurrent: true },
+    { fault: "restart", seconds: 5, during: 11, lost: 3 },
   ] as const)(
-    "recover from a $fault of $seconds s, with at most $during and then $after dials each",
+    "recover from a $fault of $seconds s, with at most $during dials each during it",
     (row) => {
       const result = simulate(SIZE, row.fault, row);
 
       expect(result.during).toBeLessThanOrEqual(row.during);
-      expect(result.after).toBeLessThanOrEqual(row.after);
+      // One dial for each lost connection, and one in 4 s while the instance is behind.
+      expect(result.after).toBeLessThanOrEqual(row.lost + result.recoveryMs / 4_000);
       expect(result.sockets).toBeLessThanOrEqual(9);
       // Twice the time of the handshakes that replace the lost connections.
       expect(result.recoveryMs).toBeLessThanOrEqual(2 * row.lost * SIZE * HANDSHAKE_MS);
     },
-    300_000,
   );
 });
 

@@ -31,7 +31,7 @@ export interface OwnedChannel {
   /** A channel is `dialling` while it has no connection, and waits for a `Peer`. */
   readonly state: "dialling" | "failed" | "other";
   /** Opens a candidate and returns true, unless one is already dialling. */
-  openCandidate(): boolean;
+  openCandidate(mayHoldCalls: boolean): boolean;
   closeCandidate(): void;
   connect(): void;
   lookUp(): void;
@@ -215,7 +215,9 @@ export class ConnectionOwner {
     const state = this.#stateOf(role);
     const delayMs = Math.min(REDIAL_MAX_MS, REDIAL_MIN_MS * 2 ** Math.max(0, state.redials - 1));
     const dueAtMs = state.redialledAtMs + withJitter(delayMs, this.#options.randomness);
-    if (this.#nowMs < dueAtMs || !state.channel.openCandidate()) return false;
+    // A revocation is worth sending even if its response cannot arrive.
+    const mayHoldCalls = role === "calls" || role === "syncs";
+    if (this.#nowMs < dueAtMs || !state.channel.openCandidate(mayHoldCalls)) return false;
     state.redials += 1;
     state.redialledAtMs = this.#nowMs;
     return true;

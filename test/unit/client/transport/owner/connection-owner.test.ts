@@ -28,6 +28,7 @@ function fakeChannel() {
     get isDialling() {
       return state === CONNECTING;
     },
+    allowHolding: () => undefined,
     close: () => moveTo(SHUTDOWN),
     ping: (_: string, onPong: () => void) => pongs.push(onPong),
     getConnectivityState: () => {
