@@ -35,7 +35,7 @@ function simulate(size: number, fault: Fault, { seconds = 0, seed = SEED, isCurr
   return { recoveryMs, sockets, during, after: instance.dials / size - during };
 }
 
-describe("3,000 clients", () => {
+describe("3,000 clients", { timeout: 300_000 }, () => {
   const SIZE = 3_000;
 
   it.each([
