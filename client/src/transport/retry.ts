@@ -2,6 +2,7 @@ import { type Clock, sleep } from "../base/clock.js";
 import { retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 import type { Randomness } from "../base/random.js";
 import { proxyFaultOf } from "./proxy-failure.js";
+import { displacedCalls } from "./service-error.js";
 
 const ATTEMPTS_MAX = 3;
 /** Behind a proxy with one failing instance of two, each attempt has an even chance. */
@@ -150,7 +151,8 @@ export function planRetry(
   if (fault === "full") {
     return { attemptsMax: ATTEMPTS_MAX, backoffMs: (FULL_PROXY_STEP_MS + jitterMs) * attempts };
   }
-  const isAllowed = isFree || ["overloaded", "timeout"].includes(error.reason) || budget.spend();
+  const wasNotSent = error.reason === "timeout" || displacedCalls.has(error);
+  const isAllowed = isFree || wasNotSent || error.reason === "overloaded" || budget.spend();
   return {
     attemptsMax: isAllowed ? ATTEMPTS_MAX : 0,
     backoffMs: Math.max(jitterMs * attempts, hasMoved ? 0 : retryAfterMsOf(error)),

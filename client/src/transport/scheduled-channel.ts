@@ -15,11 +15,13 @@ import {
   connectivityState,
   type experimental,
   Metadata,
+  status,
 } from "@grpc/grpc-js";
 
 import { realClock } from "../base/clock.js";
 import { inBackground } from "../tracing/background.js";
 import type { AttemptListener, Dial } from "./owner/peer.js";
+import { CHANNEL_CLOSED } from "./service-error.js";
 
 /** A connection that ends this soon after its handshake was dropped by the peer, in ms. */
 const DROPPED_WITHIN_MS = 1_000;
@@ -64,7 +66,7 @@ export class ScheduledChannel extends Channel {
   readonly #schedule: Schedule;
   readonly #internal = (Reflect.get(this, "internalChannel") ?? {}) as InternalChannel;
   readonly #subchannels = new Map<string, Subchannel>();
-  readonly #held: (() => void)[] = [];
+  readonly #held: ((error?: Error) => void)[] = [];
   #mayHold = false;
   #isClosed = false;
 
@@ -111,7 +113,9 @@ export class ScheduledChannel extends Channel {
     const call = super.createCall(...args);
     if (!this.isHolding) return call;
     const wait = CallCredentials.createFromMetadataGenerator((_, send) => {
-      this.#held.push(send.bind(undefined, null, new Metadata()));
+      this.#held.push((error) => {
+        send(error ?? null, error ? undefined : new Metadata());
+      });
       if (this.#held.length > HELD_MAX) this.#held.shift()?.();
       this.allowHolding(this.#mayHold);
     });
@@ -120,22 +124,27 @@ export class ScheduledChannel extends Channel {
   }
 
   override close(): void {
-    this.allowHolding(false);
+    this.#mayHold = false;
+    // A held call has already picked the dead connection, which another client may keep open.
+    for (const end of this.#held.splice(0)) {
+      end(Object.assign(new Error(CHANNEL_CLOSED), { code: status.UNAVAILABLE }));
+    }
     this.#isClosed = true;
     super.close();
   }
 
   /** Sends an HTTP/2 ping, if there is a connection to the address. */
   ping(address: string, onPong: () => void): void {
-    const session = this.#subchannels.get(address)?.transport?.session;
-    if (session === undefined) return;
+    const subchannel = this.#subchannels.get(address);
+    const session = subchannel?.transport?.session;
+    if (!subchannel || !session) return;
     const pong = pings.get(session) ?? promisify(session.ping.bind(session))();
     pings.set(session, pong);
-    const onSettled = (): void => {
+    const settled = pong.finally(() => {
       pings.delete(session);
-      this.allowHolding(this.#mayHold);
-    };
-    pong.finally(onSettled).then(onPong, () => undefined);
+      for (const each of openUsersOf(subchannel)) each.allowHolding(each.#mayHold);
+    });
+    settled.then(onPong, () => undefined);
   }
 
   #join(subchannel: Subchannel): Subchannel {

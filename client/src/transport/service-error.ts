@@ -77,6 +77,11 @@ const CODES: ReadonlyMap<Code, { reason: FailureReason; applied: "no" | "unknown
 const TOO_LARGE = /^Received message larger than max \((\d+) vs (\d+)\)/;
 
 const CONNECTION_LOST = CONNECTION_FAILURES["connection-lost"] + MAYBE_FULL_PROXY;
+/** The grpc-js message for a call that was still waiting when its channel was replaced. */
+export const CHANNEL_CLOSED = "Channel closed before call started";
+/** The errors of such calls. Their retry adds no load. */
+export const displacedCalls = new WeakSet<SessionAuthorityError>();
+
 const DOMAIN = "coatcheck";
 const TYPE_PREFIX = "type.googleapis.com/";
 
@@ -170,9 +175,11 @@ export function fromUnsentCall(method: string, error: StatusObject): SessionAuth
   if (code === Code.DEADLINE_EXCEEDED) return neverConnected(method, "connect-timeout");
   const recognized = connectionFailureOf(details);
   if (recognized !== undefined) return neverConnected(method, recognized, details);
-  // This happens, for example, to a call that was queued on a channel when the channel was
-  // replaced.
-  if (code === Code.UNAVAILABLE) return neverConnected(method, "connection-failed");
+  if (code === Code.UNAVAILABLE) {
+    const failure = neverConnected(method, "connection-failed");
+    if (details.endsWith(CHANNEL_CLOSED)) displacedCalls.add(failure);
+    return failure;
+  }
   return new SessionAuthorityError({
     reason: CODES.get(code)?.reason ?? "internal",
     applied: "no",

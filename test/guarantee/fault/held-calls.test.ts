@@ -21,6 +21,8 @@ it.each([
   { batching: false, isLost: true },
 ])("holds calls back from a silent peer, and sends those that still wait: %o", async (row) => {
   const { proxy, service } = await start(row.batching);
+  // Another client shares the connection, and keeps it open.
+  await deployment.sdk(proxy).list("ada");
   if (row.isLost) proxy.blackhole();
   else proxy.stall("both");
   async function timeOut() {
@@ -29,14 +31,16 @@ it.each([
   const { acceptedCount } = proxy;
   while (proxy.acceptedCount === acceptedCount) await timeOut();
 
-  const created = service.create({ subject: "bob" });
   // More than the retry budget would allow.
+  const created = Promise.all(
+    Array.from({ length: 12 }, () => service.create({ deadlineMs: 20_000 })),
+  );
   for (let call = 0; call < 6; call += 1) {
     expect(await timeOut()).toMatchObject({ reason: "timeout", applied: "no" });
   }
   proxy.healWithoutReset();
 
-  expect(await created).toMatchObject({ session: { subject: "bob" } });
+  expect(await created).toHaveLength(12);
 });
 
 it("still sends revocations if only the responses are lost", async () => {
