@@ -80,6 +80,10 @@ export class RedialingChannel<Client> implements OwnedChannel {
     return { client, recordEnd, recordTimeout };
   }
 
+  retry(address: string): void {
+    for (const each of [this.#current, this.#candidate]) each?.retry(address);
+  }
+
   ping(address: string, onPong: () => void): void {
     this.#current.ping(address, onPong);
   }

@@ -44,6 +44,7 @@ interface Connector {
 interface Subchannel extends experimental.SubchannelInterface {
   readonly connector?: Connector;
   readonly refcount?: number;
+  resetBackoff?(): void;
   readonly transport?: Transport | null;
 }
 
@@ -131,6 +132,11 @@ export class ScheduledChannel extends Channel {
     }
     this.#isClosed = true;
     super.close();
+  }
+
+  /** Makes grpc-js ask for a dial now, if it is waiting after a failed one. */
+  retry(address: string): void {
+    this.#subchannels.get(address)?.resetBackoff?.();
   }
 
   /** Sends an HTTP/2 ping, if there is a connection to the address. */

@@ -85,6 +85,7 @@ function addChannel(client: Client, role: Role) {
     },
     connect: () => undefined,
     lookUp: () => undefined,
+    retry: () => undefined,
     ping: (_, onPong) => {
       if (isAlive()) instance.afterFault(onPong);
     },

@@ -35,6 +35,8 @@ export interface OwnedChannel {
   closeCandidate(): void;
   connect(): void;
   lookUp(): void;
+  /** Repeats a failed dial at once. */
+  retry(address: string): void;
   ping(address: string, onPong: () => void): void;
   /** Replaces the channel at once. Calls on the old one are left to complete or fail. */
   replace(): void;
@@ -192,7 +194,10 @@ export class ConnectionOwner {
   #peer(role: Role, address: string): Peer {
     const { peers } = this.#stateOf(role);
     const { dialClock: clock, randomness } = this.#options;
-    const peer = peers.get(address) ?? new Peer({ clock, randomness });
+    const onRecovered = (): void => {
+      for (const { channel } of this.#channels.values()) channel.retry(address);
+    };
+    const peer = peers.get(address) ?? new Peer({ clock, randomness }, onRecovered);
     for (const [other, { isIdle }] of peers) if (isIdle) peers.delete(other);
     peers.set(address, peer);
     return peer;

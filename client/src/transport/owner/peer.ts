@@ -84,6 +84,7 @@ function turnAtMs(dial: Dial, { priority, probeAtMs }: Outage): number {
 /** One address of one target. The comment at the top of this file has the rules. */
 export class Peer {
   readonly #timing: Timing;
+  readonly #onRecovered: () => void;
   /** The attempts of each dial, oldest first. A dial without any waits for a probe. */
   readonly #dials = new Map<Dial, Attempt[]>();
   #outage: Outage | undefined;
@@ -91,7 +92,8 @@ export class Peer {
   #drops = 0;
   #usedAtMs = -Infinity;
 
-  constructor(timing: Timing) {
+  constructor(timing: Timing, onRecovered: () => void) {
+    this.#onRecovered = onRecovered;
     this.#timing = timing;
   }
 
@@ -141,6 +143,7 @@ export class Peer {
 
   /** Ends the backoff. With `areAttemptsStale`, dials that are in a handshake start another. */
   #recover(areAttemptsStale: boolean): void {
+    if (this.#outage) this.#onRecovered();
     this.#outage = undefined;
     for (const [dial, attempts] of this.#dials) {
       if (areAttemptsStale || attempts.length === 0) this.#attempt(dial, FIRST_PROBE_MS);

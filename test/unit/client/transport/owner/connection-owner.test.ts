@@ -29,6 +29,7 @@ function fakeChannel() {
       return state === CONNECTING;
     },
     allowHolding: () => undefined,
+    retry: () => undefined,
     close: () => moveTo(SHUTDOWN),
     ping: (_: string, onPong: () => void) => pongs.push(onPong),
     getConnectivityState: () => {

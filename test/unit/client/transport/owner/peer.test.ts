@@ -12,7 +12,10 @@ function createPeer(fraction = 0) {
   function now() {
     return clock.monotonicMs() - startMs;
   }
-  const peer = new Peer({ clock, randomness: { ...systemRandomness, fraction: () => fraction } });
+  const peer = new Peer(
+    { clock, randomness: { ...systemRandomness, fraction: () => fraction } },
+    () => undefined,
+  );
   const sockets: (AttemptListener & { priority: number; atMs: number; livedMs?: number })[] = [];
   const failures: unknown[] = [];
   const lookups: number[] = [];
