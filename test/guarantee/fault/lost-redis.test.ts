@@ -142,7 +142,8 @@ describe.each([
   it.each(["at once", "in turn"])(
     "does not keep reconnecting if all instances lose Redis %s, and resumes with it",
     async (order) => {
-      const { token } = await issuer.create({ subject: "ada" });
+      // A failed `useOnce` leaves a session behind, and a few of those would evict one of "ada".
+      const { token } = await issuer.create({ subject: "grace" });
       const service = open(await target(), { cacheEntriesMax: 0 });
       await service.ready();
       await expectNoFailures(service);
