@@ -21,7 +21,8 @@ import { createNarrator, type Narrator } from "./narrator.js";
 const EXTRA_USERS = 300;
 const LOGIN_CONCURRENCY = 20;
 const HIT_ROUNDS = 50;
-const START_TIMEOUT_MS = 15_000;
+/** Includes the SDK's reconnect backoff, which grows to 4 s during a slow start. */
+const START_TIMEOUT_MS = 30_000;
 /** The demo's key prefix, which keeps it apart from other sessions in a shared Redis. */
 const NAMESPACE = "coatcheck-demo:";
 const SIGNALS = [
