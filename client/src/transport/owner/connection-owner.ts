@@ -95,6 +95,8 @@ export class ConnectionOwner {
   dial(role: Role, address: string, request: Omit<Dial, "priority">): () => void {
     const peer = this.#peer(role, address);
     const dial = { ...request, priority: PRIORITIES[role] };
+    // In a rolling restart, an instance closes its connections once the previous one is back.
+    if (peer.isHealthy) for (const other of this.#stateOf(role).peers.values()) other.skipDelay();
     peer.request(dial);
     return peer.withdraw.bind(peer, dial);
   }
@@ -194,10 +196,10 @@ export class ConnectionOwner {
   #peer(role: Role, address: string): Peer {
     const { peers } = this.#stateOf(role);
     const { dialClock: clock, randomness } = this.#options;
-    const onRecovered = (): void => {
+    const retryFailed = (): void => {
       for (const { channel } of this.#channels.values()) channel.retry(address);
     };
-    const peer = peers.get(address) ?? new Peer({ clock, randomness }, onRecovered);
+    const peer = peers.get(address) ?? new Peer({ clock, randomness }, retryFailed);
     for (const [other, { isIdle }] of peers) if (isIdle) peers.delete(other);
     peers.set(address, peer);
     return peer;

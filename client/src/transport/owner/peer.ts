@@ -84,7 +84,7 @@ function turnAtMs(dial: Dial, { priority, probeAtMs }: Outage): number {
 /** One address of one target. The comment at the top of this file has the rules. */
 export class Peer {
   readonly #timing: Timing;
-  readonly #onRecovered: () => void;
+  readonly #retryFailed: () => void;
   /** The attempts of each dial, oldest first. A dial without any waits for a probe. */
   readonly #dials = new Map<Dial, Attempt[]>();
   #outage: Outage | undefined;
@@ -92,14 +92,18 @@ export class Peer {
   #drops = 0;
   #usedAtMs = -Infinity;
 
-  constructor(timing: Timing, onRecovered: () => void) {
-    this.#onRecovered = onRecovered;
+  constructor(timing: Timing, retryFailed: () => void) {
+    this.#retryFailed = retryFailed;
     this.#timing = timing;
   }
 
   /** True if there is no dial, and no backoff to remember. */
   get isIdle(): boolean {
     return this.#dials.size === 0 && this.#nowMs > this.#usedAtMs + SILENT_MS.max;
+  }
+
+  get isHealthy(): boolean {
+    return this.#outage === undefined;
   }
 
   get #nowMs(): number {
@@ -117,6 +121,13 @@ export class Peer {
       this.#probe(dial, Math.max(outage.delayMs, SILENT_MS.min));
     } else if (outage.failure) this.#fail(dial, outage.failure.cause);
     else if (!this.#timer) this.#probeIn(turnAtMs(dial, outage) - this.#nowMs);
+  }
+
+  /** Probes a peer that has failed now, without resetting its backoff. */
+  skipDelay(): void {
+    if (!this.#outage?.failure) return;
+    this.#outage.probeAtMs = -Infinity;
+    this.#retryFailed();
   }
 
   /** Ends a dial, and destroys the sockets of its attempts. */
@@ -143,7 +154,7 @@ export class Peer {
 
   /** Ends the backoff. With `areAttemptsStale`, dials that are in a handshake start another. */
   #recover(areAttemptsStale: boolean): void {
-    if (this.#outage) this.#onRecovered();
+    if (this.#outage) this.#retryFailed();
     this.#outage = undefined;
     for (const [dial, attempts] of this.#dials) {
       if (areAttemptsStale || attempts.length === 0) this.#attempt(dial, FIRST_PROBE_MS);

@@ -76,7 +76,7 @@ function createClient(hasSparePeers = false) {
     }
     return { channel, opened, timeOut, respond, closed };
   }
-  return { clock, lost, calls: add("calls"), watch: add("watch"), syncs: add("syncs") };
+  return { owner, clock, lost, calls: add("calls"), watch: add("watch"), syncs: add("syncs") };
 }
 
 describe("a channel", () => {
@@ -308,4 +308,23 @@ it("keeps a connection that serves revocations until its replacement has connect
   await syncs.opened[1]?.moveTo(READY);
 
   expect(watch.closed()).toEqual([false, false]);
+});
+
+it("dials a restarted instance at once when the next one stops, but not while both are down", () => {
+  const { owner } = createClient();
+  const attempts: string[] = [];
+  for (const address of ["a", "a", "b", "a", "b", "a"]) {
+    const failures: ((cause: unknown) => void)[] = [];
+    owner.dial("syncs", address, {
+      ...{ wasDropped: false, fail: () => undefined, resolveAgain: () => undefined },
+      attempt: ({ onFailure }) => {
+        attempts.push(address);
+        failures.push(onFailure);
+        return () => undefined;
+      },
+    });
+    failures[0]?.("refused");
+  }
+
+  expect(attempts).toEqual(["a", "b", "a"]);
 });
