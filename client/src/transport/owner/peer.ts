@@ -123,7 +123,7 @@ export class Peer {
     else if (!this.#timer) this.#probeIn(turnAtMs(dial, outage) - this.#nowMs);
   }
 
-  /** Probes a peer that has failed now, without resetting its backoff. */
+  /** If the last dial failed, probes at once, without resetting the backoff. */
   skipDelay(): void {
     if (!this.#outage?.failure) return;
     this.#outage.probeAtMs = -Infinity;
