@@ -13,6 +13,9 @@ const OLD_PRIMARY = "an old primary is trusted again";
 const ELECTION = "vote A1, vote B1, vote A1, probe A1, vote A1, vote B1";
 const FAILOVER = `promote, ${ELECTION}`;
 const OLD_MAJORITY = "probe A0, vote A0, vote C0";
+const ALL_RETURN = "vote A0, vote A0, vote B0, vote C0, vote A0, vote B0";
+const FAILBACK = `failBack A0, ${ALL_RETURN}, ${OLD_MAJORITY}`;
+const UNDONE = "a logout is undone";
 
 /** For each condition: a trace, and the violation that it causes without that condition. */
 const COUNTEREXAMPLES: Readonly<Record<Condition, readonly [string, string]>> = {
@@ -61,6 +64,26 @@ const COUNTEREXAMPLES: Readonly<Record<Condition, readonly [string, string]>> = 
   "a promoted primary is elected before the next failover": [
     `promote, ${FAILOVER.replaceAll("1", "2")}, vote A1, ${ELECTION}`,
     OLD_PRIMARY,
+  ],
+  "a failback needs a newer epoch": [`${FAILOVER}, ${ALL_RETURN}, ${OLD_MAJORITY}`, OLD_PRIMARY],
+  "a failback needs all three voters": [`${FAILOVER}, logOut C1, ${FAILBACK}`, UNDONE],
+  "a failback needs undamaged journals": [
+    `${FAILOVER}, logOut C1, damageJournal C1, ${FAILBACK}`,
+    UNDONE,
+  ],
+  // C misses the first logout, and the two voters that read it get new disks in turn.
+  "a failback needs two journals that are older than the data": [
+    `${FAILOVER}, logOutAtNonVoter, vote A1, vote B1, logOutAtNonVoter, loseJournal A1, wait, ` +
+      `vote A1, vote B1, vote C1, vote A1, loseJournal B1, ${FAILBACK}`,
+    UNDONE,
+  ],
+  "a voter of 483b531e does not consent to a failback": [
+    `${FAILOVER}, logOut C1, damageJournal C1, downgrade C1, ${FAILBACK}`,
+    UNDONE,
+  ],
+  "a non-voter replays while a failback waits": [
+    `${FAILOVER}, logOutAtNonVoter, ${FAILBACK}`,
+    UNDONE,
   ],
 };
 
@@ -114,24 +137,31 @@ function shrink(steps: readonly Step[]): readonly Step[] {
 
 describe("the vote", () => {
   it(
-    "never returns to an old primary or a lower generation, and never refuses the newest primary",
+    "never returns to an old primary or a lower generation by itself, keeps logouts through a failback, and never refuses the newest primary",
     { timeout: TIMEOUT_MS },
     () => {
       const random = seededRandom(SEED);
-      const reached = { secondFailover: 0, takeover: 0 };
+      const reached = { secondFailover: 0, takeover: 0, failback: 0 };
       for (let run = 0; run < RUNS; run += 1) {
         const steps = randomRun(random);
-        const { violation, trusted, takeovers } = play(steps);
+        const { violation, trusted, takeovers, failbacks } = play(steps);
         if (violation !== undefined) expect.fail(`${violation}: ${JSON.stringify(shrink(steps))}`);
-        if (trusted.primary === 2) reached.secondFailover += 1;
+        if (trusted.primary >= 2) reached.secondFailover += 1;
         if (trusted.primary > 0 && takeovers > 0) reached.takeover += 1;
+        if (failbacks > 0) reached.failback += 1;
       }
 
       process.stdout.write(`${RUNS} runs of the vote: ${JSON.stringify(reached)}\n`);
       expect(reached.secondFailover).toBeGreaterThan(RUNS / 50);
       expect(reached.takeover).toBeGreaterThan(RUNS / 50);
+      expect(reached.failback).toBeGreaterThan(RUNS / 50);
     },
   );
+
+  it.each(["wait", "loseJournal A1"])("trusts a primary again after %s and a failback", (step) => {
+    const world = play(parse(`${FAILOVER}, logOut C1, ${step}, ${FAILBACK}, vote B0`));
+    expect(world).toMatchObject({ violation: undefined, trusted: { primary: 2 } });
+  });
 
   it.each(Object.entries(COUNTEREXAMPLES))("fails unless %s", (condition, [trace, violation]) => {
     expect(play(parse(trace), condition as Condition).violation).toBe(violation);

@@ -16,11 +16,18 @@ export type Condition =
   | "a replaced journal is not used again"
   | "every name has a holder before a failover"
   | "a restarted primary does not look promoted"
-  | "a promoted primary is elected before the next failover";
+  | "a promoted primary is elected before the next failover"
+  | "a failback needs a newer epoch"
+  | "a failback needs all three voters"
+  | "a failback needs undamaged journals"
+  | "a failback needs two journals that are older than the data"
+  | "a voter of 483b531e does not consent to a failback"
+  | "a non-voter replays while a failback waits";
 
 export const ACTIONS = [
   ...(["probe", "vote", "voteSlowly", "deliver", "wait"] as const),
   ...(["replicate", "promote", "reopen", "restart", "loseJournal", "findJournal"] as const),
+  ...(["logOut", "logOutAtNonVoter", "failBack", "damageJournal", "downgrade"] as const),
 ];
 
 export interface Step {
@@ -32,7 +39,17 @@ export interface Step {
   readonly choice: number;
 }
 
+interface Logout {
+  readonly primary: number;
+  /** The journals that had it before the next failover. */
+  readonly readers: Set<Journal>;
+  readonly isByNonVoter: boolean;
+}
+
 interface Journal {
+  readonly name: number;
+  readonly logouts: Set<Logout>;
+  isDamaged?: boolean;
   readonly id: number;
   voted: number;
   elected: number;
@@ -45,6 +62,7 @@ interface Voter {
   readonly startedAt: number;
   /** The probe that both other names must answer before this process takes its name over. */
   claim?: Probe;
+  isReleased?: boolean;
 }
 
 interface Probe {
@@ -62,30 +80,39 @@ interface Vote {
   readonly answer: number;
   readonly elected: number;
   readonly takesOver: boolean;
+  /** True if the voter agrees to elect a superseded primary. */
+  readonly consents: boolean;
 }
 
 type Answer = Pick<Vote, "generation" | "answer">;
 
 interface Log {
-  readonly primary: number;
+  /** It is also the epoch in which the Sentinels named this node. */
+  primary: number;
+  /** From a failback until the election: the number that the node had before. */
+  formerly?: number | undefined;
+  readonly logouts: Set<Logout>;
   generation: number;
   counter: number;
   elected: number;
   /** True from a promotion until the election. */
   isPromoted: boolean;
-  /** These three are indexed by name. Each vote is also a presence. */
+  /** These four are indexed by name. Each vote is also a presence. */
   readonly holders: (Voter | undefined)[];
   readonly votes: (Answer | undefined)[];
   readonly presences: (Answer | undefined)[];
+  readonly consents: (Vote | undefined)[];
 }
 
-const PRIMARIES_MAX = 3;
+const PRIMARIES_MAX = 4;
 const MAJORITY = 2;
 
 export class World {
   trusted = { generation: 1, primary: 0 };
   violation: string | undefined;
   takeovers = 0;
+  failbacks = 0;
+  readonly #logouts: Logout[] = [];
   readonly #without: Condition | undefined;
   readonly #voters: [Voter, Voter, Voter];
   readonly #replaced: (Journal | undefined)[] = [];
@@ -103,16 +130,16 @@ export class World {
     this.#without = without;
     const known = { voted: 1, elected: 1, hasHeldName: true };
     this.#voters = [
-      this.#start({ id: -1, ...known }),
-      this.#start({ id: -2, ...known }),
-      this.#start({ id: -3, ...known }),
+      this.#start({ id: -1, name: 0, logouts: new Set(), ...known }),
+      this.#start({ id: -2, name: 1, logouts: new Set(), ...known }),
+      this.#start({ id: -3, name: 2, logouts: new Set(), ...known }),
     ];
     const holders = this.#voters.slice(
       0,
       this.#has("every name has a holder before a failover") ? 3 : 2,
     );
     const log = { primary: 0, generation: 1, counter: 0, elected: 1, isPromoted: false };
-    this.#logs = [{ ...log, holders, votes: [], presences: [] }];
+    this.#logs = [{ ...log, holders, votes: [], presences: [], consents: [], logouts: new Set() }];
     this.#replica = copyOf(this.#logs[0]);
   }
 
@@ -135,6 +162,35 @@ export class World {
     this.#open(log, log.generation + choice);
   }
 
+  /** The Sentinels promote a replaced primary, which has its old data and does not look promoted. */
+  failBack(step: Step): void {
+    const [log, [newest]] = [this.#logOf(step), this.#logs];
+    const isEarly = this.trusted.primary !== newest.primary;
+    if (log === newest || isEarly || this.#logs.length === PRIMARIES_MAX) return;
+    log.formerly ??= log.primary;
+    log.primary = this.#logs.length;
+    this.#logs.unshift(log);
+    this.#open(log, log.generation + step.choice);
+  }
+
+  logOut({ name }: Step): void {
+    if (this.#logOut(false)) this.#exchange(this.#logs[0], this.#voters[name].journal);
+  }
+
+  logOutAtNonVoter(): void {
+    this.#logOut(true);
+  }
+
+  damageJournal({ name }: Step): void {
+    this.#voters[name].journal.isDamaged = true;
+    this.#voters[name].journal.logouts.clear();
+  }
+
+  /** The voter runs 483b531e until it restarts. That release replays, but tests nothing. */
+  downgrade({ name }: Step): void {
+    this.#voters[name].isReleased = true;
+  }
+
   /** A restart of Redis, or a lone instance, opens a generation. */
   reopen(step: Step): void {
     const log = this.#logOf(step);
@@ -152,7 +208,8 @@ export class World {
     const isAnyLost = this.#voters.some(({ journal }) => !journal.hasHeldName);
     if (isAnyLost && this.#has("at most one journal is lost at a time")) return;
     this.#replaced[name] = this.#voters[name].journal;
-    this.#voters[name] = this.#start({ id: this.#ids, voted: 0, elected: 0, hasHeldName: false });
+    const empty = { voted: 0, elected: 0, hasHeldName: false, logouts: new Set<Logout>() };
+    this.#voters[name] = this.#start({ id: this.#ids, name, ...empty });
   }
 
   findJournal({ name }: Step): void {
@@ -183,12 +240,74 @@ export class World {
     }
     const { generation, counter: answer } = log;
     journal.voted = generation;
+    this.#exchange(log, journal);
     const isClaimed = claim?.generation === generation;
     if (!isClaimed && !isHolder(log, name, voter) && this.#now > voter.startedAt)
       voter.claim = this.probe(step);
     const others = log.presences.filter((_, other) => other !== name);
     const takesOver = isClaimed && this.#hasMajority(others, claim);
-    return { name, voter, generation, answer, elected: journal.elected, takesOver };
+    const consents = this.#consents(log, voter);
+    return { name, voter, generation, answer, elected: journal.elected, takesOver, consents };
+  }
+
+  #logOut(isByNonVoter: boolean): boolean {
+    const [{ primary, logouts }] = this.#logs;
+    if (primary !== this.trusted.primary) return false;
+    const logout = { primary, isByNonVoter, readers: new Set<Journal>() };
+    this.#logouts.push(logout);
+    logouts.add(logout);
+    return true;
+  }
+
+  /** A voter replays its journal. It copies only the latest logout, as if it had been down before. */
+  #exchange(log: Log, journal: Journal): void {
+    const latest = [...log.logouts].at(-1);
+    if (latest !== undefined) journal.logouts.add(latest);
+    if (latest?.primary === this.#logs[0].primary) latest.readers.add(journal);
+    for (const logout of journal.logouts) log.logouts.add(logout);
+  }
+
+  /** Outdated Sentinels can name any node, but only in an epoch in which it was the primary. */
+  #consents(log: Log, { journal, isReleased }: Voter): boolean {
+    if (isReleased === true)
+      return !this.#has("a voter of 483b531e does not consent to a failback");
+    if (journal.isDamaged === true && this.#has("a failback needs undamaged journals"))
+      return false;
+    return log === this.#logs[0] || !this.#has("a failback needs a newer epoch");
+  }
+
+  #electAgain(log: Log): void {
+    const votes = log.consents.flatMap((vote) =>
+      vote?.consents === true && vote.generation === log.generation ? [vote] : [],
+    );
+    const older = votes.filter(({ name, voter }) => log.holders[name]?.journal === voter.journal);
+    if (
+      log.isPromoted ||
+      votes.every(({ elected }) => elected <= log.elected) ||
+      votes.length < (this.#has("a failback needs all three voters") ? 3 : 2) ||
+      older.length <
+        (this.#has("a failback needs two journals that are older than the data") ? 2 : 1)
+    ) {
+      return;
+    }
+    const { formerly = Infinity, primary: epoch } = log;
+    for (const logout of this.#logouts.filter(
+      ({ primary }) => primary > formerly && primary < epoch,
+    )) {
+      if (!log.logouts.has(logout) && this.#mustSurvive(logout))
+        this.violation = "a logout is undone";
+    }
+    Object.assign(log, { elected: log.generation, formerly: undefined });
+    this.failbacks += 1;
+  }
+
+  /** True if two voters have read the logout, or one whose journal still exists. */
+  #mustSurvive({ readers, isByNonVoter }: Logout): boolean {
+    return (
+      new Set([...readers].map(({ name }) => name)).size >= MAJORITY ||
+      this.#voters.some(({ journal }) => readers.has(journal)) ||
+      (isByNonVoter && !this.#has("a non-voter replays while a failback waits"))
+    );
   }
 
   /** The vote arrives at once, and the voter stores the election in the reply. */
@@ -216,12 +335,15 @@ export class World {
     const { name, voter, generation, elected } = vote;
     if (generation !== log.generation && this.#has("a vote counts only in its own generation"))
       return;
+    log.consents[name] = vote;
+    this.#electAgain(log);
     if (
       elected > log.elected &&
       !log.isPromoted &&
       this.#has("a superseded primary refuses votes")
     ) {
-      if (log === this.#logs[0]) this.violation = "the newest primary is superseded";
+      if (log === this.#logs[0] && log.formerly === undefined)
+        this.violation = "the newest primary is superseded";
       return;
     }
     const answer = this.#has("a vote answers only the probes that its voter has read")
@@ -291,5 +413,6 @@ function isHolder({ holders }: Log, name: Step["name"], voter: Voter): boolean {
 
 function copyOf(log: Log): Log {
   const { holders, votes, presences } = log;
-  return { ...log, holders: [...holders], votes: [...votes], presences: [...presences] };
+  const lists = { holders: [...holders], votes: [...votes], presences: [...presences] };
+  return { ...log, ...lists, consents: [], formerly: undefined, logouts: new Set(log.logouts) };
 }
