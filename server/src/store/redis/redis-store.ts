@@ -27,9 +27,8 @@ import {
   type RedisConnectionsOptions,
 } from "./connection/redis-connections.js";
 import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.js";
-import { type DeclaredReplicas, ReplicaDeclaration } from "./connection/replica-declaration.js";
 import type { Sentinels } from "./connection/sentinels.js";
-import { VOTE_WINDOW_MS } from "./connection/vote-proofs.js";
+import { TrustMode } from "./connection/trust-mode.js";
 import { createBatchingCreator } from "./create-session.js";
 import { PermissionMonitor } from "./doctor/permission-monitor.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
@@ -85,8 +84,6 @@ export interface RedisStoreOptions extends StoreOptions, RepairSources, VoteSett
   readonly dangerousRedis?: boolean;
   /** The names of the checks whose failure only causes a warning. @default [] */
   readonly skippedChecks?: readonly string[];
-  /** The Redis replicas of each primary. @default read from Redis's settings */
-  readonly replicas?: DeclaredReplicas | undefined;
   /** Every partition gets a log generation of at least this. @default 0 */
   readonly lowestGeneration?: number;
   /** The prefix of every key, so that deployments can share a Redis. @default "cc:" */
@@ -130,6 +127,7 @@ class RedisStore implements Store {
   readonly log: RevocationLog;
   readonly audit: AuditTrail;
   readonly #options: RedisStoreOptions;
+  readonly #mode: TrustMode;
   readonly #connections: RedisConnections;
   readonly #subscriber: ScriptClient | undefined;
   readonly #state: AvailabilityLog;
@@ -161,13 +159,13 @@ class RedisStore implements Store {
     const { clock, log = silentLog } = options;
     this.#repair = new LossRepair({ ...options, namespace, log });
     this.#state = new AvailabilityLog(clock, log, PARTITION_COUNT);
-    const { replicas, skippedChecks, voter, needsVotes = false } = options;
+    const { skippedChecks, voter } = options;
     const { directory } = this.#repair;
     this.#voter = voter === undefined ? undefined : new Voter({ voter, directory, log });
-    const declaration = replicas && new ReplicaDeclaration(replicas, this.#recheck);
+    this.#mode = new TrustMode(target, options, this.#recheck);
     const sentinels = this.#createSentinels(target, log);
     const connection = { commandTimeoutMs, credentials, sentinels };
-    const shared = { target, declaration, needsVotes, keys };
+    const shared = { target, mode: this.#mode, keys };
     this.#connections = this.#createConnections({ ...shared, connection });
     const { client } = this.#connections;
     const noAudit = options.auditLength === 0;
@@ -260,9 +258,7 @@ class RedisStore implements Store {
   }
 
   stalePrimaryWindowMs(): number {
-    return this.#options.needsVotes === true
-      ? VOTE_WINDOW_MS
-      : this.#preflight.stalePrimaryWindowMs;
+    return this.#mode.stalePrimaryWindowMs;
   }
 
   takeMinLatencyMs(): number {
@@ -306,10 +302,7 @@ class RedisStore implements Store {
   };
 
   #createConnections(
-    shared: Pick<
-      RedisConnectionsOptions,
-      "target" | "declaration" | "needsVotes" | "keys" | "connection"
-    >,
+    shared: Pick<RedisConnectionsOptions, "target" | "mode" | "keys" | "connection">,
   ): RedisConnections {
     const options = this.#options;
     const { pubSub = true, meter: command } = options;
@@ -336,7 +329,7 @@ class RedisStore implements Store {
   }
 
   get #usesVotes(): boolean {
-    return this.#voter !== undefined || this.#options.needsVotes === true;
+    return this.#voter !== undefined || this.#mode.needsVotes;
   }
 
   /** Sentinels and the nodes of a cluster announce a new primary themselves. */

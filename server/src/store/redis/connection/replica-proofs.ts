@@ -92,7 +92,7 @@ function stricter(
 }
 
 /** The connection to probe, and the timeout of its callers. */
-interface ProofOptions {
+export interface ProofOptions {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
   readonly timeoutMs: number;

@@ -30,9 +30,7 @@ import {
   toStoreError,
   withNothingApplied,
 } from "./redis-error.js";
-import type { ReplicaDeclaration } from "./replica-declaration.js";
-import { replicaProofs } from "./replica-proofs.js";
-import { voteProofs } from "./vote-proofs.js";
+import type { TrustMode } from "./trust-mode.js";
 
 /*
  * Runs all script calls on one Redis connection.
@@ -87,10 +85,7 @@ export interface ScriptRunnerOptions {
   readonly auditLength: number;
   readonly auditRetentionMs: number;
   readonly partitionState: PartitionState;
-  /** The declared Redis replicas, if any. */
-  readonly declaration?: ReplicaDeclaration | undefined;
-  /** True if the voters prove that the primary is current, instead of its Redis replicas. */
-  readonly needsVotes: boolean;
+  readonly mode: TrustMode;
   /** Receives the outcome of every script, for logging. */
   readonly state: ConnectionState;
   /** The time that a caller waits for a reply, in ms. */
@@ -149,7 +144,7 @@ export class ScriptRunner {
   #disconnects = 0;
 
   constructor(options: ScriptRunnerOptions) {
-    const { client, keys, logRetention, senderTag, waitMaxMs, declaration } = options;
+    const { client, keys, logRetention, senderTag, waitMaxMs, mode } = options;
     this.keys = keys;
     this.#client = client;
     this.#meter = options.meter;
@@ -158,13 +153,9 @@ export class ScriptRunner {
     this.#isOpenElsewhere = options.isOpenElsewhere;
     this.#clusterMoves = new ClusterMoves({ client, clock: systemClock });
     this.#outstanding = new PendingCalls({ clock: systemClock, waitMaxMs });
-    this.needsVotes = options.needsVotes;
-    if (this.needsVotes) {
-      this.#proofs = new PrimaryProofs(voteProofs(this));
-    } else if (declaration?.declared.isDurable !== true) {
-      const method = replicaProofs({ client, keys, timeoutMs: waitMaxMs, declaration });
-      this.#proofs = new PrimaryProofs(method);
-    }
+    this.needsVotes = mode.needsVotes;
+    const method = mode.proof(this, { client, keys, timeoutMs: waitMaxMs });
+    this.#proofs = method && new PrimaryProofs(method);
     this.auditLength = options.auditLength;
     this.auditRetentionMs = options.auditRetentionMs;
     this.state = options.partitionState;

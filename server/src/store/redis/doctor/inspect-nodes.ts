@@ -1,17 +1,15 @@
 import type { Clock } from "../../../base/clock.js";
 import type { RedisTarget } from "../connection/redis-url.js";
-import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
-import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
+import type { TrustMode } from "../connection/trust-mode.js";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { checkDebugCommand, checkUser } from "./access.js";
 import { checkClock } from "./clock.js";
-import { checkDeclaration, type Verdict } from "./declared-replicas.js";
+import { checkDeclaration, checkDurability } from "./declared-replicas.js";
 import { at, type Finding, OVERRIDDEN, warn } from "./finding.js";
 import { checkEviction, checkListpack, checkMemory } from "./memory.js";
 import { type NodeState, readNodeState } from "./node-state.js";
 import { checkPersistence } from "./persistence.js";
 import { findReplicaShortage, checkReplicas, checkRole } from "./replication.js";
-import { stalePrimaryWindowOf } from "./stale-primary.js";
 import { checkVersion } from "./version.js";
 import { checkReplicasWithVotes } from "./voters.js";
 
@@ -22,12 +20,7 @@ interface Inspection {
    * address.
    */
   readonly findings: readonly Finding[];
-  /**
-   * The longest time that a replaced primary may keep responding, in ms. See stale-primary.ts.
-   */
-  readonly stalePrimaryWindowMs: number;
-  /** The highest number of Redis replicas that any primary has or was seen to have. */
-  readonly replicas: number;
+  readonly states: readonly NodeState[];
 }
 
 /** The Redis to inspect, and what the operator has stated about it. */
@@ -35,52 +28,34 @@ export interface InspectedNodes {
   readonly client: ScriptClient;
   readonly target: RedisTarget;
   readonly clock: Clock;
-  readonly declaration: ReplicaDeclaration | undefined;
-  /** True if the instances rely on votes instead of Redis replicas. */
-  readonly needsVotes?: boolean | undefined;
+  readonly mode: TrustMode;
   /** The names of the checks whose failure is only a warning. */
   readonly skippedChecks?: readonly string[] | undefined;
 }
 
-/**
- * Runs the checks on every primary. `replicas` is the highest number of Redis replicas seen in
- * earlier inspections.
- */
-export async function inspectNodes(inspected: InspectedNodes, replicas = 0): Promise<Inspection> {
-  const { client, clock, declaration, skippedChecks = [] } = inspected;
+/** Runs the checks on every primary. */
+export async function inspectNodes(inspected: InspectedNodes): Promise<Inspection> {
+  const { client, clock, mode, skippedChecks = [] } = inspected;
   const nodes = primariesOf(client);
   const findings: Finding[] = [];
-  let stalePrimaryWindowMs = 0;
-  let replicasMax = replicas;
+  const states: NodeState[] = [];
   for (const node of nodes) {
     const state = await readNodeState(node, clock);
-    replicasMax = Math.max(replicasMax, state.replicas);
-    declaration?.record(state.replicas);
-    const verdict = checkReplication(state, inspected, replicasMax);
-    const isDurable = declaration?.declared.isDurable === true;
-    const found = checkNode(state, verdict.finding, isDurable).map((one) =>
+    states.push(state);
+    mode.declaration?.record(state.replicas);
+    const found = checkNode(state, checkReplication(state, inspected), mode.isDurable).map((one) =>
       override(one, skippedChecks),
     );
     findings.push(...(nodes.length === 1 ? found : found.map(at(node))));
-    stalePrimaryWindowMs = Math.max(stalePrimaryWindowMs, verdict.stalePrimaryWindowMs);
   }
-  return { findings, stalePrimaryWindowMs, replicas: replicasMax };
+  return { findings, states };
 }
 
-function checkReplication(
-  state: NodeState,
-  { target, declaration, needsVotes = false }: InspectedNodes,
-  replicasMax: number,
-): Verdict {
-  if (needsVotes) {
-    const finding = checkReplicasWithVotes(state, declaration?.declared.total);
-    return { finding, stalePrimaryWindowMs: VOTE_WINDOW_MS };
-  }
-  if (declaration !== undefined) {
-    return checkDeclaration(state, declaration, target.kind === "sentinel");
-  }
-  const stalePrimaryWindowMs = stalePrimaryWindowOf(state, replicasMax);
-  return { finding: checkReplicas(state), stalePrimaryWindowMs };
+function checkReplication(state: NodeState, { target, mode }: InspectedNodes): Finding {
+  if (mode.needsVotes) return checkReplicasWithVotes(state, mode.declaration?.declared.total);
+  if (mode.isDurable) return checkDurability(state);
+  if (mode.declaration === undefined) return checkReplicas(state);
+  return checkDeclaration(state, mode.declaration, target.kind === "sentinel");
 }
 
 function checkNode(state: NodeState, replicas: Finding, isDurable: boolean): readonly Finding[] {

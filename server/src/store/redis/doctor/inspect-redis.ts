@@ -4,7 +4,7 @@ import { DatabaseError } from "../connection/database.js";
 import type { RedisCredentials } from "../connection/login.js";
 import { isForbidden } from "../connection/redis-error.js";
 import { parseRedisUrl, type RedisTarget } from "../connection/redis-url.js";
-import { type DeclaredReplicas, ReplicaDeclaration } from "../connection/replica-declaration.js";
+import { TrustMode } from "../connection/trust-mode.js";
 import { withClient } from "../connection/with-client.js";
 import { createKeySpace } from "../scripts/keys.js";
 import type { ScriptClient } from "../scripts/script-loader.js";
@@ -32,8 +32,6 @@ interface InspectOptions extends Partial<AuditLimits>, VoteSettings {
   readonly credentials?: (() => RedisCredentials) | undefined;
   /** True if the authority writes no audit trail, and needs no permissions for it. */
   readonly noAudit?: boolean | undefined;
-  /** The declared Redis replicas of each primary, if any. */
-  readonly replicas?: DeclaredReplicas | undefined;
   /** The names of the checks whose failure is only a warning. */
   readonly skippedChecks?: readonly string[];
 }
@@ -54,32 +52,17 @@ export async function inspectRedis(options: InspectOptions): Promise<readonly Fi
 async function inspectAll(
   client: ScriptClient,
   target: RedisTarget,
-  {
-    namespace,
-    clock,
-    noAudit,
-    replicas,
-    skippedChecks,
-    voter,
-    needsVotes,
-    ...limits
-  }: InspectOptions,
+  options: InspectOptions,
 ): Promise<readonly Finding[]> {
+  const { namespace, clock, noAudit, skippedChecks } = options;
   const keys = createKeySpace(namespace);
-  const { auditLength = AUDIT_LENGTH, auditRetentionMs = AUDIT_RETENTION_MS } = limits;
+  const { auditLength = AUDIT_LENGTH, auditRetentionMs = AUDIT_RETENTION_MS } = options;
   const findings: Finding[] = [];
-  const declaration = replicas && new ReplicaDeclaration(replicas);
+  const mode = new TrustMode(target, options);
   try {
-    const nodes = await inspectNodes({
-      client,
-      target,
-      clock,
-      declaration,
-      needsVotes,
-      skippedChecks,
-    });
+    const nodes = await inspectNodes({ client, target, clock, mode, skippedChecks });
     findings.push(...nodes.findings);
-    findings.push(...(await inspectVoters(client, keys, { voter, needsVotes })));
+    findings.push(...(await inspectVoters(client, keys, options)));
     findings.push(await inspectSchema(client, keys));
     findings.push(...(await inspectCapacity(client, keys, { auditLength, auditRetentionMs })));
     findings.push(await inspectTimeAhead(client, keys));

@@ -3,21 +3,15 @@ import type { Redis } from "ioredis";
 import type { Clock } from "../../../base/clock.js";
 import { replyCode } from "../connection/redis-error.js";
 import { countReplicas } from "../connection/replica-declaration.js";
+import type { PrimaryState } from "../connection/stale-primary.js";
 
 /** INFO fields or CONFIG settings, by name. */
 type Settings = ReadonlyMap<string, string>;
 
 /** The information that the checks need from one Redis node. */
-export interface NodeState {
-  readonly info: Settings;
-  /** The settings that CONFIG GET returns. A missing one is unknown, and may have any value. */
-  readonly config: Settings;
+export interface NodeState extends PrimaryState {
   /** True if the user's ACL denies CONFIG GET, and false if the server itself lacks or blocks it. */
   readonly isConfigDenied: boolean;
-  /** The number of connected Redis replicas. */
-  readonly replicas: number;
-  /** For each of those that has finished synchronizing, how long it has been silent, in ms. */
-  readonly lagsMs: readonly number[];
   /** Undefined if the Redis user may not run ACL WHOAMI. */
   readonly user: string | undefined;
   /** The node's clock minus this machine's clock, in ms. */

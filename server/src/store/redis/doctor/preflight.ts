@@ -62,9 +62,6 @@ export class Preflight {
   readonly #options: PreflightOptions;
   readonly #report: StateReporter;
   #findings: readonly Finding[] = [];
-  #stalePrimaryWindowMs = Infinity;
-  /** The highest number of Redis replicas that any primary was seen to have. */
-  #replicas = 0;
   #checking: Promise<void> | undefined;
   #dueAtMs = -Infinity;
 
@@ -105,13 +102,6 @@ export class Preflight {
   }
 
   /**
-   * How long a replaced primary may keep responding, in ms. Infinity means unbounded or unknown.
-   */
-  get stalePrimaryWindowMs(): number {
-    return this.#options.declaration?.isExceeded === true ? Infinity : this.#stalePrimaryWindowMs;
-  }
-
-  /**
    * Runs the checks and logs any change. If they cannot run, the previous findings stay in place.
    */
   async check(): Promise<void> {
@@ -130,13 +120,9 @@ export class Preflight {
     // Set this before the check, so that an `expire` call during the check is not overwritten.
     this.#dueAtMs = clock.monotonicMs() + RECHECK_MS;
     try {
-      const { findings, stalePrimaryWindowMs, replicas } = await inspectNodes(
-        this.#options,
-        this.#replicas,
-      );
+      const { findings, states } = await inspectNodes(this.#options);
       this.#findings = findings;
-      this.#stalePrimaryWindowMs = stalePrimaryWindowMs;
-      this.#replicas = replicas;
+      this.#options.mode.recordPrimaries(states);
       if (findings.some(({ isTemporary }) => isTemporary === true)) {
         this.#dueAtMs = Math.min(this.#dueAtMs, clock.monotonicMs() + RECHECK_TEMPORARY_MS);
       }

@@ -1,4 +1,5 @@
 import { readRequirement } from "../connection/replica-proofs.js";
+import { replicasNeeded } from "../connection/stale-primary.js";
 import {
   CONFIG_UNREADABLE,
   configSet,
@@ -10,7 +11,6 @@ import {
   warn,
 } from "./finding.js";
 import type { NodeState } from "./node-state.js";
-import { replicasNeeded } from "./stale-primary.js";
 
 /** Requires the node to be a primary, because a Redis replica cannot store revocations. */
 export function checkRole({ info }: NodeState): Finding {

@@ -1,3 +1,4 @@
+import type { TrustSettings } from "../connection/trust-mode.js";
 import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
 import type { KeySpace } from "../scripts/keys.js";
 import type { ScriptClient } from "../scripts/script-loader.js";
@@ -6,11 +7,9 @@ import { configSet, type Finding, ok, refuse, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 
 /** An instance's part in the vote. */
-export interface VoteSettings {
+export interface VoteSettings extends TrustSettings {
   /** The instance's name as a voter, from 0 to 2, if it is one. */
   readonly voter?: number | undefined;
-  /** True if it trusts a primary only with a majority of the voters. */
-  readonly needsVotes?: boolean | undefined;
 }
 
 /** Names the missing voters. There is no finding if the deployment does not vote. */

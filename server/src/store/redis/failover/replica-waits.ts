@@ -1,11 +1,8 @@
 import { sleep, systemClock } from "../../../base/clock.js";
 import { compareRevisions, type Revision } from "../../../session/revision.js";
 import type { Replication } from "../../store.js";
-import {
-  countOnline,
-  countReplicas,
-  type ReplicaDeclaration,
-} from "../connection/replica-declaration.js";
+import { countReplicas } from "../connection/replica-declaration.js";
+import type { TrustMode } from "../connection/trust-mode.js";
 import type { KeySpace } from "../scripts/keys.js";
 import type { ScriptClient } from "../scripts/script-loader.js";
 
@@ -29,10 +26,7 @@ const RETRY_MS = 20;
 
 interface ReplicaWaitsOptions {
   readonly keys: KeySpace;
-  /** The declared Redis replicas, if any. */
-  readonly declaration: ReplicaDeclaration | undefined;
-  /** True if the instance serves without its Redis replicas, because it relies on votes. */
-  readonly needsVotes: boolean;
+  readonly mode: TrustMode;
   /** Creates the dedicated connection. It is called on the first wait. */
   readonly createClient: () => ScriptClient;
 }
@@ -48,10 +42,7 @@ interface Round {
   readonly heads: ReadonlyMap<number, Revision>;
   /** The number of Redis replicas that acknowledged all writes up to this round. */
   readonly acknowledged: number;
-  /**
-   * The number that must acknowledge: all that are online, and at least the declared minimum,
-   * because a missing replica may have been promoted without the revocation (P-122).
-   */
+  /** The number that must acknowledge. */
   readonly needed: number;
   /** The result if there is no Redis replica to wait for. */
   readonly withoutReplicas: Replication | undefined;
@@ -79,7 +70,7 @@ export class ReplicaWaits {
 
   /** Waits at most `withinMs` until every online Redis replica has all the revisions. */
   async waitFor(revisions: readonly Revision[], withinMs: number): Promise<Replication> {
-    if (this.#options.declaration?.declared.isDurable === true) return "replicated";
+    if (this.#options.mode.isDurable) return "replicated";
     const untilMs = systemClock.monotonicMs() + withinMs;
     const results = await Promise.all(
       revisions.map(async (revision) => await this.#waitFor(revision, untilMs)),
@@ -129,7 +120,7 @@ export class ReplicaWaits {
     partitions: readonly number[],
     expected: number,
   ): Promise<Round> {
-    const { keys, declaration } = this.#options;
+    const { keys, mode } = this.#options;
     const pipeline = client.pipeline();
     for (const partition of partitions) pipeline.hmget(keys.head(partition), "gen", "seq");
     pipeline.hset(keys.head(partitions[0] ?? 0), "waited", "1");
@@ -144,12 +135,12 @@ export class ReplicaWaits {
       return [partition, { partition, generation: generation ?? 0, sequence: sequence ?? 0 }];
     });
     const info = String(replies[partitions.length + 2]);
-    declaration?.record(countReplicas(info));
+    mode.declaration?.record(countReplicas(info));
     return {
       heads: new Map(heads),
       acknowledged: Number(replies[partitions.length + 1]),
-      needed: Math.max(1, countOnline(info), declaration?.declared.required ?? 0),
-      withoutReplicas: resultWithoutReplicas(info, this.#options),
+      needed: mode.replicasToAwait(info),
+      withoutReplicas: mode.resultWithoutReplicas(info),
     };
   }
 
@@ -159,27 +150,6 @@ export class ReplicaWaits {
     client.connect().catch(ignore);
     return client;
   }
-}
-
-/** With votes, a missing Redis replica may stay away for long, so nothing waits for it (P-138). */
-function resultWithoutReplicas(
-  info: string,
-  { declaration, needsVotes }: ReplicaWaitsOptions,
-): Replication | undefined {
-  if (needsVotes && declaration?.declared.total !== 0) {
-    return countOnline(info) === 0 ? "pending" : undefined;
-  }
-  return hasNoReplicas(info, declaration) ? "alone" : undefined;
-}
-
-/**
- * Redis keeps its replication backlog for `repl-backlog-ttl` (one hour by default) after the last
- * replica left, so the backlog is the only trace of a replica that is cut off. A backup with
- * `redis-cli --rdb` leaves the same trace, which only a declaration can tell apart.
- */
-function hasNoReplicas(info: string, declaration: ReplicaDeclaration | undefined): boolean {
-  if (declaration === undefined) return info.includes("repl_backlog_active:0");
-  return declaration.declared.total === 0 && countReplicas(info) === 0 && !declaration.isExceeded;
 }
 
 /** Returns the result of a wait, or undefined if it needs another round. */

@@ -1,5 +1,16 @@
-import { readRequirement } from "../connection/replica-proofs.js";
-import type { NodeState } from "./node-state.js";
+import type { ReplicaDeclaration } from "./replica-declaration.js";
+import { declaredRequirement, readRequirement } from "./replica-proofs.js";
+
+/** A primary's replication, as INFO and CONFIG GET report it. */
+export interface PrimaryState {
+  readonly info: ReadonlyMap<string, string>;
+  /** A missing setting is unknown, and may have any value. */
+  readonly config: ReadonlyMap<string, string>;
+  /** The number of connected Redis replicas. */
+  readonly replicas: number;
+  /** For each of those that has finished synchronizing, how long it has been silent, in ms. */
+  readonly lagsMs: readonly number[];
+}
 
 /**
  * Returns how long a primary may keep responding after a failover has replaced it, in ms. The
@@ -7,13 +18,13 @@ import type { NodeState } from "./node-state.js";
  * cannot be read.
  *
  * If `min-replicas-to-write` is high enough, the bound comes from the proofs in
- * connection/replica-proofs.ts. Otherwise only a cluster has a bound: a primary that cannot reach
+ * replica-proofs.ts. Otherwise only a cluster has a bound: a primary that cannot reach
  * the majority of primaries stops serving, timed by its own clock.
  *
  * `replicas` is the highest number of replicas ever seen, because a missing one may have been
  * promoted.
  */
-export function stalePrimaryWindowOf(state: NodeState, replicas: number): number {
+export function stalePrimaryWindowOf(state: PrimaryState, replicas: number): number {
   const { info, config } = state;
   // By default, Redis keeps its replication backlog for an hour after the last replica disconnects.
   const hadReplicas = replicas > 0 || info.get("repl_backlog_active") !== "0";
@@ -34,8 +45,24 @@ export function stalePrimaryWindowOf(state: NodeState, replicas: number): number
   return isCluster ? 1.5 * Number(config.get("cluster-node-timeout") ?? Infinity) : Infinity;
 }
 
+/**
+ * Returns the same for declared Redis replicas (P-122). It ignores Redis's own settings even if they
+ * are stricter, because another authority instance may be unable to read them.
+ */
+export function declaredWindowOf(
+  state: PrimaryState,
+  declaration: ReplicaDeclaration,
+  hasSentinels: boolean,
+): number {
+  const requirement = declaredRequirement(declaration);
+  if (requirement === undefined) return wasPromoted(state) ? Infinity : 0;
+  const { total, required } = declaration.declared;
+  const needed = Math.min(total, replicasNeeded(total, !hasSentinels));
+  return required >= needed ? requirement.stalePrimaryWindowMs : Infinity;
+}
+
 /** True if the node continues the replication history of another primary. */
-export function wasPromoted({ info }: NodeState): boolean {
+function wasPromoted({ info }: PrimaryState): boolean {
   return !/^0*$/.test(info.get("master_replid2") ?? "");
 }
 
