@@ -1,6 +1,13 @@
-import { Cluster, type ClusterOptions, type Command, type Redis, type RedisOptions } from "ioredis";
+import { Cluster, type ClusterOptions, Command, type Redis, type RedisOptions } from "ioredis";
 
+import { partitionAt } from "../../../session/partition.js";
+import { HASH_TAGS } from "../scripts/keys.js";
+import { parsePrimaries, slotEpoch } from "./cluster-epoch.js";
+import { gather, shareNext } from "./epochs.js";
 import type { Address } from "./redis-url.js";
+
+/** The slot of each partition. */
+const SLOTS = HASH_TAGS.map((tag) => Number(new Command("get", [tag]).getSlot()));
 
 /** The options that depend on the client's purpose. */
 interface ClusterClientOptions extends Pick<
@@ -51,6 +58,27 @@ export class ClusterClient extends Cluster {
         ?.subscribe(...channels)
         .catch(ignore);
     });
+  }
+
+  /** Returns the epoch in which most primaries name the node that this client uses for a partition. */
+  async readEpoch(partition: number): Promise<number | undefined> {
+    const views = new Map(await this.#readViews());
+    const node = this.#nodeOf(partition);
+    const self = node && views.get(node)?.find(({ isSelf }) => isSelf);
+    return slotEpoch([...views.values()], partitionAt(SLOTS, partition), self?.id);
+  }
+
+  /** Asks the Redis replicas too, because one may have been promoted since the last refresh. */
+  readonly #readViews = shareNext(() =>
+    gather(
+      this.nodes().map(async (to) => [to, parsePrimaries(await to.cluster("NODES"))] as const),
+    ),
+  );
+
+  /** Returns the connection for a partition's slot. The driver never reconnects it, but replaces it. */
+  #nodeOf(partition: number): Redis | undefined {
+    const address = this.slots[partitionAt(SLOTS, partition)]?.[0];
+    return this.nodes().find(({ options }) => [options.host, options.port].join(":") === address);
   }
 
   /**

@@ -3,6 +3,7 @@ import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { StoreHealth } from "../../store-metrics.js";
 import { preloadScripts, type ScriptClient } from "../scripts/script-loader.js";
 import type { ConnectionState, AvailabilityLog } from "./availability-log.js";
+import { ClusterClient } from "./cluster-client.js";
 import { type ConnectionOptions, createScriptClient } from "./create-client.js";
 import { DatabaseError } from "./database.js";
 import { failureReason } from "./failure-reason.js";
@@ -50,6 +51,7 @@ export class RedisConnections {
   /** The connections on which all scripts have been loaded into Redis. */
   readonly #prepared = new Set<ScriptClient>();
   readonly #connectWaitMs: number;
+  readonly #sentinels: ConnectionOptions["sentinels"];
   #databaseError: DatabaseError | undefined;
 
   constructor(options: RedisConnectionsOptions) {
@@ -60,6 +62,7 @@ export class RedisConnections {
     );
     this.revocations = createRunner(client, options, (partition) => this.calls.isOpen(partition));
     this.clients = [this.client, client];
+    this.#sentinels = options.connection.sentinels;
     // The checks at startup need a connection, so wait for Sentinels that are slow or disagree.
     const lookupMs =
       options.target.kind === "sentinel" ? 2 * CONNECT_TIMEOUT_MS + DISAGREEMENT_WAIT_MS : 0;
@@ -109,6 +112,24 @@ export class RedisConnections {
       outstanding: runners.reduce((sum, { outstanding }) => sum + outstanding.weight, 0),
       disconnects: runners.reduce((sum, { disconnects }) => sum + disconnects, 0),
     };
+  }
+
+  /**
+   * Asks for the configuration epoch in which a majority of the Sentinels, or of a cluster's
+   * primaries, names the node to which both connections lead. Returns undefined if there is no such
+   * majority, or if any reply has a higher epoch. Never rejects, and takes 2 s at most.
+   */
+  async readEpoch(partition: number): Promise<number | undefined> {
+    const [epoch, other] = await Promise.all(
+      this.clients.map(async (client) => {
+        if (client.status !== "ready") return undefined;
+        if (client instanceof ClusterClient) return await client.readEpoch(partition);
+        const socket = "stream" in client ? client.stream : undefined;
+        const reported = await this.#sentinels?.readEpoch();
+        return socket?.destroyed === false ? reported : undefined;
+      }),
+    );
+    return epoch === other ? epoch : undefined;
   }
 
   /** Ends both connections. */

@@ -1,5 +1,6 @@
 import { systemClock, waitWithDeadline } from "../../../base/clock.js";
 import type { Attempt } from "./connector.js";
+import { gather, shareNext } from "./epochs.js";
 import { passwordsOf, type RedisCredentials } from "./login.js";
 import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.js";
 import type { Address, RedisTarget } from "./redis-url.js";
@@ -102,6 +103,27 @@ export class Sentinels {
     if (outcome instanceof SentinelError) throw outcome;
     return outcome;
   };
+
+  /** Returns the highest epoch, if a majority names the primary in use in that epoch. */
+  readonly readEpoch = shareNext(async (): Promise<number | undefined> => {
+    const primary = this.#primary;
+    // New connections, because a poll in progress may have an older reply.
+    const asked = this.#listed.map((address) => new SentinelConnection(address, this.#connection));
+    const votes = await gather(
+      asked.map(async (sentinel) => {
+        await sentinel.poll();
+        if (sentinel.reportedPrimary === undefined) throw new SentinelError("NO_PRIMARY");
+        return sentinel.reportedPrimary;
+      }),
+    );
+    for (const sentinel of asked) sentinel.close();
+    const epoch = Math.max(...votes.map((vote) => vote.epoch).filter(Number.isFinite));
+    const agreeing = votes.filter(
+      (vote) =>
+        vote.epoch === epoch && isSameNode(vote, primary) && isSameNode(vote, this.#primary),
+    );
+    return 2 * agreeing.length > asked.length ? epoch : undefined;
+  });
 
   #start(): Watch {
     const watch: Watch = { stop: new AbortController(), attempts: new Map() };

@@ -1,0 +1,137 @@
+// The configuration epoch of the primary that an instance uses.
+
+import { systemClock } from "#server/base/clock.js";
+import { silentLog } from "#server/base/log.js";
+import { AvailabilityLog } from "#server/store/redis/connection/availability-log.js";
+import { sentinelsOf } from "#server/store/redis/connection/create-client.js";
+import { RedisConnections } from "#server/store/redis/connection/redis-connections.js";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { LossRepair } from "#server/store/redis/failover/loss-repair.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { describe, expect, it } from "vitest";
+
+import { deployment } from "../../../kit/deployment/vitest.js";
+import { storeOptions } from "../../../kit/redis/harness.js";
+import type { RedisServer } from "../../../kit/redis/start-redis.js";
+import { eventually } from "../../../kit/time/eventually.js";
+
+async function connect(url: string): Promise<RedisConnections> {
+  const target = parseRedisUrl(url);
+  const sentinels = sentinelsOf(target, undefined, { warn: () => undefined });
+  const repair = new LossRepair({ ...storeOptions(url), namespace: "cc:", log: silentLog });
+  const connections = new RedisConnections({
+    target,
+    connection: { commandTimeoutMs: 5_000, sentinels },
+    keys: createKeySpace("cc:"),
+    states: new AvailabilityLog(systemClock, silentLog, 16),
+    partitionState: repair.state,
+    needsVotes: false,
+    logRetention: 100,
+    auditLength: 0,
+    auditRetentionMs: 0,
+    senderTag: undefined,
+    meter: undefined,
+    onReady: () => undefined,
+    onNodes: () => undefined,
+    onDenied: () => undefined,
+  });
+  await deployment.use(connections).connect();
+  await eventually(() => connections.prepare().then(() => true));
+  return connections;
+}
+
+async function readAll(connections: RedisConnections): Promise<ReadonlySet<number | undefined>> {
+  return new Set(await Promise.all(Array.from({ length: 16 }, (_, p) => connections.readEpoch(p))));
+}
+
+async function startSentinel({ port }: RedisServer, epoch: number): Promise<RedisServer> {
+  return await deployment.startRedis({
+    sentinelConf: [
+      `sentinel monitor main 127.0.0.1 ${port} 2`,
+      `sentinel config-epoch main ${epoch}`,
+    ],
+  });
+}
+
+/** Starts a primary whose Sentinels hear nothing from each other. */
+async function startSilentPrimary(): Promise<RedisServer> {
+  const primary = await deployment.startRedis();
+  await primary.admin.call("ACL", "SETUSER", "default", "-publish");
+  return primary;
+}
+
+function urlOf(sentinels: readonly { readonly port: number }[]): string {
+  return `redis+sentinel://${sentinels.map(({ port }) => `127.0.0.1:${port}`).join(",")}/main`;
+}
+
+it("a plain endpoint has no epoch", async () => {
+  const connections = await connect((await deployment.startRedis()).url);
+
+  expect(await connections.readEpoch(0)).toBeUndefined();
+});
+
+describe("the epoch from Sentinels", () => {
+  it("needs a majority that replies and shows it", async () => {
+    const primary = await startSilentPrimary();
+    const sentinels = await Promise.all([4, 4, 4].map((epoch) => startSentinel(primary, epoch)));
+    const connections = await connect(urlOf(sentinels));
+    expect(await readAll(connections)).toEqual(new Set([4]));
+
+    sentinels[0]?.pause();
+    expect(await connections.readEpoch(0)).toBe(4);
+
+    await sentinels[1]?.admin.call("ACL", "SETUSER", "default", "-sentinel|master");
+    expect(await connections.readEpoch(0)).toBeUndefined();
+  });
+
+  it("ignores another node in a lower epoch, but not in a higher one", async () => {
+    const [primary, other] = [await startSilentPrimary(), await startSilentPrimary()];
+    const majority = [await startSentinel(primary, 4), await startSentinel(primary, 4)];
+    const third = await deployment.startProxy(await startSentinel(other, 3));
+    const connections = await connect(urlOf([...majority, third]));
+    expect(await connections.readEpoch(0)).toBe(4);
+
+    third.redirect((await startSentinel(other, 5)).port);
+
+    expect(await connections.readEpoch(0)).toBeUndefined();
+  });
+});
+
+describe("the epoch from a cluster", () => {
+  it("is read once for all partitions, and needs a majority that replies and shows it", async () => {
+    const { url, servers } = await deployment.startRedis({ topology: "cluster" });
+    const connections = await connect(url);
+    await servers[0].admin.config("RESETSTAT");
+
+    expect(await readAll(connections)).toEqual(new Set([1, 2, 3]));
+    expect(await servers[0].admin.info("commandstats")).toContain("cluster|nodes:calls=2,");
+
+    servers[2]?.pause();
+    expect(await readAll(connections)).toEqual(new Set([1, 2, undefined]));
+
+    await servers[1]?.admin.call("ACL", "SETUSER", "default", "-cluster|nodes");
+    expect(await readAll(connections)).toEqual(new Set([undefined]));
+  });
+
+  it("is withheld while a connection leads to a replaced primary", async () => {
+    const cluster = await deployment.startRedis({ topology: "cluster" });
+    const replica = await cluster.addReplica();
+    const connections = await connect(cluster.url);
+
+    await replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER");
+    expect(await connections.readEpoch(0)).toBeUndefined();
+
+    const epoch = await eventually(async () => {
+      // A redirection refreshes the slot map.
+      for (const client of connections.clients) await client.get(connections.calls.keys.head(0));
+      return await connections.readEpoch(0);
+    });
+    expect(epoch).toBe(4);
+  });
+
+  it("is not taken from the only primary", async () => {
+    const { url } = await deployment.startRedis({ topology: "cluster", primaries: 1 });
+
+    expect(await (await connect(url)).readEpoch(0)).toBeUndefined();
+  });
+});
