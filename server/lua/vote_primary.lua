@@ -4,12 +4,15 @@
 -- KEYS[1]  head
 -- ARGV[1]  JSON: empty for a probe. A vote has voter (0 to 2); generation and answer (the latest
 --          probe that the voter has read in that generation); elected (the latest election that it
---          has on disk); journal and started (the voter's journal id and start time); and
---          claim (optional: a probe of its own, to take over the name). With restore alone,
+--          has on disk); journal and started (the voter's journal id and start time);
+--          claim (optional: a probe of its own, to take over the name); since and loss (when its
+--          journal began and last lost an event); and consents (to a failback). With restore alone,
 --          it makes the current generation the election, if there was one, and frees the names
 --
 -- Returns {status, generation, the latest probe, the latest probe that two voters answered in this
--- generation, the log's election, the time of the name's latest vote}
+-- generation, the log's election, the time of the name's latest vote, the time until which both
+-- other voters have voted (0 if one has stopped), what a failback waits for, and the time of the
+-- latest majority}
 --   "PROBED", "VOTED"
 --   "OUTDATED"    the log is in another generation
 --   "SUPERSEDED"  the voter knows of a later election on another primary
@@ -26,6 +29,10 @@
 local command = cjson.decode(ARGV[1])
 
 -- @include lib/log.lua
+
+local WINDOW_MS = 5000
+-- A journal's times come from another clock.
+local CLOCK_TOLERANCE_MS = 2000
 
 local function parse(field)
   local stored = cutoffs[field]
@@ -118,7 +125,56 @@ local function vote(holder, elected)
   return 'VOTED'
 end
 
-load_head({ 'probe', 'elected', 'vote:0', 'vote:1', 'vote:2', 'seen:0', 'seen:1', 'seen:2' })
+-- Returns the times of the latest votes, oldest first, without that of one voter.
+local function vote_times(except)
+  local times = {}
+  for voter = 0, 2 do
+    times[#times + 1] = voter ~= except and tonumber((parse('vote:' .. voter) or {}).at or 0) or nil
+  end
+  table.sort(times)
+  return times
+end
+
+-- Returns the recent statements on a failback by the others, if any voter knows of a later election.
+local function read_statements(elected)
+  local statements, is_superseded = {}, command.elected > elected
+  for voter = 0, 2 do
+    local record = voter ~= command.voter and current('failback:' .. voter)
+    if record and now - tonumber(record.at) <= WINDOW_MS then
+      statements[#statements + 1] = record
+      is_superseded = is_superseded or tonumber(record.elected) > elected
+    end
+  end
+  return is_superseded and statements
+end
+
+-- Stores this voter's statement. Returns what a failback still waits for, or nil.
+local function try_failback(others, holder, majority_at)
+  local own = {
+    generation = text(head.gen), elected = text(command.elected), at = text(now), consents = command.consents,
+    intact = command.loss <= majority_at,
+    older = holder and holder.journal == command.journal and command.since <= majority_at + CLOCK_TOLERANCE_MS,
+  }
+  store('failback:' .. command.voter, own)
+  local function count(flag)
+    local total = 0
+    for _, record in ipairs({ own, unpack(others) }) do
+      total = total + (record[flag] and 1 or 0)
+    end
+    return total
+  end
+  if #others < 2 then
+    return 'VOTERS'
+  elseif count('intact') < 3 or count('older') < 2 then
+    return 'JOURNALS'
+  end
+  return count('consents') < 3 and 'CONSENT' or nil
+end
+
+load_head({
+  'probe', 'elected', 'vote:0', 'vote:1', 'vote:2', 'seen:0', 'seen:1', 'seen:2',
+  'failback:0', 'failback:1', 'failback:2',
+})
 -- Unlike `require_same_run`, this lets the vote go on while the slot is migrating.
 if head.rid ~= replication_id() then
   refuse_history()
@@ -130,9 +186,21 @@ if command.restore then
   return redis.call('HDEL', head_key, 'vote:0', 'vote:1', 'vote:2')
 end
 local status, holder, elected = 'PROBED', nil, read_election()
+local others_at, majority_at, obstacle = 0, 0, nil
 if command.voter then
   holder = parse('vote:' .. command.voter)
+  local statements = elected and command.generation == head.gen and read_statements(elected)
+  if statements then
+    -- Superseded voters store no vote, so this time does not move, unlike the partition's.
+    majority_at = vote_times()[2]
+    obstacle = try_failback(statements, holder, majority_at)
+    if not obstacle then
+      elected = head.gen
+      store('elected', { generation = text(elected), rid = head.rid })
+    end
+  end
   status = vote(holder, elected)
+  others_at = status == 'TAKEN' and vote_times(command.voter)[1] or 0
 else
   probe()
 end
@@ -151,4 +219,5 @@ table.sort(answers)
 return {
   status, text(head.gen), head_changes.probe and text(head_changes.probe) or cutoffs.probe or '0',
   text(answers[2]), text(elected or 0), holder and holder.at or '0',
+  text(now - others_at <= WINDOW_MS and others_at or 0), obstacle or '', text(majority_at),
 }

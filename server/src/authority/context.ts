@@ -216,6 +216,7 @@ function buildHealth({
         .msSinceLastPulls()
         .map((ageMs, partition) => Math.max(ageMs, storeUnavailableMs?.[partition] ?? Infinity));
     },
+    isJoining: () => readOrFallback(() => store.health().isJoining === true, false),
     readyWithinMs: READY_WITHIN_MS,
     intervalMs: READINESS_INTERVAL_MS,
     log,

@@ -150,7 +150,8 @@ export class RunningAuthority implements Authority {
       () => {
         if (this.#drained !== undefined || this.#closed !== undefined) return "draining";
         if (!this.#hasStarted) return "starting";
-        return this.isReady ? undefined : "the store is unavailable";
+        if (this.isReady) return undefined;
+        return this.#context.health.hasLatePartitions ? "the store is unavailable" : "starting";
       },
       "COATCHECK_HEALTH_LISTEN",
     );

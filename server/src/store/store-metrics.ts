@@ -88,6 +88,8 @@ export interface StoreHealth {
   readonly failedChecks: readonly string[];
   /** The kinds of evidence, from the last hour, that the store went back to older data. */
   readonly rollbackEvidence?: readonly RollbackEvidence[];
+  /** True if the instance can serve, but is a voter that is about to start voting. */
+  readonly isJoining?: boolean;
   /** Undefined if the store has no revocation journal. */
   readonly journal?: JournalHealth | undefined;
   /** Undefined if the store never evicts history for lack of memory. */

@@ -121,6 +121,7 @@ const schema = z.strictObject({
   COATCHECK_REDIS_DURABILITY: z.string().optional(),
   COATCHECK_VOTER: z.string().optional(),
   COATCHECK_REQUIRE_VOTES: flag,
+  COATCHECK_ALLOW_FAILBACK: flag,
   COATCHECK_REDIS_SKIP_CHECKS: z.string().optional(),
   COATCHECK_CONFIG: path,
 } satisfies Record<VariableName, z.ZodType>);

@@ -49,6 +49,12 @@ export const REDIS_SAFETY_VARIABLES = {
     meaning:
       "Uses a Redis primary only while two voters vote for it, whether or not it has a Redis replica. The staleness bound grows by 5 s",
   },
+  COATCHECK_ALLOW_FAILBACK: {
+    default: "0",
+    bound: "0 or 1, false or true, no or yes, off or on",
+    meaning:
+      "Lets the voters [elect a superseded primary](../operations/voter-repair.md#after-a-failback) after a minute, even if no Sentinel or cluster confirms its promotion. Later logins are then lost. Set it on all three voters",
+  },
   COATCHECK_REDIS_SKIP_CHECKS: {
     bound: `a comma-separated list of ${SKIPPABLE_CHECKS.join(", ")}`,
     meaning:
@@ -73,12 +79,14 @@ export interface RedisSafety {
   /** The instance's name as a voter, from 0 to 2, if it is one. */
   readonly voter?: number;
   readonly needsVotes?: boolean;
+  readonly allowsFailback?: boolean;
 }
 
-type TextVariable = Exclude<RedisSafetyVariable, "COATCHECK_REQUIRE_VOTES"> | "COATCHECK_REDIS_URL";
+type Flag = "COATCHECK_REQUIRE_VOTES" | "COATCHECK_ALLOW_FAILBACK";
+type TextVariable = Exclude<RedisSafetyVariable, Flag> | "COATCHECK_REDIS_URL";
 
 type Variables = Readonly<
-  Partial<Record<TextVariable, string | undefined>> & { COATCHECK_REQUIRE_VOTES?: boolean }
+  Partial<Record<TextVariable, string | undefined> & Record<Flag, boolean>>
 >;
 
 /** Rejects a variable's value. `bound` replaces the variable's own list of allowed values. */
@@ -100,7 +108,7 @@ export function readRedisSafety(variables: Variables, refuse: Refuse): RedisSafe
 function readVotes(
   variables: Variables,
   refuse: Refuse,
-): Pick<RedisSafety, "voter" | "needsVotes"> {
+): Pick<RedisSafety, "voter" | "needsVotes" | "allowsFailback"> {
   const { COATCHECK_VOTER: name, COATCHECK_REQUIRE_VOTES: needsVotes = false } = variables;
   const voter = name === undefined ? Infinity : Number(/^(?:.+-)?(\d+)$/.exec(name)?.[1]);
   if (Number.isNaN(voter)) refuse("COATCHECK_VOTER");
@@ -108,7 +116,11 @@ function readVotes(
     if (name !== undefined) refuse("COATCHECK_VOTER", "set together with COATCHECK_REDIS_URL");
     if (needsVotes) refuse("COATCHECK_REQUIRE_VOTES", "set together with COATCHECK_REDIS_URL");
   }
-  return { ...(voter < VOTER_COUNT && { voter }), ...(needsVotes && { needsVotes }) };
+  return {
+    ...(voter < VOTER_COUNT && { voter }),
+    ...(needsVotes && { needsVotes }),
+    ...(variables.COATCHECK_ALLOW_FAILBACK === true && { allowsFailback: true }),
+  };
 }
 
 function readReplicas(variables: Variables, refuse: Refuse): RedisSafety["replicas"] {

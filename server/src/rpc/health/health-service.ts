@@ -43,6 +43,8 @@ interface HealthContext {
   readonly clock: Clock;
   /** Returns, for each partition, the ms since it was last read and able to serve calls. */
   readonly storeUnavailableMs: () => readonly number[];
+  /** True while a voter is about to start voting. It is not ready until then (P-146). */
+  readonly isJoining?: () => boolean;
   /** The instance is ready only while every value of `storeUnavailableMs` is below this. */
   readonly readyWithinMs: number;
   readonly intervalMs: number;
@@ -103,6 +105,10 @@ export class HealthService {
     return this.#isReady === true;
   }
 
+  get hasLatePartitions(): boolean {
+    return this.#latePartitions > 0;
+  }
+
   addToServer(server: Server): void {
     server.addService(definition, { check: this.#check, watch: this.#watch, list: this.#list });
   }
@@ -116,7 +122,9 @@ export class HealthService {
     this.#evaluatedAtMs = [...this.#evaluatedAtMs, clock.monotonicMs()].slice(-LOST_EVALUATIONS);
     this.#update();
     if (this.#wasStoreLost) onStoreLost?.();
-    this.#report.record(this.#latePartitions === 0 ? undefined : "late");
+    // A joining voter logs its own state.
+    if (this.isReady) this.#report.record(undefined);
+    else if (this.hasLatePartitions) this.#report.record("late");
     this.#timer = clock.setTimer(intervalMs, () => {
       this.start(onStoreLost);
     });
@@ -205,9 +213,9 @@ export class HealthService {
   }
 
   #update(): void {
-    const { storeUnavailableMs, readyWithinMs } = this.#context;
+    const { storeUnavailableMs, readyWithinMs, isJoining } = this.#context;
     this.#latePartitions = storeUnavailableMs().filter((ageMs) => ageMs >= readyWithinMs).length;
-    const isReady = !this.#isDraining && this.#latePartitions === 0;
+    const isReady = !this.#isDraining && this.#latePartitions === 0 && isJoining?.() !== true;
     const isStoreLost = this.#isStoreLost();
     const changed = [
       ...(isReady === this.#isReady ? [] : READINESS),

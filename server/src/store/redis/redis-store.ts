@@ -84,6 +84,8 @@ export interface RedisStoreOptions extends StoreOptions, RepairSources, VoteSett
   readonly dangerousRedis?: boolean;
   /** The names of the checks whose failure only causes a warning. @default [] */
   readonly skippedChecks?: readonly string[];
+  /** If true, a voter consents to a failback that no newer epoch confirms. @default false */
+  readonly allowsFailback?: boolean;
   /** Every partition gets a log generation of at least this. @default 0 */
   readonly lowestGeneration?: number;
   /** The prefix of every key, so that deployments can share a Redis. @default "cc:" */
@@ -159,9 +161,8 @@ class RedisStore implements Store {
     const { clock, log = silentLog } = options;
     this.#repair = new LossRepair({ ...options, namespace, log });
     this.#state = new AvailabilityLog(clock, log, PARTITION_COUNT);
-    const { skippedChecks, voter } = options;
-    const { directory } = this.#repair;
-    this.#voter = voter === undefined ? undefined : new Voter({ voter, directory, log });
+    const { skippedChecks } = options;
+    this.#voter = this.#createVoter(log);
     this.#mode = new TrustMode(target, options, this.#recheck);
     const sentinels = this.#createSentinels(target, log);
     const connection = { commandTimeoutMs, credentials, sentinels };
@@ -247,6 +248,7 @@ class RedisStore implements Store {
     return {
       ...this.#repair.health(),
       ...this.#connections.health(),
+      ...(this.#voter && { isJoining: this.#voter.isJoining }),
       unavailableMs: this.#log.storeUnavailableMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
       failedChecks: isBlocking ? [...failed, "permissions"] : [...failed],
       historyShortfall: this.#trimmer.shortfall,
@@ -325,6 +327,15 @@ class RedisStore implements Store {
       onNodes: () => {
         this.#preflight.expire();
       },
+    });
+  }
+
+  #createVoter(log: Log): Voter | undefined {
+    const { voter, allowsFailback } = this.#options;
+    if (voter === undefined) return undefined;
+    return new Voter({
+      ...{ voter, allowsFailback, log, repair: this.#repair },
+      readEpoch: (partition) => this.#connections.readEpoch(partition),
     });
   }
 

@@ -14,6 +14,7 @@ import { eventually } from "../../../kit/time/eventually.js";
 import {
   BOUND_MS,
   ONLY_SUCCESSES,
+  startInstance,
   startTraffic,
   startVoters,
   statedBoundMs,
@@ -50,7 +51,7 @@ async function untilVotersCheck({ old }: Fleet, level: "ok" | "absent"): Promise
 async function roll({ voters }: Fleet, variablesOf: (name: number) => Variables): Promise<void> {
   for (const [name, voter] of voters.entries()) {
     await voter.restart(variablesOf(name));
-    await voter.untilServing();
+    await voter.untilReady();
     expect(await statedBoundMs(deployment.sdk(voter))).toBe(BOUND_MS);
   }
 }
@@ -91,6 +92,15 @@ describe("no login, page or logout fails during the rolling restart that", () =>
     });
   });
 
+  it("gives a voter an empty disk, and stops the next one once it is ready (P-146)", async () => {
+    await expectNoFailure(voting, async ({ voters: [first, second] }) => {
+      await first.restart({ ...voting(0), COATCHECK_JOURNAL_DIR: deployment.folder() });
+      await first.untilReady();
+      await second.stop();
+      await sleep(2 * WINDOW_MS);
+    });
+  });
+
   it("makes the instances rely on the replica again", async () => {
     await expectNoFailure(relying, (fleet) => roll(fleet, named));
   });
@@ -102,6 +112,41 @@ describe("no login, page or logout fails during the rolling restart that", () =>
       await untilVotersCheck(fleet, "absent");
     });
   });
+});
+
+it.each([
+  ["start-before-stop", [[0], [1], [2]]],
+  ["blue/green", [[0, 1, 2]]],
+])("completes a %s rollout to empty disks (P-146)", async (_, batches) => {
+  const fleet = await startVoters();
+  await untilVotersCheck(fleet, "ok");
+  const successors = [];
+
+  for (const names of batches) {
+    for (const name of names) successors.push(await startInstance(fleet.old.url, voting(name)));
+    for (const successor of successors) await successor.untilReady();
+    await Promise.all(
+      fleet.voters.filter((_, name) => names.includes(name)).map(({ stop }) => stop()),
+    );
+  }
+
+  await sleep(WINDOW_MS);
+  await untilVotersCheck(fleet, "ok");
+  for (const successor of successors) {
+    await successor.untilReady();
+    expect(await statedBoundMs(deployment.sdk(successor))).toBe(BOUND_MS);
+  }
+});
+
+it("makes a voter with an empty disk ready if it cannot take its name over (P-146)", async () => {
+  const fleet = await startVoters(named);
+  const [first, second] = fleet.voters;
+  await untilVotersCheck(fleet, "ok");
+  await second.stop();
+
+  await first.restart({ ...named(0), COATCHECK_JOURNAL_DIR: deployment.folder() });
+
+  await expect(first.untilReady()).resolves.toBe(true);
 });
 
 it("does not take an election during a check of the endpoint for a replaced primary", async () => {

@@ -28,18 +28,27 @@ export function voting(name: number): Variables {
 
 /** Starts an authority process that keeps its port and its journal through a restart. */
 export async function startInstance(redisUrl: string, variables: Variables) {
-  const [port, journal] = [await freePort(), deployment.folder()];
+  const [port, healthPort, journal] = [await freePort(), await freePort(), deployment.folder()];
   function start(env: Variables) {
     return deployment.startAuthorityProcess({
       port,
       redisUrl,
-      env: { ...env, COATCHECK_JOURNAL_DIR: journal },
+      env: {
+        COATCHECK_JOURNAL_DIR: journal,
+        COATCHECK_HEALTH_LISTEN: `127.0.0.1:${healthPort}`,
+        ...env,
+      },
     });
   }
   let running = await start(variables);
   return {
     address: running.address,
     kill: () => running.child.kill(),
+    stop: () => running.child.kill("SIGTERM"),
+    untilReady: () =>
+      eventually(async () => (await fetch(`http://127.0.0.1:${healthPort}/readyz`)).ok, {
+        intervalMs: 50,
+      }),
     untilServing: () => eventually(() => running.api.create(), { intervalMs: 50 }),
     async restart(env = variables) {
       await running.child.kill("SIGTERM");

@@ -45,13 +45,54 @@ async function open(url = inject("redisUrl"), generation = 10) {
     await client.hset(keys.head(0), { gen, seq: 0, rid });
   }
   async function vote(voter: number, answer: number, overrides = {}) {
-    const holder = { journal: `j${voter}`, started: 1, claim: undefined };
+    const holder = {
+      journal: `j${voter}`,
+      started: 1,
+      claim: undefined,
+      since: 0,
+      loss: 0,
+      consents: false,
+    };
     const ballot = { voter, answer, generation: 10, elected: 10, ...holder, ...overrides };
     return await sendVote(runner, 0, ballot);
   }
   await begin(generation);
   return { client, head: keys.head(0), runner, begin, vote, probe: () => sendVote(runner, 0) };
 }
+
+function voterWith(directory: JournalDirectory): Voter {
+  const repair = { directory, coverage: () => ({ sinceMs: 0, lossUntilMs: 0 }) };
+  return new Voter({
+    voter: 0,
+    repair,
+    log: silentLog,
+    readEpoch: () => Promise.resolve(undefined),
+  });
+}
+
+const LATER = Date.now() + 3_600_000;
+
+it.each([
+  ["all consent", {}, {}, ""],
+  ["one voter missed the failover", {}, { elected: 10 }, ""],
+  ["one journal is new", {}, { journal: "new", since: LATER }, ""],
+  ["one voter does not consent", { consents: false }, {}, "CONSENT"],
+  ["one vote is from another generation", { generation: 10 }, {}, "VOTERS"],
+  ["one journal has lost later events", { loss: LATER }, {}, "JOURNALS"],
+  ["two journals began after the data", { since: LATER }, { since: LATER }, "JOURNALS"],
+  ["two journals never voted here", { journal: "x" }, { journal: "y" }, "JOURNALS"],
+])("decides on a failback if %s (P-145)", async (...[, second, third, failback]) => {
+  const { begin, vote } = await open();
+  for (const voter of [0, 1, 2]) await vote(voter, 0);
+  await begin(30);
+  const consent = { generation: 30, elected: 20, consents: true };
+  await vote(0, 0, consent);
+  await vote(1, 0, { ...consent, ...second });
+
+  const tally = await vote(2, 0, { ...consent, ...third });
+
+  expect(tally).toMatchObject({ failback, elected: failback === "" ? 30 : 10 });
+});
 
 it("counts a probe once two voters have read it, however late a vote arrives", async () => {
   const { vote, probe } = await open();
@@ -153,9 +194,7 @@ it("refuses to start with a record that it cannot read", async () => {
   const directory = new JournalDirectory(deployment.folder(), "cc:");
   mkdirSync(join(directory.path, directory.voteName(0)));
 
-  await expect(new Voter({ voter: 0, directory, log: silentLog }).start()).rejects.toThrow(
-    /voter-0\.json.*EISDIR/,
-  );
+  await expect(voterWith(directory).start()).rejects.toThrow(/voter-0\.json.*EISDIR/);
 });
 
 it("does not repeat a probe's number after the data went back", async () => {
@@ -222,7 +261,7 @@ it("never votes in a lower generation, even after a restart", async () => {
   const directory = new JournalDirectory(deployment.folder(), "cc:");
   const send = vi.spyOn(runner, "send");
   async function voteIn(...generations: number[]): Promise<void> {
-    const voter = new Voter({ voter: 0, directory, log: silentLog });
+    const voter = voterWith(directory);
     await voter.start();
     const calls = send.mock.settledResults.length;
     for (const generation of generations) {
@@ -251,7 +290,7 @@ it("claims a name only once the holder's votes have expired", async () => {
   const { runner, vote } = await open();
   await vote(0, 0);
   const directory = new JournalDirectory(deployment.folder(), "cc:");
-  const voter = new Voter({ voter: 0, directory, log: silentLog });
+  const voter = voterWith(directory);
   await voter.start();
   const send = vi.spyOn(runner, "send");
   const now = vi.spyOn(systemClock, "monotonicMs");

@@ -30,6 +30,9 @@ interface Vote {
   readonly journal: string;
   readonly started: number;
   readonly claim: number | undefined;
+  readonly since: number;
+  readonly loss: number;
+  readonly consents: boolean;
 }
 
 /** The reply of `vote_primary.lua`. */
@@ -42,6 +45,12 @@ export interface Tally {
   readonly elected: number;
   /** The time of the previous vote under the voter's name. */
   readonly votedAtMs: number;
+  /** If the name is taken: the time until which both other voters have voted, or 0 if one stopped. */
+  readonly othersVotedAtMs: number;
+  /** What a failback waits for, or an empty string if no voter finds this primary superseded. */
+  readonly failback: string;
+  /** During a failback: the time at which two voters last voted here. */
+  readonly majorityAtMs: number;
 }
 
 /** The part of a `ScriptRunner` that probes and votes use. */
@@ -70,6 +79,9 @@ export async function sendVote(runner: VoteRunner, partition: number, vote?: Vot
     answered: reply.number(3),
     elected: reply.number(4),
     votedAtMs: reply.number(5),
+    othersVotedAtMs: reply.number(6),
+    failback: reply.text(7),
+    majorityAtMs: reply.number(8),
   };
 }
 

@@ -190,12 +190,17 @@ export class LossRepair {
     this.#report.recordReplay(await reassertEvents(runner, partition));
   }
 
+  /** The Unix times at which the journal began, and after which a replay of it lacks no event. */
+  coverage(): { readonly sinceMs: number; readonly lossUntilMs: number } {
+    const { sinceMs = Infinity, lossUntilMs = 0 } = this.#journal ?? {};
+    return { sinceMs, lossUntilMs: this.#replay?.hasSkipped === true ? Infinity : lossUntilMs };
+  }
+
   health(): Pick<StoreHealth, "eventsLost" | "eventsReplayed" | "rollbackEvidence" | "journal"> {
     const { lost, replayed } = this.#report.totals;
     const { bytes = 0, isIncomplete = false } = this.#journal?.health() ?? {};
     const hasSkipped = this.#replay?.hasSkipped === true;
-    const untilMs = hasSkipped ? Infinity : (this.#journal?.lossUntilMs ?? 0);
-    const lossUntilMs = Math.min(untilMs, this.#clock.wallMs());
+    const lossUntilMs = Math.min(this.coverage().lossUntilMs, this.#clock.wallMs());
     return {
       eventsLost: lost,
       eventsReplayed: replayed,

@@ -13,6 +13,8 @@ const schema = z.object({
   voted: generations,
   /** For each partition, the number of the latest election that it knows of. */
   elected: generations,
+  /** For each partition, the Sentinels' or the cluster's epoch of the primary that it last voted for. */
+  epoch: generations.default(zeros),
 });
 
 /** The values that a voter keeps through a restart. */
@@ -34,9 +36,12 @@ export async function readVoteRecord(
   try {
     return schema.parse(JSON.parse(text));
   } catch {
-    const none = Array<number>(PARTITION_COUNT).fill(0);
-    return { journal: randomBase62(22), voted: [...none], elected: [...none] };
+    return { journal: randomBase62(22), voted: zeros(), elected: zeros(), epoch: zeros() };
   }
+}
+
+function zeros(): number[] {
+  return Array<number>(PARTITION_COUNT).fill(0);
 }
 
 /** A voter's record in its journal's directory. */
@@ -55,10 +60,16 @@ export class VoteFile {
     this.#next = structuredClone(record);
   }
 
-  /** Raises a value, and resolves once it is on disk. Concurrent callers share a write. */
+  /** Raises a value, and resolves once it is on disk. */
   async raise(field: "voted" | "elected", partition: number, generation: number): Promise<void> {
-    this.#next[field][partition] = Math.max(this.#next[field][partition] ?? 0, generation);
-    while ((this.saved[field][partition] ?? 0) < generation) {
+    if ((this.saved[field][partition] ?? 0) >= generation) return;
+    await this.set(field, partition, Math.max(this.#next[field][partition] ?? 0, generation));
+  }
+
+  /** Sets a value, and resolves once it is on disk. Concurrent callers share a write. */
+  async set(field: "voted" | "elected" | "epoch", partition: number, value: number): Promise<void> {
+    this.#next[field][partition] = value;
+    while (this.saved[field][partition] !== this.#next[field][partition]) {
       this.#writing ??= this.#write().finally(() => {
         this.#writing = undefined;
       });

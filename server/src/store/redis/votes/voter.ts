@@ -1,5 +1,4 @@
 import { systemClock } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
 import { StateReporter } from "../../../base/state-reporter.js";
 import type { Revision } from "../../../session/revision.js";
 import {
@@ -9,24 +8,35 @@ import {
   VOTE_WINDOW_MS,
   type VoteRunner,
 } from "../connection/vote-proofs.js";
-import { codeOf, type JournalDirectory } from "../journal/journal-directory.js";
+import type { LossRepair } from "../failover/loss-repair.js";
+import { codeOf } from "../journal/journal-directory.js";
+import { Failback, type FailbackOptions } from "./failback.js";
 import { readVoteRecord, VoteFile } from "./vote-file.js";
 
-/** The log messages for the statuses with which `vote_primary.lua` refuses a vote. */
+const SUPERSEDED =
+  "this Redis was superseded as primary, or has data from before the last failover. If another " +
+  "Redis is the primary, point COATCHECK_REDIS_URL there. The voters";
+
+/** The log messages for a taken name, and for what a failback waits for. */
 const REFUSALS: Readonly<Record<string, string>> = {
-  SUPERSEDED:
-    "this Redis was superseded as primary, or has data from before the last failover. Point " +
-    "COATCHECK_REDIS_URL at the current primary. If this Redis is to be used, run coatcheck restore",
+  VOTERS:
+    `${SUPERSEDED} can elect this one only if all three reach it and are upgraded. If one ` +
+    "cannot, run coatcheck restore",
+  JOURNALS:
+    `${SUPERSEDED} do not elect this one, because their journals may lack revocations that it ` +
+    "lacks too. To use it, run coatcheck restore",
+  CONSENT:
+    `${SUPERSEDED} elect this one within seconds if the Sentinels or the cluster have promoted it ` +
+    "again, or after a minute with COATCHECK_ALLOW_FAILBACK=1. Otherwise run coatcheck restore",
   TAKEN:
     "another process or journal has voted under its name. If its journal was lost, it votes " +
     "again once both other voters are running. Otherwise give each instance its own COATCHECK_VOTER",
 };
 
-interface VoterOptions {
+interface VoterOptions extends Omit<FailbackOptions, "clock"> {
   /** The voter's name, from 0 to 2. */
   readonly voter: number;
-  readonly directory: JournalDirectory | undefined;
-  readonly log: Log;
+  readonly repair: Pick<LossRepair, "directory" | "coverage">;
 }
 
 /** The latest probe that a pull has read, with the head of the log at that time. */
@@ -40,6 +50,8 @@ interface Silence {
   readonly generation: number;
   readonly votedAtMs: number;
   readonly sinceMs: number;
+  /** True if the holder has voted since this process first found the name taken. */
+  readonly wasHeard: boolean;
   /** A probe from after the holder's votes have expired. */
   claim?: number;
 }
@@ -53,11 +65,15 @@ export class Voter {
   readonly #voting = new Set<number>();
   readonly #silences = new Map<number, Silence>();
   readonly #problems = new Map<number, string>();
+  /** For each partition, the monotonic time until which this voter expects to start voting. */
+  readonly #joiningUntilMs = new Map<number, number>();
+  readonly #failback: Failback;
   #file: VoteFile | undefined;
 
   constructor(options: VoterOptions) {
     const { voter, log } = options;
     this.#options = options;
+    this.#failback = new Failback({ ...options, clock: systemClock });
     this.#report = new StateReporter(systemClock, ({ problem }) => {
       if (problem === undefined) log.info({ voter }, "This instance votes");
       else log.error({ voter }, `This instance cannot vote: ${problem}`);
@@ -66,7 +82,7 @@ export class Voter {
 
   /** Reads the earlier votes. Rejects with a `RangeError` if the instance has no journal. */
   async start(): Promise<void> {
-    const { directory, voter } = this.#options;
+    const [{ voter }, { directory }] = [this.#options, this.#options.repair];
     if (directory === undefined) {
       throw new RangeError(
         "Cannot use COATCHECK_VOTER: a voter must remember its votes, so COATCHECK_JOURNAL_DIR " +
@@ -79,6 +95,11 @@ export class Voter {
   stop(): void {
     this.#report.stop();
     this.#file = undefined;
+  }
+
+  /** True if this voter is about to vote, so that a rollout must not stop another yet (P-146). */
+  get isJoining(): boolean {
+    return systemClock.monotonicMs() < Math.max(...this.#joiningUntilMs.values());
   }
 
   /** Returns the lowest generation in which this voter may still vote. */
@@ -97,6 +118,7 @@ export class Voter {
     if (this.#file === undefined || isAnswered || this.#voting.has(partition)) return;
     if (generation < this.lowestGeneration(partition)) return;
     this.#latest.set(partition, { ...read, atMs });
+    if (latest === undefined) this.#joiningUntilMs.set(partition, atMs + VOTE_WINDOW_MS);
     this.#voting.add(partition);
     this.#vote(runner, this.#file, read)
       .finally(() => this.#voting.delete(partition))
@@ -108,6 +130,8 @@ export class Voter {
     const reportDisk = this.#reportDisk.bind(this, partition);
     await file.raise("voted", partition, generation).catch(reportDisk);
     const silence = this.#silences.get(partition);
+    const { sinceMs, lossUntilMs } = this.#options.repair.coverage();
+    const epoch = this.#failback.epochIn(partition, generation);
     const tally = await sendVote(runner, partition, {
       voter: this.#options.voter,
       generation,
@@ -116,11 +140,30 @@ export class Voter {
       journal: file.saved.journal,
       started: this.#started,
       claim: silence?.generation === generation ? silence.claim : undefined,
+      since: sinceMs,
+      loss: Math.min(lossUntilMs, Number.MAX_SAFE_INTEGER),
+      consents: this.#failback.consents(partition, generation, file.saved.epoch[partition] ?? 0),
     });
     if (tally.status === "OUTDATED") return;
     await file.raise("elected", partition, tally.elected).catch(reportDisk);
     this.#trackSilence(partition, tally);
-    this.#recordProblem(partition, REFUSALS[tally.status]);
+    this.#trackJoining(partition, tally);
+    this.#failback.record(partition, tally);
+    this.#recordProblem(
+      partition,
+      REFUSALS[tally.status === "SUPERSEDED" ? tally.failback : tally.status],
+    );
+    // The epoch was read between two votes in one generation, so it belongs to this primary.
+    if (tally.status === "VOTED" && epoch !== undefined) await file.set("epoch", partition, epoch);
+  }
+
+  /** If the holder runs or another voter does not, waiting would block a rollout for ever. */
+  #trackJoining(partition: number, { votedAtMs, othersVotedAtMs }: Tally): void {
+    const isSilent =
+      this.#silences.get(partition)?.wasHeard === false ||
+      othersVotedAtMs > votedAtMs + 2 * VOTE_INTERVAL_MS;
+    const untilMs = systemClock.monotonicMs() + VOTE_WINDOW_MS;
+    this.#joiningUntilMs.set(partition, isSilent && othersVotedAtMs > 0 ? untilMs : -Infinity);
   }
 
   /** Prepares to take the name over once its holder has been silent for a window (P-135). */
@@ -129,7 +172,8 @@ export class Voter {
     if (status !== "TAKEN") {
       this.#silences.delete(partition);
     } else if (silence?.generation !== generation || silence.votedAtMs !== votedAtMs) {
-      this.#silences.set(partition, { generation, votedAtMs, sinceMs: nowMs });
+      const wasHeard = silence !== undefined && (silence.wasHeard || silence.votedAtMs < votedAtMs);
+      this.#silences.set(partition, { generation, votedAtMs, sinceMs: nowMs, wasHeard });
     } else if (nowMs - silence.sinceMs > VOTE_WINDOW_MS + VOTE_INTERVAL_MS) {
       silence.claim ??= probe;
     }
