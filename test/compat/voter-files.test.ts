@@ -43,5 +43,10 @@ it.each(releasesSince("483b531e"))(
     await Promise.all([a.start(CURRENT), b.start(CURRENT)]);
     expect([await a.untilVoting(next), await b.untilVoting(next)]).toEqual(journals);
     expect(await b.outcomes(live, ended)).toEqual([VALID, REVOKED]);
+
+    // The release reads the file that the current build has written.
+    await b.stop();
+    await b.start(release);
+    expect(await b.untilVoting(next)).toBe(journals[1]);
   },
 );

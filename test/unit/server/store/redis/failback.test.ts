@@ -19,7 +19,7 @@ function start(epoch: number | undefined, allowsFailback = false) {
   async function consentsAfter(seconds: number, changes = {}): Promise<boolean> {
     const tally = { ...SUPERSEDED, ...changes };
     for (let second = 0; second < seconds; second += 1) {
-      clock.advance(1_000);
+      await clock.advance(1_000);
       failback.record(0, tally);
       await Promise.resolve();
     }
@@ -51,7 +51,7 @@ it("needs an uninterrupted minute with the opt-in", async () => {
   await consentsAfter(50);
   await consentsAfter(1, WORKING);
   expect(await consentsAfter(50)).toBe(false);
-  clock.advance(20_000);
+  await clock.advance(20_000);
 
   expect([await consentsAfter(60), await consentsAfter(1)]).toEqual([false, true]);
 });
