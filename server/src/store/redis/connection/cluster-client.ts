@@ -60,6 +60,22 @@ export class ClusterClient extends Cluster {
     });
   }
 
+  /**
+   * Reports the partitions whose slot no longer uses the same connection. A slot without a
+   * connection always counts, because the driver then picks any node.
+   */
+  onRerouted(listener: (partitions: readonly number[]) => void): void {
+    let nodes: readonly (Redis | undefined)[] = [];
+    for (const event of ["refresh", "-node"]) {
+      this.on(event, () => {
+        const before = nodes;
+        nodes = SLOTS.map((_, partition) => this.#nodeOf(partition));
+        const changed = nodes.flatMap((node, at) => (node && node === before[at] ? [] : at));
+        if (changed.length > 0) listener(changed);
+      });
+    }
+  }
+
   /** Returns the epoch in which most primaries name the node that this client uses for a partition. */
   async readEpoch(partition: number): Promise<number | undefined> {
     const views = new Map(await this.#readViews());
