@@ -31,7 +31,7 @@ describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis
       replicaProofs({ client, keys, timeoutMs: waitMaxMs, declaration: undefined }),
     );
     onTestFinished(() => {
-      proofs.reset();
+      proofs.reset(0);
       client.disconnect();
     });
     await connectOnce(client);
@@ -45,7 +45,7 @@ describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis
 
     const renewal = proofs.renew(CALL).catch((error: unknown) => error);
     await nextTurn();
-    proofs.reset();
+    proofs.reset(0);
 
     expect(await renewal).toBeInstanceOf(UnverifiedPrimaryError);
     expect(probes.mock.calls.length).toBeLessThan(10);

@@ -67,10 +67,11 @@ export class PrimaryProofs {
     if (!proof.isValid) throw new UnverifiedPrimaryError(attempt, proof.prober.missing);
   }
 
-  /** Discards all proofs, because the connection may now lead to another Redis. */
-  reset(): void {
-    for (const proof of this.#proofs.values()) proof.stop();
-    this.#proofs.clear();
+  /** Discards a partition's proof, because its connection may now lead to another Redis. */
+  reset(partition: number): void {
+    const index = this.#method.isPerPartition ? partition : 0;
+    this.#proofs.get(index)?.stop();
+    this.#proofs.delete(index);
   }
 }
 

@@ -15,6 +15,7 @@ import {
   type ScriptName,
 } from "../scripts/script-loader.js";
 import { type ConnectionState, PULL } from "./availability-log.js";
+import { ClusterClient } from "./cluster-client.js";
 import { ClusterMoves } from "./cluster-moves.js";
 import { failureReason } from "./failure-reason.js";
 import { PendingCalls } from "./pending-calls.js";
@@ -40,9 +41,10 @@ import type { TrustMode } from "./trust-mode.js";
  * older file. The pull compares Redis's replication id and starts a new generation if necessary.
  * Without it, a reply could say "valid as of revision r" although this Redis never had revision r.
  *
- * A disconnect closes all partitions, on the other connection too. An error that indicates a Redis
- * replica or an emptied Redis closes only the affected partition. All calls that wait for a
- * partition share one pull. For an open partition, the check is just an array lookup.
+ * A disconnect closes all partitions, on the other connection too. In a cluster it closes those of
+ * one node. An error that indicates a Redis replica or an emptied Redis closes only the affected
+ * partition. All calls that wait for a partition share one pull. For an open partition, the check
+ * is just an array lookup.
  *
  * While a reply is overdue, new calls fail immediately without being sent, because they would only
  * add to Redis's backlog.
@@ -51,10 +53,7 @@ import type { TrustMode } from "./trust-mode.js";
  * system call. This is the most valuable optimization on the hot path.
  */
 
-/**
- * The maximum number of attempts to open a partition. A cluster client's slot refreshes can
- * interrupt a few.
- */
+/** The maximum number of attempts to open a partition. */
 const OPEN_ATTEMPTS_MAX = 3;
 
 /** The minimum time between two forced reconnects away from a replaced primary, in ms. */
@@ -142,6 +141,8 @@ export class ScriptRunner {
   #corked: { uncork(): void } | undefined;
   #scheduledFlush: NodeJS.Immediate | undefined;
   #disconnects = 0;
+  /** For each partition, the number of the latest disconnect that affected it. */
+  readonly #lastDisconnect = Array.from({ length: PARTITION_COUNT }, () => 0);
 
   constructor(options: ScriptRunnerOptions) {
     const { client, keys, logRetention, senderTag, waitMaxMs, mode } = options;
@@ -163,14 +164,22 @@ export class ScriptRunner {
       logRetention,
       senderTag === undefined ? "" : keys.notificationChannel + senderTag,
     ];
-    for (const event of ["close", "end", "refresh", "-node", "node error"]) {
+    for (const event of ["close", "end"]) {
       client.on(event, () => {
-        this.#disconnects += 1;
-        this.#proofs?.reset();
-        for (let partition = 0; partition < PARTITION_COUNT; partition += 1) this.#close(partition);
+        this.#onDisconnect(this.#lastDisconnect.keys());
       });
     }
+    if (client instanceof ClusterClient) client.onRerouted(this.#onDisconnect);
   }
+
+  readonly #onDisconnect = (partitions: Iterable<number>): void => {
+    this.#disconnects += 1;
+    for (const partition of partitions) {
+      this.#lastDisconnect[partition] = this.#disconnects;
+      this.#proofs?.reset(partition);
+      this.#close(partition);
+    }
+  };
 
   /** The calls that have been sent and have no reply yet. */
   get outstanding(): Pick<PendingCalls, "weight" | "takeMinLatencyMs"> {
@@ -384,11 +393,11 @@ export class ScriptRunner {
    */
   async #openNow(partition: number): Promise<void> {
     for (let attempt = 0; attempt < OPEN_ATTEMPTS_MAX; attempt += 1) {
-      const disconnects = this.#disconnects;
+      const disconnect = this.#lastDisconnect[partition];
       const partitionCloseCount = this.state.partitionCloseCount(partition);
       await this.#openPartition?.(partition);
       if (
-        disconnects === this.#disconnects &&
+        disconnect === this.#lastDisconnect[partition] &&
         partitionCloseCount === this.state.partitionCloseCount(partition)
       ) {
         this.#openedAfter[partition] = partitionCloseCount;
