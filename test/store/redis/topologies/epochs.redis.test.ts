@@ -1,6 +1,6 @@
-// The configuration epoch of the primary that an instance uses.
+// The primary to which an instance's connections lead, and its configuration epoch.
 
-import { systemClock } from "#server/base/clock.js";
+import { sleep, systemClock } from "#server/base/clock.js";
 import { silentLog } from "#server/base/log.js";
 import { AvailabilityLog } from "#server/store/redis/connection/availability-log.js";
 import { sentinelsOf } from "#server/store/redis/connection/create-client.js";
@@ -8,6 +8,7 @@ import { RedisConnections } from "#server/store/redis/connection/redis-connectio
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { LossRepair } from "#server/store/redis/failover/loss-repair.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import type { Cluster } from "ioredis";
 import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../../kit/deployment/vitest.js";
@@ -49,6 +50,9 @@ async function startSentinel({ port }: RedisServer, epoch: number): Promise<Redi
     sentinelConf: [
       `sentinel monitor main 127.0.0.1 ${port} 2`,
       `sentinel config-epoch main ${epoch}`,
+      `sentinel current-epoch ${epoch}`,
+      "sentinel down-after-milliseconds main 2000",
+      "sentinel failover-timeout main 5000",
     ],
   });
 }
@@ -97,6 +101,86 @@ describe("the epoch from Sentinels", () => {
   });
 });
 
+describe("learned Sentinels", () => {
+  /** Waits until the Sentinels know each other, and the instance has had time to ask them. */
+  async function untilKnown(sentinels: readonly RedisServer[]): Promise<void> {
+    for (const { admin, port } of sentinels) {
+      await eventually(async () => {
+        const peers = JSON.stringify(await admin.call("SENTINEL", "SENTINELS", "main"));
+        return sentinels.every((peer) => peer.port === port || peers.includes(`"${peer.port}"`));
+      });
+    }
+    await sleep(4_000);
+  }
+
+  it("lead to the next primary after all have moved, and the dead ones do not count", async () => {
+    const old = await deployment.startRedis();
+    const next = await deployment.startRedis({ replicaOf: old });
+    const sentinels = await Promise.all([4, 4, 4].map((epoch) => startSentinel(old, epoch)));
+    await untilKnown(sentinels);
+    const connections = await connect(urlOf(sentinels));
+    for (let moved = 0; moved < 3; moved += 1) {
+      await sentinels.shift()?.kill();
+      sentinels.push(await startSentinel(old, 4));
+      await untilKnown(sentinels);
+    }
+
+    await old.kill();
+
+    await eventually(async () => (await connections.client.info()).includes(`port:${next.port}`));
+    await sentinels[0]?.kill();
+    expect(await eventually(() => connections.readEpoch(0))).toBeGreaterThan(4);
+  });
+
+  it.each([1, 3])("count once if the URL has other addresses for %i of them", async (listed) => {
+    const primary = await deployment.startRedis();
+    const sentinels = await Promise.all([4, 4, 4].map((epoch) => startSentinel(primary, epoch)));
+    const aliases = await Promise.all(sentinels.map((each) => deployment.startProxy(each)));
+    const connections = await connect(urlOf(aliases.slice(0, listed)));
+    await untilKnown(sentinels);
+    expect(await connections.readEpoch(0)).toBe(4);
+
+    await Promise.all(sentinels.slice(1).map((each) => each.kill()));
+    await untilKnown([]);
+
+    expect(await connections.readEpoch(0)).toBeUndefined();
+  });
+
+  it("are requested once if the permission is missing", async () => {
+    const sentinel = await startSentinel(await deployment.startRedis(), 4);
+    await sentinel.admin.call("ACL", "SETUSER", "default", "-sentinel|sentinels");
+    const connections = await connect(urlOf([sentinel]));
+    await untilKnown([]);
+
+    expect(await connections.readEpoch(0)).toBe(4);
+    const denials = (await sentinel.admin.call("ACL", "LOG")) as unknown[][];
+    expect(denials.map((fields) => fields.slice(0, 2))).toEqual([["count", 1]]);
+  });
+});
+
+it("a partition stays open only while its slot uses the same connection", async () => {
+  const { url, servers } = await deployment.startRedis({ topology: "cluster" });
+  const { calls, client } = await connect(url);
+  const partitions = [0, 8, 15];
+  async function openAfter(change: () => Promise<unknown>): Promise<readonly number[]> {
+    for (const partition of partitions) await calls.ready(partition);
+    await change();
+    await new Promise((resolve) => {
+      (client as Cluster).refreshSlotsCache(resolve);
+    });
+    return partitions.filter((partition) => calls.isOpen(partition));
+  }
+  async function moveLast(): Promise<void> {
+    const slot = await client.cluster("KEYSLOT", calls.keys.head(15));
+    const id = await servers[0].admin.cluster("MYID");
+    for (const { admin } of servers.toReversed()) await admin.cluster("SETSLOT", slot, "NODE", id);
+  }
+
+  expect(await openAfter(() => client.ping())).toEqual([0, 8, 15]);
+  expect(await openAfter(moveLast)).toEqual([0, 8]);
+  expect(await openAfter(() => servers[0].restart())).toEqual([8]);
+});
+
 describe("the epoch from a cluster", () => {
   it("is read once for all partitions, and needs a majority that replies and shows it", async () => {
     const { url, servers } = await deployment.startRedis({ topology: "cluster" });
@@ -119,6 +203,11 @@ describe("the epoch from a cluster", () => {
     const connections = await connect(cluster.url);
 
     await replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER");
+    for (const { admin } of cluster.servers) {
+      await eventually(async () =>
+        String(await admin.cluster("NODES")).includes(" 4 connected 0-"),
+      );
+    }
     expect(await connections.readEpoch(0)).toBeUndefined();
 
     const epoch = await eventually(async () => {

@@ -20,11 +20,17 @@ export interface ReportedPrimary {
   readonly epoch: number;
 }
 
-/** The latest reply of one Sentinel. */
-interface Vote extends ReportedPrimary {
-  /** True if the Sentinel is in the URL. Others may be duplicates, so they form no majority. */
+/**
+ * The groups to which a Sentinel's address belongs. A majority must form within one group, because
+ * a Sentinel may have one address in the URL and announce another.
+ */
+export interface Membership {
   readonly isListed: boolean;
+  readonly isLearned: boolean;
 }
+
+/** The latest reply of one Sentinel. */
+type Vote = ReportedPrimary & Membership;
 
 /** The most likely primary. */
 export interface Choice extends ReportedPrimary {
@@ -43,17 +49,19 @@ interface Candidate extends ReportedPrimary {
 
 /**
  * Returns the most likely primary, or undefined if there are no votes. `listed` is the number of
- * Sentinels in the URL. Every comparison with an unknown epoch is false.
+ * Sentinels in the URL, and `size` that of all. Every comparison with an unknown epoch is false.
  */
 export function choosePrimary(
   votes: readonly Vote[],
-  listed: number,
+  { listed, size }: { readonly listed: number; readonly size: number },
   current: ReportedPrimary | undefined,
 ): Choice | undefined {
   const listedVotes = votes.filter(({ isListed }) => isListed);
   const inUrl = rank(listedVotes, current);
-  const majority = inUrl.find((candidate) => 2 * candidate.votes > listed);
-  const [best, second] = majority === undefined ? rank(votes, current) : inUrl;
+  const inUrlMajority = inUrl.find((candidate) => 2 * candidate.votes > listed);
+  const learned = votes.filter(({ isLearned }) => isLearned);
+  const majority = inUrlMajority ?? rank(learned, current).find((node) => 2 * node.votes > size);
+  const [best, second] = inUrlMajority === undefined ? rank(votes, current) : inUrl;
   if (best === undefined) return undefined;
   const elected = best.epoch > ((majority ?? current)?.epoch ?? NaN) ? best : majority;
   const { address, epoch } = elected ?? best;

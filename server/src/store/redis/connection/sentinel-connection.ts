@@ -13,6 +13,15 @@ const SENTINEL_TIMEOUT_MS = CONNECT_TIMEOUT_MS;
 /** The pause after a Sentinel has failed to name the primary, in ms. */
 const RETRY_MS = 1_000;
 
+/** The interval at which a Sentinel is asked for the others, in ms. */
+const PEERS_INTERVAL_MS = 2_000;
+
+/** A Sentinel, as another one reports it. */
+export interface Peer {
+  readonly id: string;
+  readonly address: Address;
+}
+
 /** An outcome of asking the Sentinels. `failureReason` reads its code for the log. */
 export class SentinelError extends Error {
   override readonly name = "SentinelError";
@@ -41,10 +50,13 @@ export class SentinelConnection {
   reportedPrimary: ReportedPrimary | undefined;
   /** The reason code if the latest poll failed. */
   failure: string | undefined;
+  /** The other Sentinels that this one considers alive. Undefined if it does not say. */
+  peers: readonly Peer[] | undefined;
   readonly #options: SentinelOptions;
   readonly #client: Redis;
   #socketError: unknown;
   #dueAtMs = -Infinity;
+  #peersDueAtMs = -Infinity;
   #mayReadEpoch = true;
 
   constructor(address: Address, options: SentinelOptions) {
@@ -84,21 +96,19 @@ export class SentinelConnection {
     this.#dueAtMs = this.failure === undefined ? -Infinity : systemClock.monotonicMs() + RETRY_MS;
   }
 
-  /** Returns the other Sentinels that this one considers alive, or undefined if it does not say. */
-  async peers(): Promise<readonly Address[] | undefined> {
-    const reply = await this.#request(() => this.#call("sentinels")).catch(() => undefined);
-    if (!Array.isArray(reply)) return undefined;
-    return reply.filter(Array.isArray).flatMap((fields: readonly unknown[]) => {
-      const address = { host: fieldOf(fields, "ip"), port: Number(fieldOf(fields, "port")) };
-      // Not "disconnected", which a Sentinel also reports for a peer that it has only just found.
-      return fieldOf(fields, "flags").includes("s_down") ? [] : [address];
-    });
+  /** Updates `peers` if that is due. A denied request is repeated only after a reconnect. */
+  async pollPeers(): Promise<void> {
+    if (this.#client.status !== "ready" || systemClock.monotonicMs() < this.#peersDueAtMs) return;
+    this.#peersDueAtMs = Infinity;
+    const reply = await this.#request(() => this.#call("sentinels")).catch(reasonOf);
+    this.peers = Array.isArray(reply) ? reply.filter(Array.isArray).flatMap(livePeer) : undefined;
+    if (reply === "SENTINEL_NOPERM" || reply === "SENTINEL_WRONGPASS") return;
+    this.#peersDueAtMs = systemClock.monotonicMs() + PEERS_INTERVAL_MS;
   }
 
-  /** Disconnects, and discards the latest reply. */
+  /** Disconnects. */
   close(): void {
     this.#client.disconnect();
-    this.reportedPrimary = undefined;
   }
 
   /**
@@ -129,6 +139,8 @@ export class SentinelConnection {
     this.#socketError = undefined;
     if (this.#client.status !== "ready") {
       this.#mayReadEpoch = true;
+      this.#peersDueAtMs = -Infinity;
+      this.peers = undefined;
       await this.#client.connect();
     }
     try {
@@ -152,6 +164,14 @@ export class SentinelConnection {
     }
     throw refusal;
   }
+}
+
+function livePeer(fields: readonly unknown[]): Peer | [] {
+  const address = { host: fieldOf(fields, "ip"), port: Number(fieldOf(fields, "port")) };
+  // Not "disconnected", which a Sentinel also reports for a peer that it has only just found. The
+  // port is 0 if another Sentinel has taken over the address.
+  const isAlive = !fieldOf(fields, "flags").includes("s_down") && address.port > 0;
+  return isAlive ? { id: fieldOf(fields, "runid"), address } : [];
 }
 
 /** Reads a field of a reply that alternates names and values. */

@@ -5,6 +5,7 @@ import { passwordsOf, type RedisCredentials } from "./login.js";
 import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.js";
 import type { Address, RedisTarget } from "./redis-url.js";
 import { SentinelConnection, SentinelError, type SentinelOptions } from "./sentinel-connection.js";
+import { SentinelMembers } from "./sentinel-members.js";
 import { socketOpener } from "./socket.js";
 
 /*
@@ -22,9 +23,6 @@ const POLL_MS = 250;
 
 /** The interval at which a primary is checked while the Sentinels do not confirm it, in ms. */
 const CHECK_MS = 1_000;
-
-/** The most Sentinels to remember in addition to those in the URL. */
-const PEERS_MAX = 16;
 
 const KEEPING_PRIMARY =
   "A Sentinel names another Redis primary, but without a majority of the Sentinels in the Redis " +
@@ -59,11 +57,9 @@ interface Watch {
 
 /** The Sentinels of a target. Connections that share this object all use the same primary. */
 export class Sentinels {
-  readonly #listed: readonly Address[];
+  readonly #members: SentinelMembers;
   readonly #connection: SentinelOptions;
   readonly #options: SentinelsOptions;
-  /** The Sentinels that are not in the URL. They are polled only if the others elect no primary. */
-  #peers: readonly Address[] = [];
   #watch: Watch | undefined;
   #primary: ReportedPrimary | undefined;
   /**
@@ -78,7 +74,7 @@ export class Sentinels {
   constructor(target: RedisTarget, options: SentinelsOptions) {
     const { hosts, name = "", tls } = target;
     const open = socketOpener(target, options.credentials);
-    this.#listed = hosts;
+    this.#members = new SentinelMembers(hosts);
     this.#options = options;
     this.#connection = { name, tls, open, logins: () => loginsOf(target, options.credentials()) };
   }
@@ -108,21 +104,21 @@ export class Sentinels {
   readonly readEpoch = shareNext(async (): Promise<number | undefined> => {
     const primary = this.#primary;
     // New connections, because a poll in progress may have an older reply.
-    const asked = this.#listed.map((address) => new SentinelConnection(address, this.#connection));
+    const asked = this.#members.all.map(({ address }) => this.#connect(address));
     const votes = await gather(
       asked.map(async (sentinel) => {
         await sentinel.poll();
         if (sentinel.reportedPrimary === undefined) throw new SentinelError("NO_PRIMARY");
-        return sentinel.reportedPrimary;
+        return { address: sentinel.address, named: sentinel.reportedPrimary };
       }),
     );
     for (const sentinel of asked) sentinel.close();
-    const epoch = Math.max(...votes.map((vote) => vote.epoch).filter(Number.isFinite));
+    const epoch = Math.max(...votes.map(({ named }) => named.epoch).filter(Number.isFinite));
     const agreeing = votes.filter(
-      (vote) =>
-        vote.epoch === epoch && isSameNode(vote, primary) && isSameNode(vote, this.#primary),
+      ({ named }) =>
+        named.epoch === epoch && isSameNode(named, primary) && isSameNode(named, this.#primary),
     );
-    return 2 * agreeing.length > asked.length ? epoch : undefined;
+    return 2 * this.#members.count(agreeing) > this.#members.size ? epoch : undefined;
   });
 
   #start(): Watch {
@@ -133,50 +129,42 @@ export class Sentinels {
 
   async #run(watch: Watch): Promise<void> {
     const { signal } = watch.stop;
-    const listed = this.#listed.map((address) => new SentinelConnection(address, this.#connection));
-    let peers: readonly SentinelConnection[] = [];
-    let peerAddresses: readonly Address[] = [];
+    const members = this.#members;
+    const listed = members.listed.length;
+    let polled: readonly SentinelConnection[] = [];
     signal.addEventListener("abort", () => {
-      for (const sentinel of [...listed, ...peers]) sentinel.close();
+      for (const sentinel of polled) sentinel.close();
     });
-    let hasDiscovered = false;
-    let isElected = false;
+    let needsLearned = true;
     for (let delayMs = 0; await waitUnlessAborted(delayMs, signal); delayMs = POLL_MS) {
-      if (isElected || peerAddresses !== this.#peers) for (const peer of peers) peer.close();
-      if (peerAddresses !== this.#peers) {
-        peerAddresses = this.#peers;
-        peers = peerAddresses.map((address) => new SentinelConnection(address, this.#connection));
-      }
-      const polled: readonly SentinelConnection[] = isElected ? listed : [...listed, ...peers];
+      const previous = polled;
+      polled = (needsLearned ? members.all : members.listed).map(
+        (one, at) =>
+          (at < listed ? previous[at] : previous.find((each) => isSameNode(one, each))) ??
+          this.#connect(one.address),
+      );
+      for (const sentinel of previous) if (!polled.includes(sentinel)) sentinel.close();
       const polls = Promise.all(polled.map((sentinel) => sentinel.poll()));
       await waitWithDeadline(systemClock.monotonicMs() + POLL_MS, polls.then(ignore));
-      const votes = polled.flatMap(({ reportedPrimary }, index) =>
-        reportedPrimary === undefined
-          ? []
-          : { ...reportedPrimary, isListed: index < listed.length },
+      const votes = polled.flatMap((each) =>
+        each.reportedPrimary ? { ...each.reportedPrimary, ...members.membership(each) } : [],
       );
-      const choice = choosePrimary(votes, listed.length, this.#primary);
-      isElected = choice?.isElected === true;
+      const choice = choosePrimary(votes, { listed, size: members.size }, this.#primary);
+      // A single Sentinel may elect a primary, but it cannot tell which of the others are dead.
+      const support = votes.filter((vote) => vote.isListed && isSameNode(vote, choice)).length;
+      needsLearned = 2 * support <= Math.max(2, listed);
       // Without an election, every Sentinel gets the time to reply or to fail.
-      const isPending = [...listed, ...peers].some(
-        (each) => (each.reportedPrimary ?? each.failure) === undefined,
-      );
-      if (!isElected && isPending) continue;
+      const settled = polled.filter((each) => (each.reportedPrimary ?? each.failure) !== undefined);
+      if (choice?.isElected !== true && settled.length < members.all.length) continue;
 
       const hasMoved = await this.#applyChoice(choice, signal);
-      watch.outcome = choice === undefined ? failureOf(listed) : this.#primary?.address;
+      watch.outcome =
+        choice === undefined ? failureOf(polled.slice(0, listed)) : this.#primary?.address;
       for (const [attempt, resolve] of watch.attempts) {
         if (hasMoved) attempt.reconnect(new SentinelError("FAILOVER"));
         if (watch.outcome !== undefined) resolve(watch.outcome);
       }
-      const agreeingSentinel = polled.find(
-        ({ reportedPrimary }) =>
-          reportedPrimary !== undefined && isSameNode(reportedPrimary, this.#primary),
-      );
-      if (agreeingSentinel !== undefined && (hasMoved || !hasDiscovered)) {
-        hasDiscovered = true;
-        this.#discover(agreeingSentinel).catch(ignore);
-      }
+      this.#learn(polled);
     }
   }
 
@@ -224,13 +212,19 @@ export class Sentinels {
     this.#warning = warning;
   }
 
-  /** Remembers the Sentinels that are not in the URL, in case those in the URL fail. */
-  async #discover(sentinel: SentinelConnection): Promise<void> {
-    const peers = await sentinel.peers();
-    if (peers === undefined) return;
-    this.#peers = [sentinel.address, ...peers]
-      .filter((peer) => !this.#listed.some((address) => isSameNode({ address }, { address: peer })))
-      .slice(0, PEERS_MAX);
+  /** Ignores an outdated Sentinel, because its list of the others may be outdated too. */
+  #learn(polled: readonly SentinelConnection[]): void {
+    const primary = this.#primary;
+    const agreeing = polled.filter(
+      ({ reportedPrimary: named }) =>
+        named !== undefined && isSameNode(named, primary) && !(named.epoch < (primary?.epoch ?? 0)),
+    );
+    this.#members.learn(agreeing);
+    for (const sentinel of agreeing) sentinel.pollPeers().catch(ignore);
+  }
+
+  #connect(address: Address): SentinelConnection {
+    return new SentinelConnection(address, this.#connection);
   }
 }
 

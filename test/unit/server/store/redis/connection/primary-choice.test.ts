@@ -5,7 +5,8 @@ import { expect, it } from "vitest";
 function vote(text: string) {
   const host = text.charAt(0).toLowerCase();
   const epoch = Number.parseInt(text.slice(1));
-  return { address: { host, port: 6379 }, epoch, isListed: text.startsWith(host) };
+  const isListed = text.startsWith(host);
+  return { address: { host, port: 6379 }, epoch, isListed, isLearned: !isListed };
 }
 
 it.each([
@@ -22,7 +23,11 @@ it.each([
   ["b0", 1, "a1", "b elected 15000"],
   ["b1", 3, "a1", "b likely 3000"],
   ["b1", 3, "a2", "b likely 15000"],
-  ["b B B", 3, "a", "b likely 3000"],
+  ["b B", 3, "a", "b likely 3000"],
+  ["a B B", 3, "a", "b elected 0"],
+  ["B", 1, "a", "b likely 3000"],
+  ["a2 B1 B1", 3, "a2", "a elected 0"],
+  ["B1 B1", 3, "a2", "b elected 15000"],
   ["a b", 2, "a", "b likely 15000"],
   ["a b A", 2, "a", "a likely 15000"],
   ["a0 b1", 3, "", "b likely 3000"],
@@ -31,7 +36,7 @@ it.each([
   (...[votes, listed, current, expected]) => {
     const primary = current === "" ? undefined : vote(current);
 
-    const choice = choosePrimary(votes.split(" ").map(vote), listed, primary);
+    const choice = choosePrimary(votes.split(" ").map(vote), { listed, size: 3 }, primary);
 
     const support = choice?.isElected === true ? "elected" : "likely";
     expect([choice?.address.host, support, choice?.waitMs].join(" ")).toBe(expected);
