@@ -7,7 +7,7 @@ import { gather, shareNext } from "./epochs.js";
 import type { Address } from "./redis-url.js";
 
 /** The slot of each partition. */
-const SLOTS = HASH_TAGS.map((tag) => Number(new Command("get", [tag]).getSlot()));
+const SLOTS = HASH_TAGS.map((tag) => new Command("get", [tag]).getSlot());
 
 /** The options that depend on the client's purpose. */
 interface ClusterClientOptions extends Pick<
