@@ -2,6 +2,7 @@ import { isIP } from "node:net";
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 
+import { VOTER_COUNT } from "../../base/voters.js";
 import type { InitFlags } from "../actions/init.js";
 import { parseWholeNumber, tenantArgument } from "../common/arguments.js";
 import type { Printer } from "../common/print.js";
@@ -10,9 +11,10 @@ import { HEALTH_PORT_OFFSET, PORT_MAX } from "../init/ports.js";
 /** macOS rejects a server certificate that is valid for more than 825 days. */
 const DAYS_MAX = 820;
 const HOST_NAME = /^(?=.{1,253}$)(\*\.)?((?!-)[a-z\d-]{1,63}(?<!-)(\.(?!$)|$))+$/;
+const VOTERS = { voters: true, ports: [7443, 7444, 7445] };
 
 export function addInitCommand(program: Command, printer: () => Printer): void {
-  program
+  const initCommand = program
     .command("init")
     .argument("[directory]", "directory for the files", "coatcheck-setup")
     .option("--tenant <id>", "tenant that the services may access", tenantArgument, "acme")
@@ -48,7 +50,7 @@ export function addInitCommand(program: Command, printer: () => Printer): void {
       new Option(
         "--voters",
         "make the first three instances voters, and every instance require their votes; --ports then defaults to 7443,7444,7445",
-      ).implies({ ports: [7443, 7444, 7445] }),
+      ).implies(VOTERS),
     )
     .option(
       "--load-test",
@@ -58,6 +60,41 @@ export function addInitCommand(program: Command, printer: () => Printer): void {
       const { init } = await import("../actions/init.js");
       await init(directory, command.optsWithGlobals<InitFlags>(), printer());
     });
+  for (const option of sentinelOptions()) {
+    initCommand.addOption(option.implies({ ...VOTERS, sentinel: true }).conflicts("redisPort"));
+  }
+}
+
+function sentinelOptions(): Option[] {
+  return [
+    new Option("--sentinel", "write a production setup: three Redis nodes, Sentinels and voters"),
+    new Option(
+      "--addresses <list>",
+      "private IPv4 addresses of three hosts, each of which gets its own directory; implies --sentinel",
+    ).argParser(addressesArgument),
+    new Option("--redis-ports <list>", "ports of the three Redis nodes; implies --sentinel")
+      .argParser(portsArgument)
+      .default([7379, 7380, 7381], "7379,7380,7381"),
+    new Option("--sentinel-ports <list>", "ports of the three Sentinels; implies --sentinel")
+      .argParser(portsArgument)
+      .default([26379, 26380, 26381], "26379,26380,26381"),
+  ];
+}
+
+function addressesArgument(text: string): readonly string[] {
+  const addresses = text.split(",").map((address) => address.trim());
+  const usable = new Set(
+    addresses.filter((address) => isIP(address) === 4 && address !== "0.0.0.0"),
+  );
+  if (addresses.length !== VOTER_COUNT || usable.size !== VOTER_COUNT) {
+    throw new InvalidArgumentError(
+      "It must list three different hosts' IPv4 addresses, without ports.",
+    );
+  }
+  if (new Set(addresses.map((address) => address.startsWith("127."))).size > 1) {
+    throw new InvalidArgumentError("The other hosts cannot reach a loopback address.");
+  }
+  return addresses;
 }
 
 function portsArgument(text: string): readonly number[] {

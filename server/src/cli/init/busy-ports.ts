@@ -1,16 +1,12 @@
 import { createServer } from "node:net";
 
+import { listenersOf } from "./layout.js";
 import type { SetupOptions } from "./plan-setup.js";
 
-export async function busyPortWarnings({ instances, redisPort }: SetupOptions): Promise<string[]> {
-  const choices = [
-    ...instances.map(({ port }) => ({ port, option: "--ports" })),
-    ...instances.map(({ healthPort: port }) => ({ port, option: "--health-ports" })),
-    { port: redisPort, option: "--redis-port" },
-  ];
+export async function busyPortWarnings({ members }: SetupOptions): Promise<string[]> {
   const warnings: string[] = [];
-  for (const { port, option } of choices) {
-    if (!(await isBusy(port))) continue;
+  for (const { address, port, option } of members.flatMap(listenersOf)) {
+    if (!(await isBusy(address, port))) continue;
     warnings.push(
       `Port ${port} is in use. Stop the program that uses it, or write a new setup with ${option}.`,
     );
@@ -18,13 +14,13 @@ export async function busyPortWarnings({ instances, redisPort }: SetupOptions): 
   return warnings;
 }
 
-async function isBusy(port: number): Promise<boolean> {
+async function isBusy(address: string, port: number): Promise<boolean> {
   return await new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
     server.once("error", ({ code }: NodeJS.ErrnoException) => {
       resolve(code === "EADDRINUSE");
     });
-    server.listen(port, "127.0.0.1", () => {
+    server.listen(port, address, () => {
       server.close(() => {
         resolve(false);
       });

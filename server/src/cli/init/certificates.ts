@@ -27,7 +27,7 @@ interface Validity {
   readonly notAfter: Date;
 }
 
-interface TrialCa extends Identity {
+export interface TrialCa extends Identity {
   /** Issues a certificate for host names and IP addresses. It is valid for one usage only. */
   issue(usage: "serverAuth" | "clientAuth", names: readonly string[]): Promise<Identity>;
 }

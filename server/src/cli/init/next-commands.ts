@@ -2,6 +2,7 @@ import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { delimiter, isAbsolute, join, relative, sep } from "node:path";
 
 import { quoteForShell } from "../../base/sanitize.js";
+import { type Member, redisPaths } from "./layout.js";
 import type { SetupOptions } from "./plan-setup.js";
 
 /** How this process was started. */
@@ -12,26 +13,58 @@ export interface Invocation {
   readonly env: NodeJS.ProcessEnv;
 }
 
+interface HostCommands {
+  readonly address: string;
+  readonly directory: string;
+  readonly commands: readonly string[];
+}
+
 const PROJECT_BIN = "node_modules/.bin/coatcheck";
 
 /** The size above which a program is not taken for a wrapper script. */
 const WRAPPER_BYTES_MAX = 4096;
 
-/** Returns the shell commands that start a setup and create a first session. */
+/** Returns the shell commands that start this machine's servers and create a first session. */
 export function nextCommands(setup: SetupOptions, invocation: Invocation): readonly string[] {
   const coatcheck = commandName(invocation);
   const directory = displayPath(setup.directory, invocation);
+  const local = setup.members.filter(({ folder }) => folder === "");
+  const owner = `${setup.tenant.startsWith("-") ? "-- " : ""}${quoteForShell(setup.tenant)} ada`;
+  return [
+    ...local.flatMap((member) => startCommands(member, directory, coatcheck)),
+    `${coatcheck} sessions create --env ${quoteForShell(join(directory, "login.env"))} ${owner}`,
+  ];
+}
+
+/** Returns the directory and the start commands of each host, or nothing for one machine. */
+export function hostCommands(setup: SetupOptions, invocation: Invocation): HostCommands[] {
+  return setup.members.flatMap((member) => {
+    const directory = join(setup.directory, member.folder);
+    const commands = startCommands(member, directory, commandName(invocation));
+    return member.folder === "" ? [] : [{ address: member.address, directory, commands }];
+  });
+}
+
+function startCommands(member: Member, directory: string, coatcheck: string): string[] {
   function file(name: string): string {
     return quoteForShell(join(directory, name));
   }
-  const owner = `${setup.tenant.startsWith("-") ? "-- " : ""}${quoteForShell(setup.tenant)} ada`;
+  const { redis, sentinel } = redisPaths(member);
   return [
-    `redis-server ${file("redis.conf")} &`,
-    ...setup.instances.map(
-      (_, index) => `${coatcheck} serve --env ${file(`authority-${index + 1}.env`)} &`,
-    ),
-    `${coatcheck} sessions create --env ${file("login.env")} ${owner}`,
+    ...(member.redisPort === undefined ? [] : [`redis-server ${file(redis)} &`]),
+    ...(member.sentinelPort === undefined ? [] : [`redis-server ${file(sentinel)} --sentinel &`]),
+    `${coatcheck} serve --env ${file(`authority-${member.number}.env`)} &`,
   ];
+}
+
+/** Returns the shell command that checks Redis with the first instance's settings. */
+export function doctorCommand(
+  { directory, members }: SetupOptions,
+  invocation: Invocation,
+): string {
+  const folder = members[0]?.folder ?? "";
+  const path = folder === "" ? displayPath(directory, invocation) : join(directory, folder);
+  return `${commandName(invocation)} doctor --env ${quoteForShell(join(path, "authority-1.env"))}`;
 }
 
 /** Returns the shell command that starts the edge of a setup. */

@@ -4,17 +4,17 @@ import { join } from "node:path";
 import { systemClock } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
 import { VOTER_COUNT } from "../../base/voters.js";
-import type { Identity } from "./certificates.js";
-import { redisAcl, redisConfiguration } from "./redis-files.js";
+import type { Identity, TrialCa } from "./certificates.js";
+import { endpoints, type Member } from "./layout.js";
+import { type Passwords, redisAcl, redisFiles } from "./redis-files.js";
 import type { Entry } from "./write-setup.js";
 
 export interface SetupOptions {
   /** The absolute path of the setup. */
   readonly directory: string;
   readonly tenant: string;
-  readonly instances: readonly InstancePorts[];
-  readonly redisPort: number;
-  /** The names and addresses for the authority's certificate, besides those of loopback. */
+  readonly members: readonly Member[];
+  /** The names and addresses for the authority's certificate, besides loopback and the members'. */
   readonly hosts: readonly string[];
   readonly expiresAt: Date;
   /** True to make the first instances voters, and every instance require their votes. */
@@ -23,9 +23,11 @@ export interface SetupOptions {
   readonly hasLoadTest?: boolean;
 }
 
-interface InstancePorts {
-  readonly port: number;
-  readonly healthPort: number;
+/** The content that all hosts of a setup share. */
+interface Shared {
+  readonly ca: TrialCa;
+  readonly passwords: Passwords;
+  readonly config: string;
 }
 
 interface Caller {
@@ -68,18 +70,60 @@ export async function planSetup(options: SetupOptions): Promise<readonly Entry[]
   const tenant = JSON.stringify(options.tenant);
   const callers = options.hasLoadTest === true ? [...CALLERS, LOAD_TEST_CALLER] : CALLERS;
   const edge = readFileSync(EDGE_SAMPLE, "utf8").replace(/^#.*\r?\n/, "");
+  const { createCa } = await import("./certificates.js");
+  const notBefore = new Date(systemClock.wallMs() - CLOCK_SKEW_MS);
+  const ca = await createCa({ notBefore, notAfter: options.expiresAt });
+  const hasSentinels = options.members[0]?.sentinelPort !== undefined;
+  const users = ["coatcheck", "admin", ...(hasSentinels ? ["replication", "sentinel"] : [])];
+  const passwords = new Map(users.map((user) => [user, randomBase62(PASSWORD_LENGTH)]));
+  const shared = { ca, passwords, config: configuration(tenant, callers) };
+  const entries = [
+    ...baseFiles(ca),
+    { path: "secrets/ca.key", text: ca.key, isPrivate: true },
+    passwordFile("admin", passwords),
+    { path: "edge.yaml", text: edge.replace(/^tenant: .*/m, () => `tenant: ${tenant}`) },
+  ];
+  for (const { name } of callers) {
+    const identity = await ca.issue("clientAuth", [dnsNameOf(name)]);
+    entries.push(...identityFiles(name, identity), callerFile(options, name));
+  }
+  for (const folder of new Set(options.members.map((member) => member.folder))) {
+    entries.push(...(await hostFiles(options, folder, shared)));
+  }
+  return entries;
+}
+
+/** Returns all that the servers of one host read: no key of the CA or a caller, no admin password. */
+async function hostFiles(options: SetupOptions, folder: string, shared: Shared): Promise<Entry[]> {
+  const { ca, passwords, config } = shared;
+  const { members, hosts } = options;
+  // gRPC checks every instance's certificate against the first address of an `ipv4:` list.
+  const addresses = members.map(({ address }) => address);
+  const names = new Set(["localhost", "127.0.0.1", "::1", ...addresses, ...hosts]);
+  return [
+    ...(folder === "" ? [] : [{ path: "." }, ...baseFiles(ca)]),
+    ...identityFiles("authority", await ca.issue("serverAuth", [...names])),
+    { path: "secrets/users.acl", text: redisAcl(passwords), isPrivate: true },
+    passwordFile("coatcheck", passwords),
+    { path: "coatcheck.yaml", text: config },
+    ...members
+      .filter((member) => member.folder === folder)
+      .flatMap((member) => [
+        ...redisFiles(options, member, passwords),
+        ...instanceFiles(options, member),
+      ]),
+  ].map((entry) => ({ ...entry, path: join(folder, entry.path) }));
+}
+
+function baseFiles(ca: Identity): Entry[] {
   return [
     // Each of these ignores itself, so the setup can go into a directory that has a .gitignore.
     ...["secrets", "data"].flatMap((path) => [
       { path, isPrivate: true },
       { path: `${path}/.gitignore`, text: "*\n", isPrivate: true },
     ]),
-    ...(await certificateFiles(options, callers)),
-    ...redisFiles(options),
-    { path: "coatcheck.yaml", text: configuration(tenant, callers) },
-    { path: "edge.yaml", text: edge.replace(/^tenant: .*/m, () => `tenant: ${tenant}`) },
-    ...options.instances.flatMap((instance, index) => instanceFiles(options, instance, index + 1)),
-    ...callers.map(({ name }) => callerFile(options, name)),
+    { path: "certificates" },
+    { path: "certificates/ca.pem", text: ca.cert },
   ];
 }
 
@@ -87,46 +131,16 @@ function dnsNameOf(caller: string): string {
   return `${caller}.coatcheck.test`;
 }
 
-async function certificateFiles(
-  { hosts, expiresAt }: SetupOptions,
-  callers: readonly Caller[],
-): Promise<Entry[]> {
-  const { createCa } = await import("./certificates.js");
-  const notBefore = new Date(systemClock.wallMs() - CLOCK_SKEW_MS);
-  const ca = await createCa({ notBefore, notAfter: expiresAt });
-  const serverNames = new Set(["localhost", "127.0.0.1", "::1", ...hosts]);
-  const identities = new Map<string, Identity>([
-    ["ca", ca],
-    ["authority", await ca.issue("serverAuth", [...serverNames])],
-  ]);
-  for (const { name } of callers) {
-    identities.set(name, await ca.issue("clientAuth", [dnsNameOf(name)]));
-  }
+function identityFiles(name: string, { cert, key }: Identity): Entry[] {
   return [
-    { path: "certificates" },
-    ...[...identities].flatMap(([name, { cert, key }]) => [
-      { path: `certificates/${name}.pem`, text: cert },
-      { path: `secrets/${name}.key`, text: key, isPrivate: true },
-    ]),
+    { path: `certificates/${name}.pem`, text: cert },
+    { path: `secrets/${name}.key`, text: key, isPrivate: true },
   ];
 }
 
-function redisFiles({ directory, redisPort: port }: SetupOptions): Entry[] {
-  const passwords = new Map(
-    ["coatcheck", "admin"].map((user) => [user, randomBase62(PASSWORD_LENGTH)]),
-  );
-  const dataPath = join(directory, "data/redis");
-  const aclPath = join(directory, "secrets/users.acl");
-  return [
-    { path: "data/redis", isPrivate: true },
-    { path: "redis.conf", text: redisConfiguration({ port, dataPath, aclPath }) },
-    { path: "secrets/users.acl", text: redisAcl(passwords), isPrivate: true },
-    ...[...passwords].map(([user, password]) => ({
-      path: `secrets/redis-${user}.password`,
-      text: `${password}\n`,
-      isPrivate: true,
-    })),
-  ];
+function passwordFile(user: string, passwords: Passwords): Entry {
+  const text = `${passwords.get(user) ?? ""}\n`;
+  return { path: `secrets/redis-${user}.password`, text, isPrivate: true };
 }
 
 /** `tenant` is quoted for YAML. */
@@ -155,22 +169,27 @@ function configuration(tenant: string, callers: readonly Caller[]): string {
   ].join("\n");
 }
 
-function instanceFiles(options: SetupOptions, instance: InstancePorts, number: number): Entry[] {
-  const { directory, redisPort, hasVoters = false } = options;
+function instanceFiles(options: SetupOptions, member: Member): Entry[] {
+  const { members, hasVoters = false } = options;
+  const { number, address } = member;
+  const directory = join(options.directory, member.folder);
+  const isSingleNode = member.sentinelPort === undefined;
   const journal = `data/journal-${number}`;
   return [
     { path: journal, isPrivate: true },
     environmentFile(`authority-${number}`, options, {
-      COATCHECK_LISTEN: `127.0.0.1:${instance.port}`,
-      COATCHECK_HEALTH_LISTEN: `127.0.0.1:${instance.healthPort}`,
+      COATCHECK_LISTEN: `${address}:${member.port}`,
+      COATCHECK_HEALTH_LISTEN: `${address}:${member.healthPort}`,
       COATCHECK_CONFIG: join(directory, "coatcheck.yaml"),
       COATCHECK_TLS_CERT: join(directory, "certificates/authority.pem"),
       COATCHECK_TLS_KEY: join(directory, "secrets/authority.key"),
       COATCHECK_TLS_CLIENT_CA: join(directory, "certificates/ca.pem"),
-      COATCHECK_REDIS_URL: `redis://coatcheck:@127.0.0.1:${redisPort}`,
+      COATCHECK_REDIS_URL: isSingleNode
+        ? `redis://coatcheck:@${endpoints(members, "redisPort")}`
+        : `redis+sentinel://coatcheck:@${endpoints(members, "sentinelPort")}/main`,
       COATCHECK_REDIS_PASSWORD_FILE: join(directory, "secrets/redis-coatcheck.password"),
       // Without this, the authority takes a backup with `redis-cli --rdb` for a lost Redis replica.
-      COATCHECK_REDIS_REPLICAS: "0",
+      ...(isSingleNode && { COATCHECK_REDIS_REPLICAS: "0" }),
       COATCHECK_JOURNAL_DIR: join(directory, journal),
       ...(hasVoters && number <= VOTER_COUNT && { COATCHECK_VOTER: String(number - 1) }),
       ...(hasVoters && { COATCHECK_REQUIRE_VOTES: "1" }),
@@ -179,9 +198,9 @@ function instanceFiles(options: SetupOptions, instance: InstancePorts, number: n
 }
 
 function callerFile(options: SetupOptions, name: string): Entry {
-  const { directory, instances } = options;
+  const { directory, members } = options;
   return environmentFile(name, options, {
-    COATCHECK_TARGET: `ipv4:${instances.map(({ port }) => `127.0.0.1:${port}`).join(",")}`,
+    COATCHECK_TARGET: `ipv4:${endpoints(members, "port")}`,
     COATCHECK_CA: join(directory, "certificates/ca.pem"),
     COATCHECK_CERT: join(directory, `certificates/${name}.pem`),
     COATCHECK_CERT_KEY: join(directory, `secrets/${name}.key`),

@@ -1,49 +1,95 @@
 import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { type Member, redisPaths } from "./layout.js";
+import type { Entry } from "./write-setup.js";
 
 /*
- * Derives the files of a single Redis node from the samples in server/redis, so that the settings
- * and the ACL are maintained in one place.
+ * Derives the files of Redis nodes and Sentinels from the samples in server/redis, so that the
+ * settings and the ACL are maintained in one place.
  */
 
 const SAMPLES = new URL("../../../redis/", import.meta.url);
 
-/** The port and the absolute paths of a Redis node. */
-interface RedisNode {
-  readonly port: number;
-  readonly dataPath: string;
-  readonly aclPath: string;
+/** The password of each Redis user. */
+export type Passwords = ReadonlyMap<string, string>;
+
+interface RedisSetup {
+  readonly directory: string;
+  readonly members: readonly Member[];
 }
 
-/** Returns the text of redis.conf, without the sample's comments and its login for replicas. */
-export function redisConfiguration({ port, dataPath, aclPath }: RedisNode): string {
-  const values = new Map([
-    ["port", String(port)],
-    ["dir", JSON.stringify(dataPath)],
-    ["aclfile", JSON.stringify(aclPath)],
-  ]);
-  const lines = readSample("redis.conf").flatMap((line) => {
-    const [name = ""] = line.split(" ", 1);
-    if (name === "masteruser" || name === "masterauth") return [];
-    const value = values.get(name);
-    return [value === undefined ? line : `${name} ${value}`];
-  });
+/** Returns the files of a member's Redis node and Sentinel. The first node starts as the primary. */
+export function redisFiles(setup: RedisSetup, member: Member, passwords: Passwords): Entry[] {
+  const { address, folder, redisPort, sentinelPort } = member;
+  if (redisPort === undefined) return [];
+  const paths = redisPaths(member);
+  const data = { path: paths.data, isPrivate: true };
+  const common = [
+    `bind ${address}`,
+    `dir ${JSON.stringify(join(setup.directory, folder, paths.data))}`,
+  ];
+  const acl = JSON.stringify(join(setup.directory, folder, "secrets/users.acl"));
+  const redis = [
+    ...common,
+    `port ${redisPort}`,
+    `aclfile ${acl}`,
+    ...settings("redis.conf", passwords),
+  ];
+  if (sentinelPort === undefined) {
+    return [
+      data,
+      { path: paths.redis, text: toText(redis.filter((line) => !line.startsWith("masteruser "))) },
+    ];
+  }
+  const [primary = "", ...replicas] = setup.members.map((node) =>
+    [node.address, node.redisPort].join(" "),
+  );
+  redis.push(`replica-announce-ip ${address}`);
+  if (member.number > 1) redis.push(`replicaof ${primary}`);
+  const sentinel = [
+    ...common,
+    `port ${sentinelPort}`,
+    ...settings("sentinel.conf", passwords).map((line) =>
+      line.replace("PRIMARY_HOST 6379", primary),
+    ),
+    `sentinel announce-ip ${address}`,
+    // Otherwise a Sentinel learns of the replicas only from a running primary, every ten seconds.
+    ...replicas.map((replica) => `sentinel known-replica main ${replica}`),
+  ];
   return [
-    "# A single Redis node for Coatcheck. redis/redis.conf in the package @coatcheck/server",
-    "# explains these settings, and has those for replicas and TLS.",
-    ...lines,
-    "",
-  ].join("\n");
+    data,
+    { path: paths.redis, text: toText(redis), isPrivate: true },
+    { path: paths.sentinel, text: toText(sentinel), isPrivate: true },
+  ];
 }
 
 /** Returns the ACL file, with the disabled default user and the users that have a password here. */
-export function redisAcl(passwords: ReadonlyMap<string, string>): string {
-  const lines = readSample("users.acl").flatMap((line) => {
-    const [, user = ""] = line.split(" ", 2);
-    if (user === "default") return [line];
-    const password = passwords.get(user);
-    return password === undefined ? [] : [line.replace(/#\w+/, `#${hash("sha256", password)}`)];
+export function redisAcl(passwords: Passwords): string {
+  return toText(fillSample("users.acl", passwords));
+}
+
+/** Returns the settings of a sample that are the same on every node. */
+function settings(name: string, passwords: Passwords): string[] {
+  return [
+    `# redis/${name} in the package @coatcheck/server explains these settings, and has those for TLS.`,
+    ...fillSample(name, passwords).filter((line) => !/^(bind|port|dir|aclfile) /.test(line)),
+  ];
+}
+
+/** Fills in the passwords and their digests, and drops the lines of users that have none. */
+function fillSample(name: string, passwords: Passwords): string[] {
+  return readSample(name).flatMap((line) => {
+    const [placeholder, user = "", digest] = /([A-Z]+)_PASSWORD(_SHA256)?/.exec(line) ?? [];
+    if (placeholder === undefined) return [line];
+    const password = passwords.get(user.toLowerCase());
+    if (password === undefined) return [];
+    return [line.replace(placeholder, digest === undefined ? password : hash("sha256", password))];
   });
+}
+
+function toText(lines: readonly string[]): string {
   return `${lines.join("\n")}\n`;
 }
 

@@ -23,8 +23,8 @@ afterAll(() => {
 });
 
 function commandsOf(invocation: Partial<Invocation>, directory = "/app/trial"): readonly string[] {
-  const instances = [{ port: 1, healthPort: 2 }];
-  const setup = { directory, tenant: "acme", instances, redisPort: 3, hosts: [] };
+  const members = [{ number: 1, address: "", folder: "", port: 1, healthPort: 2, redisPort: 3 }];
+  const setup = { directory, tenant: "acme", members, hosts: [] };
   const defaults = { script, cwd: "/app", env: {} };
   return nextCommands({ ...setup, expiresAt: new Date(0) }, { ...defaults, ...invocation });
 }
