@@ -150,6 +150,33 @@ describe("coatcheck init", () => {
     expect(runInSetup("cat", "authority-1.env")).not.toContain("VOTE");
   });
 
+  it("gives each host its own key, and no secret or path that belongs elsewhere", async () => {
+    const other = join(folder, "hosts");
+    const port = await freePort();
+    const flags = ["--addresses=127.0.0.2,127.0.0.3,127.0.0.4", `--ports=${port},${port},${port}`];
+
+    await runCli(["init", other, ...flags]);
+
+    /** Lists the files that contain the text, in the part of the setup that starts with `prefix`. */
+    function holders(text: string, prefix = ""): string[] {
+      return readdirSync(other, { recursive: true, encoding: "utf8" })
+        .filter((path) => path.startsWith(prefix) && statSync(join(other, path)).isFile())
+        .filter((path) => readFileSync(join(other, path), "utf8").includes(text));
+    }
+    for (const path of [...holders("PRIVATE KEY"), "secrets/redis-admin.password"]) {
+      expect(holders(readFileSync(join(other, path), "utf8").trim())).toEqual([path]);
+    }
+    for (const host of ["host-1", "host-2", "host-3"]) {
+      expect(holders("PRIVATE KEY", host)).toEqual([`${host}/secrets/authority.key`]);
+      const text = runInSetup("cat", ...holders(other, host).map((path) => join(other, path)));
+      expect(text.replaceAll(join(other, host), "")).not.toContain(other);
+    }
+    const withPasswords = [...holders("masterauth"), ...holders("auth-pass")];
+    expect(withPasswords.map((path) => statSync(join(other, path)).mode & 0o77)).toEqual([
+      0, 0, 0, 0, 0, 0,
+    ]);
+  });
+
   it("refuses to run twice", async () => {
     expect(await errorOf("init", directory)).toMatch(/already contains secrets, data/);
   });
@@ -161,6 +188,15 @@ describe("coatcheck init", () => {
     ["new", "--ports 65535", "--health-ports must list"],
     ["new", "--health-ports 8000", "--health-ports must list"],
     ["new", "--voters --ports 7443,7444", "--voters needs at least 3 instances"],
+    ["new", "--sentinel --ports 7443,7444", "must each list three ports"],
+    ["new", "--redis-ports 7001,7002,7003,7004", "must each list three ports"],
+    ["new", "--sentinel-ports 7001,7002,7379", "Port 7379 would be used twice"],
+    ["new", "--sentinel --redis-port 7001", "cannot be used with"],
+    ["new", "--addresses 127.0.0.2,127.0.0.3", "three different"],
+    ["new", "--addresses 127.0.0.2,127.0.0.3,127.0.0.3", "three different"],
+    ["new", "--addresses 127.0.0.2,127.0.0.3,localhost", "IPv4"],
+    ["new", "--addresses 127.0.0.2,127.0.0.3,0.0.0.0", "IPv4"],
+    ["new", "--addresses 127.0.0.2,127.0.0.3,192.0.2.1", "loopback"],
     ["new", "--host example.com:443", "without a port"],
     ["new", "--days 0", "from 1 to 820"],
     ["new", "--tenant=", "1 to 128 bytes"],

@@ -1,0 +1,93 @@
+// The production setup on three hosts, and as an earlier release's guide builds it.
+
+import { mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
+import { join } from "node:path";
+
+import { quoteForShell } from "#server/base/sanitize.js";
+import { expect, it } from "vitest";
+
+import { REDIS_PROGRAM } from "../../../kit/redis/program.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import { createProject, FAILOVER, readPage, startShell, untilDiscovered } from "../guide-shell.js";
+
+interface Printed {
+  readonly hosts: readonly { readonly address: string; readonly commands: readonly string[] }[];
+  readonly commands: readonly string[];
+  readonly doctor_command: string;
+}
+
+// Only Linux has more than one loopback address by default.
+it.runIf(process.platform === "linux")(
+  "survives the loss of the primary's host, which then rejoins",
+  async () => {
+    const { blocks, sentinelPorts } = await readPage("docs/guide/production.md");
+    const project = createProject();
+    const [setup, staging] = [join(project, `it's "my" #1 $& é`), join(project, "staging")];
+    const run = startShell(project);
+    const init = String(blocks.at(-1))
+      .trim()
+      .replace("/opt/coatcheck", () => quoteForShell(setup))
+      .replaceAll("10.0.0.", "127.0.0.1");
+    const output = await run(`PATH=$PWD/node_modules/.bin:$PATH; ${init} --json`);
+    const {
+      hosts,
+      commands: [logIn],
+      doctor_command: doctor,
+    } = JSON.parse(output.replace(/^block .*/m, "")) as Printed;
+    async function start(index: number): Promise<void> {
+      for (const command of hosts[index]?.commands ?? []) {
+        await run(
+          `>>log ${command.replace(/^redis-server/, `"${REDIS_PROGRAM}"`)} pids[${index}]+=" $!"`,
+        );
+      }
+    }
+    async function untilAllDiscovered(): Promise<void> {
+      await Promise.all(
+        sentinelPorts.map((port, index) => untilDiscovered(port, setup, hosts[index]?.address)),
+      );
+    }
+    async function untilHealthy(): Promise<void> {
+      await eventually(async () => {
+        const report = await run(doctor);
+        return /^ok +voters /m.test(report) && /^ok +replicas .*connected: 2/m.test(report);
+      }, FAILOVER);
+    }
+
+    // The operator's files are absent until the hosts serve. The first primary starts last.
+    renameSync(setup, staging);
+    mkdirSync(setup);
+    for (const index of [2, 1, 0]) {
+      renameSync(join(staging, `host-${index + 1}`), join(setup, `host-${index + 1}`));
+      await start(index);
+    }
+    await untilHealthy();
+    for (const name of readdirSync(staging)) renameSync(join(staging, name), join(setup, name));
+    await untilAllDiscovered();
+    await run(logIn);
+
+    await run("kill -9 ${pids[0]}");
+    await eventually(() => run(logIn), FAILOVER);
+
+    await start(0);
+    await untilHealthy();
+    await untilAllDiscovered();
+    expect(await run(`! ${init} 2>&1`)).toContain("Nothing was written");
+    expect(readFileSync(join(setup, "host-1/data/redis-1/redis.conf"), "utf8")).toMatch(
+      /^replicaof 127\.0\.0\.1[23] /m,
+    );
+  },
+  400_000,
+);
+
+it("serves with the script from the guide of release 483b531e", async () => {
+  const { blocks, sentinelPorts } = await readPage("test/store/redis/topologies/guide-483b531e.md");
+  const project = createProject();
+  const run = startShell(project);
+
+  for (const block of blocks) await run(block);
+
+  await Promise.all(sentinelPorts.map((port) => untilDiscovered(port, `${project}/production`)));
+  expect(await run("coatcheck sessions create --env login.env acme ada --wait=2m")).toContain(
+    "active",
+  );
+}, 200_000);
