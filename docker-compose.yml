@@ -74,6 +74,7 @@ services:
     # seconds of writes, including revocations. So can a killed process, because Redis delays its
     # writes for up to two seconds while the disk is busy. appendfsync always prevents both losses,
     # at the cost shown in docs/performance.md.
+    # save: one snapshot an hour is enough beside the append-only file.
     # stop-writes-on-bgsave-error: by default, one failed snapshot would stop logouts.
     command:
       - sh
@@ -84,6 +85,7 @@ services:
         && exec redis-server /tmp/redis.conf
         --dir /data
         --appendonly yes
+        --save 3600 1
         --stop-writes-on-bgsave-error no
         --maxmemory ${REDIS_MAXMEMORY:-1gb}
         --maxmemory-policy noeviction

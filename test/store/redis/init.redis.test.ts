@@ -64,5 +64,8 @@ it("serves a first session from an awkward path, although Redis starts last", as
   const password = readFileSync(join(directory, "secrets/redis-admin.password"), "utf8").trim();
   const admin = new Redis({ host: "127.0.0.1", port: redisPort, username: "admin", password });
   expect(await admin.acl("USERS")).toEqual(["admin", "coatcheck", "default"]);
+  const [, backlog] = await admin.config("GET", "repl-backlog-size");
+  const [, memory] = await admin.config("GET", "maxmemory");
+  expect(Number(backlog) / Number(memory)).toBeCloseTo(0.01, 3);
   admin.disconnect();
 });

@@ -49,10 +49,9 @@ async function fromInit(): Promise<Setup> {
 /** Uses the Compose file's Redis options and declaration, without Docker. */
 async function fromCompose(): Promise<Setup> {
   const compose = parse(readFileSync(`${ROOT}docker-compose.yml`, "utf8")) as Compose;
-  const options = compose.services.redis.command.join(" ").matchAll(/--(\S+) ([^\s$]+)/g);
+  const options = compose.services.redis.command.join(" ").matchAll(/--(\S+) ([^\s$]+(?: \d+)*)/g);
   const config = Object.fromEntries([...options].map(([, name = "", value = ""]) => [name, value]));
-  // The test server turns off the snapshots that Redis takes by default.
-  const redis = await deployment.startRedis({ config: { save: "3600 1", ...config } });
+  const redis = await deployment.startRedis({ config });
   return await serve(redis, compose["x-authority"].environment["COATCHECK_REDIS_REPLICAS"]);
 }
 
@@ -100,9 +99,10 @@ describe.each([
     expect(JSON.parse(stdout)).toMatchObject({ sessions_erased: 1 });
   });
 
-  it("logs a user out after a snapshot has failed", async () => {
+  it("takes hourly snapshots, and logs a user out after one has failed", async () => {
     const setup = await start();
     const admin = await logIn(setup);
+    expect(await admin.config("GET", "save")).toEqual(["save", "3600 1"]);
     mkdirSync(join(setup.dataPath, "dump.rdb/blocked"), { recursive: true });
     await admin.bgsave();
     await eventually(async () => (await admin.info()).includes("rdb_last_bgsave_status:err"));
