@@ -46,7 +46,7 @@ export async function init(directory: string, flags: InitFlags, print: Printer):
     print.one({
       directory: setup.directory,
       certificates_expire_at: expiry,
-      hosts,
+      ...Object.fromEntries(hosts.map((host, at) => [`host_${at + 1}_commands`, host.commands])),
       commands,
       doctor_command: doctor,
       edge_command: edge,

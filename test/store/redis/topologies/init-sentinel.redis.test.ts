@@ -11,7 +11,7 @@ import { eventually } from "../../../kit/time/eventually.js";
 import { createProject, FAILOVER, readPage, startShell, untilDiscovered } from "../guide-shell.js";
 
 interface Printed {
-  readonly hosts: readonly { readonly address: string; readonly commands: readonly string[] }[];
+  readonly [name: `host_${number}_commands`]: readonly string[];
   readonly commands: readonly string[];
   readonly doctor_command: string;
 }
@@ -30,12 +30,12 @@ it.runIf(process.platform === "linux")(
       .replaceAll("10.0.0.", "127.0.0.1");
     const output = await run(`PATH=$PWD/node_modules/.bin:$PATH; ${init} --json`);
     const {
-      hosts,
       commands: [logIn],
       doctor_command: doctor,
+      ...hosts
     } = JSON.parse(output.replace(/^block .*/m, "")) as Printed;
     async function start(index: number): Promise<void> {
-      for (const command of hosts[index]?.commands ?? []) {
+      for (const command of hosts[`host_${index + 1}_commands`] ?? []) {
         await run(
           `>>log ${command.replace(/^redis-server/, `"${REDIS_PROGRAM}"`)} pids[${index}]+=" $!"`,
         );
@@ -43,7 +43,7 @@ it.runIf(process.platform === "linux")(
     }
     async function untilAllDiscovered(): Promise<void> {
       await Promise.all(
-        sentinelPorts.map((port, index) => untilDiscovered(port, setup, hosts[index]?.address)),
+        sentinelPorts.map((port, index) => untilDiscovered(port, setup, `127.0.0.1${index + 1}`)),
       );
     }
     async function untilHealthy(): Promise<void> {
