@@ -48,6 +48,8 @@ export interface EnvironmentSettings {
   readonly archivePath: string | undefined;
   /** The directory of the revocation journal, if any. */
   readonly journalPath: string | undefined;
+  /** The age in ms from which a full Redis loses unused anonymous sessions, if it may. */
+  readonly evictUnusedAfterMs: number | undefined;
   readonly logLevel: LogLevel;
   /** The staleness bound L, in ms. */
   readonly maxStalenessMs: number;
@@ -82,6 +84,7 @@ const NAMESPACE = /^[A-Za-z0-9_.-]{1,32}:$/;
 
 const flag = z.string().transform(parseBoolean).pipe(z.boolean()).default(false);
 const path = z.string().min(1).optional();
+const minimumAge = z.string().transform(parseDuration).pipe(z.number().min(60_000));
 const redisLogin = Object.fromEntries(
   Object.keys(REDIS_LOGIN_VARIABLES).map((name) => [name, path]),
 ) as Record<RedisLoginVariable, typeof path>;
@@ -108,6 +111,7 @@ const schema = z.strictObject({
   COATCHECK_NO_WRITE_STREAMS: flag,
   COATCHECK_ARCHIVE_FILE: path,
   COATCHECK_JOURNAL_DIR: path,
+  COATCHECK_EVICT_UNUSED_SESSIONS_AFTER: minimumAge.optional(),
   COATCHECK_LOG_LEVEL: logLevel.default(VARIABLES.COATCHECK_LOG_LEVEL.default),
   COATCHECK_MAX_STALENESS: z.string().default(VARIABLES.COATCHECK_MAX_STALENESS.default),
   COATCHECK_TLS_CERT: path,
@@ -169,6 +173,7 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
     noWriteStreams: variables.COATCHECK_NO_WRITE_STREAMS,
     archivePath: variables.COATCHECK_ARCHIVE_FILE,
     journalPath: readJournalPath(variables),
+    evictUnusedAfterMs: variables.COATCHECK_EVICT_UNUSED_SESSIONS_AFTER,
     logLevel: variables.COATCHECK_LOG_LEVEL,
     maxStalenessMs: parseStaleness(variables.COATCHECK_MAX_STALENESS),
     tls,

@@ -88,6 +88,11 @@ export const VARIABLES = {
     meaning:
       "A directory for the [revocation journal](../operations/backup.md#keep-a-revocation-journal), from which revocations are replayed after Redis has lost them. If unset, restoring a backup brings revoked sessions back",
   },
+  COATCHECK_EVICT_UNUSED_SESSIONS_AFTER: {
+    bound: "a duration of at least 1m, such as 15m",
+    meaning:
+      "The age from which [unused anonymous sessions](memory-pressure.md#evict-unused-sessions) are deleted if Redis stays short of memory. Logins without a `subject` are anonymous too. If unset, no session is deleted to free memory",
+  },
   COATCHECK_LOG_LEVEL: {
     default: "info",
     bound: `one of ${LOG_LEVELS.join(", ")}`,
