@@ -175,7 +175,7 @@ const definitions = {
     ...perCaller,
     default: 5000,
     max: 100_000_000,
-    unit: "Rotations, recoveries and `updateSubject` calls by one caller, per window. Updates are counted separately",
+    unit: "Rotations, recoveries and `updateSubject` calls by one caller, per window. Updates and anonymous sessions are counted separately",
     meaning:
       "The call fails with `RATE_LIMITED`. This protects the audit trail, which gets an entry for each change. Revocations do not count",
   },
@@ -183,7 +183,7 @@ const definitions = {
     ...perCaller,
     default: 2500,
     max: 100_000_000,
-    unit: "Rotations, recoveries and `updateSubject` calls by one caller for one tenant, per window. Updates are counted separately",
+    unit: "Rotations, recoveries and `updateSubject` calls by one caller for one tenant, per window. Updates and anonymous sessions are counted separately",
     meaning:
       "The call fails with `RATE_LIMITED`, so that one tenant cannot use up `changes_per_caller_max`",
   },

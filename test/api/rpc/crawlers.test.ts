@@ -71,6 +71,27 @@ it.each(["changesPerTenantMax", "changesPerCallerMax"])(
   },
 );
 
+it.each([
+  ["changesPerTenantMax", "", "ada"],
+  ["changesPerCallerMax", "", "ada"],
+  ["changesPerTenantMax", "ada", ""],
+])("changes that reach %s for the subject %j stop none of %j", async (limit, ...subjects) => {
+  const authority = await deployment.startAuthority({ limits: { ...WINDOW, [limit]: 1 } });
+  const sessions = deployment.sdk(authority);
+  const limited = { reason: "rate-limited" };
+  for (const subject of subjects) {
+    const options = subject === "" ? {} : { subject };
+    const [first, second] = [await sessions.create(options), await sessions.create(options)];
+    const [change, rotation] = [{ set: { cart: "a" } }, { trigger: "periodic" } as const];
+
+    await sessions.update(first.session.sessionId, change);
+    await sessions.rotate(first.token, rotation);
+
+    await expect(sessions.update(second.session.sessionId, change)).rejects.toMatchObject(limited);
+    await expect(sessions.rotate(second.token, rotation)).rejects.toMatchObject(limited);
+  }
+});
+
 it("an instance under load sheds anonymous creations and updates before logins", async () => {
   const authority = await deployment.startAuthority({
     limits: { storeWaitMaxMs: 100 },

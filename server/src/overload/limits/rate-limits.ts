@@ -25,6 +25,7 @@ import { isAddressKey } from "./caller-key.js";
  *
  * Routine calls, which are anonymous creations and updates, have counters of their own. Otherwise a
  * crawler could use up the quota of logins, and cart writes that of second factors and demotions.
+ * For the same reason, changes of anonymous sessions are counted apart from those of users.
  *
  * An update, rotation or recovery counts only after it has succeeded. Anyone with a browser can
  * make a service attempt a rotation with a garbage token, and that must not use up the quota of
@@ -150,24 +151,22 @@ export class RateLimits {
     await this.#consume("createsPerCallerMax", counterOf(this.#keyOf(caller), subject === ""));
   }
 
-  /** Rejects with RATE_LIMITED if the quota of changes for this window is used up. */
-  async admitChange({ caller, tenantId, isRoutine, mayUseReserve }: ChangeAttempt): Promise<void> {
-    if (tenantId !== "") {
-      const tenantKey = counterOf(this.#tenantSlotOf(caller, tenantId), isRoutine);
-      await this.#requireQuota("changesPerTenantMax", tenantKey, mayUseReserve);
-    }
-    const callerKey = counterOf(this.#keyOf(caller), isRoutine);
-    await this.#requireQuota("changesPerCallerMax", callerKey, mayUseReserve);
+  /**
+   * Rejects with RATE_LIMITED if the quota of changes for this window is used up. `isAnonymous` costs
+   * a read, so it is called only if either the users' or the visitors' quota is left, but not both.
+   */
+  async admitChange(attempt: ChangeAttempt, isAnonymous?: () => Promise<boolean>): Promise<void> {
+    const users = await this.#findExhausted(attempt, false);
+    const visitors = await this.#findExhausted(attempt, true);
+    const differs = (users === undefined) !== (visitors === undefined);
+    const exhausted = differs && (await isAnonymous?.()) === true ? visitors : users;
+    if (exhausted !== undefined) this.#refuse(...exhausted);
   }
 
   /** Counts a change that was made. */
-  async countChange({ caller, tenantId, isRoutine }: ChangeAttempt): Promise<void> {
-    if (tenantId !== "") {
-      await this.#limiters.changesPerTenantMax?.penalty(
-        counterOf(this.#tenantSlotOf(caller, tenantId), isRoutine),
-      );
-    }
-    await this.#limiters.changesPerCallerMax?.penalty(counterOf(this.#keyOf(caller), isRoutine));
+  async countChange(attempt: ChangeAttempt, session?: { readonly subject: string }): Promise<void> {
+    for (const [name, key] of this.#changeCounters(attempt, session?.subject === ""))
+      await this.#limiters[name]?.penalty(key);
   }
 
   /** Counts an unknown token, and rejects with RATE_LIMITED if it exceeds a limit. */
@@ -216,12 +215,26 @@ export class RateLimits {
     }
   }
 
-  /** Rejects if the limit has been reached, without counting the call. */
-  async #requireQuota(name: RateName, key: string | number, mayUseReserve = false): Promise<void> {
-    const used = await this.#limiters[name]?.get(key);
-    const { points = 0, duration = 0 } = this.#limiters[name] ?? {};
-    const reserve = mayUseReserve ? Math.max(points / 2, RESERVE_PER_SECOND_MIN * duration) : 0;
-    if (used && used.consumedPoints >= points + reserve) this.#refuse(name, used);
+  #changeCounters({ caller, tenantId, isRoutine }: ChangeAttempt, isAnonymous: boolean) {
+    const keys: [RateName, string | number][] = [["changesPerCallerMax", this.#keyOf(caller)]];
+    if (tenantId !== "")
+      keys.unshift(["changesPerTenantMax", this.#tenantSlotOf(caller, tenantId)]);
+    return keys.map(
+      ([name, key]) =>
+        [name, counterOf(isAnonymous ? `anonymous ${key}` : key, isRoutine)] as const,
+    );
+  }
+
+  /** Returns the narrowest limit on changes that has been reached, without counting the call. */
+  async #findExhausted(attempt: ChangeAttempt, isAnonymous: boolean) {
+    const { mayUseReserve = false } = attempt;
+    for (const [name, key] of this.#changeCounters(attempt, isAnonymous)) {
+      const used = await this.#limiters[name]?.get(key);
+      const { points = 0, duration = 0 } = this.#limiters[name] ?? {};
+      const reserve = mayUseReserve ? Math.max(points / 2, RESERVE_PER_SECOND_MIN * duration) : 0;
+      if (used && used.consumedPoints >= points + reserve) return [name, used] as const;
+    }
+    return undefined;
   }
 
   #refuse(name: RateName, { msBeforeNext }: RateLimiterRes): never {

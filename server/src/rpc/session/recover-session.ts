@@ -23,6 +23,7 @@ import { requestRecord } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { RECOVER_RULES } from "../validation/session-rules.js";
+import { isAnonymous } from "./change-quota.js";
 import {
   countCreation,
   type Created,
@@ -75,7 +76,9 @@ export async function recoverSession(
     return refuse(context, "malformed");
   }
   const attempt = { caller: call.callerKey, tenantId: request.tenantId };
-  await context.rateLimits.admitChange(attempt);
+  await context.rateLimits.admitChange(attempt, () =>
+    isAnonymous(context, presented.sessionId, preconditionOf(call.caller, request)),
+  );
   const recoveryDigest = tokenDigest(request.recoveryToken);
   const precondition = { ...preconditionOf(call.caller, request), recoveryDigest };
   const record = await context.store.read(presented.sessionId, precondition, {
@@ -102,7 +105,7 @@ export async function recoverSession(
     return refuse(context, result.outcome, result.end);
   }
   const created = refuseUnlessCreated(result);
-  if (!created.repeated) await context.rateLimits.countChange(attempt);
+  if (!created.repeated) await context.rateLimits.countChange(attempt, session.data);
   return toResponse(context, recovery, created);
 }
 

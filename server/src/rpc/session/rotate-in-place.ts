@@ -15,6 +15,7 @@ import type { RotateCommand, RotateResult } from "../../store/commands/rotate-se
 import { preconditionOf } from "../auth/authorization.js";
 import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
+import { isAnonymous } from "./change-quota.js";
 import {
   allowsRecovery,
   deriveSuccessor,
@@ -39,13 +40,19 @@ export async function rotateInPlace(
   call: AdmittedCall,
 ): Promise<RotateSessionResponse> {
   const attempt = { caller: call.callerKey, tenantId: rotation.request.tenantId };
-  await context.rateLimits.admitChange(attempt);
+  await context.rateLimits.admitChange(attempt, () =>
+    isAnonymous(
+      context,
+      rotation.presented.sessionId,
+      preconditionOf(call.caller, rotation.request),
+    ),
+  );
   const response = isStepUp(rotation.request)
     ? await context.sessionLocks.runExclusive(rotation.presented.sessionId, () =>
         rotate(context, rotation, call),
       )
     : await rotate(context, rotation, call);
-  if (response.token !== "") await context.rateLimits.countChange(attempt);
+  if (response.token !== "") await context.rateLimits.countChange(attempt, response.session);
   return response;
 }
 

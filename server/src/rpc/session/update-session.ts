@@ -23,6 +23,7 @@ import { UPDATE_RULES } from "../validation/session-rules.js";
 import { validationAfterUpdate } from "../wire/validate-reply.js";
 import { changeAttributes, updatePrivateAttributes } from "./attribute-changes.js";
 import { missesSubjectUpdate, NO_VERSION, subjectUpdateConflict } from "./base-version.js";
+import { isAnonymous } from "./change-quota.js";
 import { sessionNotFound } from "./get-session.js";
 import { CONFLICT_ATTEMPTS_MAX, policyNameOf, type SessionContext } from "./session-context.js";
 
@@ -75,9 +76,11 @@ export async function updateSession(
     isRoutine: true,
     mayUseReserve,
   };
-  await context.rateLimits.admitChange(attempt);
+  await context.rateLimits.admitChange(attempt, () =>
+    isAnonymous(context, sessionId, preconditionOf(call.caller, request)),
+  );
   const response = await changeSession(context, request, call);
-  await context.rateLimits.countChange(attempt);
+  await context.rateLimits.countChange(attempt, response.session);
   return response;
 }
 
