@@ -12,11 +12,12 @@
 -- security history must not fall short.
 
 -- luacheck: read globals load_head text prefix now clock read_memory trail_key is_routine PLACES_PER_MS
--- luacheck: read globals count_spare_events recent_updates has_room archive_key ARCHIVE_WAITING_MIN
+-- luacheck: read globals count_spare_events recent_updates has_room archive_key ARCHIVE_WAITING_MIN excess_buffer_bytes
 
 -- @include lib/base.lua
 -- @include lib/trail.lua
 -- @include lib/room.lua
+-- @include lib/client_buffers.lua
 -- @include lib/archive.lua
 -- @include lib/log_ageing.lua
 -- @include lib/update_count.lua
@@ -111,7 +112,7 @@ local function size_of_session(member)
 end
 
 load_head({})
-local memory = read_memory()
+local memory, buffer_bytes = read_memory(), excess_buffer_bytes()
 local parts = {
   legacy = measure_streams('audit', 'denied'),
   log = measure_streams('log'),
@@ -126,4 +127,5 @@ for _, trail in ipairs({ 'audit', 'denied', 'expired', 'routine', 'routine_expir
 end
 return cjson.encode({
   usedBytes = memory.used, limitBytes = memory.max, clockMs = clock, updates = recent_updates(), parts = parts,
+  bufferBytes = buffer_bytes,
 })

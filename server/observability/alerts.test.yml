@@ -338,7 +338,7 @@ tests:
               summary: Redis uses more than 78 % of its maxmemory
               description: >-
                 History has already given way. Anonymous sessions are refused from 80 %, and logins
-                from 85 %. Run coatcheck doctor to see what uses the memory. Never turn on eviction.
+                from 85 %. Run coatcheck doctor to see what uses the memory. Keep noeviction.
               runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
 
   - name: "CoatcheckAuditRetentionShort: routine history alone, then security history"
@@ -360,6 +360,29 @@ tests:
                 At the current rate, entries such as logins will be evicted early. Logins are not
                 affected. Raise maxmemory, or export the audit trail and lower audit_retention.
               runbook: docs/operations/runbook.md#coatcheckauditretentionshort
+
+  - name: "CoatcheckSecurityHistoryEvicted: a full stream, then a full Redis"
+    interval: 1m
+    input_series:
+      - series: coatcheck_audit_displaced_total{job="coatcheck", instance="a", stream="audit"}
+        values: 0+10x30 300x30
+      - series: coatcheck_store_memory_used_bytes{job="coatcheck", instance="a"}
+        values: 50x20 75x40
+      - series: coatcheck_store_memory_limit_bytes{job="coatcheck", instance="a"}
+        values: 100x61
+    alert_rule_test:
+      - { alertname: CoatcheckSecurityHistoryEvicted, eval_time: 20m, exp_alerts: [] }
+      - { alertname: CoatcheckSecurityHistoryEvicted, eval_time: 55m, exp_alerts: [] }
+      - alertname: CoatcheckSecurityHistoryEvicted
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: coatcheck }
+            exp_annotations:
+              summary: Security history is being evicted from a Redis that is short of memory
+              description: >-
+                Entries such as logins were deleted before the end of audit_retention. Run coatcheck
+                doctor to see what uses the memory, and raise maxmemory or export the audit trail.
+              runbook: docs/operations/runbook.md#coatchecksecurityhistoryevicted
 
   - name: "CoatcheckRedisSlow: 0.5 %, then 5 %"
     interval: 1m

@@ -175,7 +175,7 @@ groups:
           summary: Redis uses more than 78 % of its maxmemory
           description: >-
             History has already given way. Anonymous sessions are refused from 80 %, and logins from
-            85 %. Run coatcheck doctor to see what uses the memory. Never turn on eviction.
+            85 %. Run coatcheck doctor to see what uses the memory. Keep noeviction.
           runbook: docs/operations/runbook.md#coatcheckredismemoryhigh
 
       - alert: CoatcheckAuditRetentionShort
@@ -188,6 +188,20 @@ groups:
             At the current rate, entries such as logins will be evicted early. Logins are not
             affected. Raise maxmemory, or export the audit trail and lower audit_retention.
           runbook: docs/operations/runbook.md#coatcheckauditretentionshort
+
+      - alert: CoatcheckSecurityHistoryEvicted
+        expr: >-
+          max by (job) (increase(coatcheck_audit_displaced_total{stream=~"audit|expired"}[15m])) > 0
+          and max by (job) (max_over_time(coatcheck_store_memory_used_bytes[15m])
+          / (coatcheck_store_memory_limit_bytes > 0)) > 0.74
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Security history is being evicted from a Redis that is short of memory
+          description: >-
+            Entries such as logins were deleted before the end of audit_retention. Run coatcheck
+            doctor to see what uses the memory, and raise maxmemory or export the audit trail.
+          runbook: docs/operations/runbook.md#coatchecksecurityhistoryevicted
 
       - alert: CoatcheckRedisSlow
         expr: >-

@@ -76,6 +76,8 @@ do
       last, uses = now, (uses or 0) + 1
       call('HSET', key, 'last', now_text, 'uses', uses)
       is_time_kept = is_time_kept or call('HSET', head_key, 'now', now_text)
+    elseif subject == '' and touch == '1' and not uses then
+      call('HSETNX', key, 'used', '1')
     end
 
     version = version == '1' and 1 or tonumber(version) or sub(version, 2) -- see lib/version.lua

@@ -35,6 +35,9 @@ local function record_use(s, used_at)
   end
   local elapsed = used_at - s.last
   if elapsed <= 0 or elapsed < interval then
+    if s.subject == '' and not s.uses then
+      redis.call('HSETNX', s.key, 'used', '1') -- for evict_sessions.lua
+    end
     return false
   end
   s.last = used_at

@@ -17,7 +17,7 @@ local function read_memory()
     local info = redis.call('INFO', 'memory')
     local max = info_field(info, 'maxmemory:') + 0
     local uncounted = max > 0 and info_field(info, 'mem_not_counted_for_evict:') or 0
-    memory_info = { max = max, used = info_field(info, 'used_memory:') - uncounted }
+    memory_info = { max = max, used = info_field(info, 'used_memory:') - uncounted, info = info }
   end
   return memory_info
 end

@@ -9,6 +9,9 @@ export const ROOM_FOR_LOGINS = 0.85;
 /** New anonymous sessions are refused above this. It must match `lua/lib/room.lua`. */
 export const ROOM_FOR_ANONYMOUS = 0.8;
 
+/** Unused anonymous sessions may be evicted above this. */
+export const ROOM_FOR_UNUSED = 0.77;
+
 /** History is evicted above this. */
 export const ROOM_FOR_HISTORY = 0.75;
 

@@ -29,6 +29,8 @@ export interface PartitionSize {
   readonly peakSessions: number;
   /** The total number of records that the reaper has deleted. */
   readonly reapedSessions: number;
+  /** The total number of unused sessions that were deleted to free memory. */
+  readonly evictedSessions?: number;
   /** How long the most overdue session has been waiting for the reaper, in ms. */
   readonly reaperLagMs: number;
   /**

@@ -150,6 +150,14 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     read: ({ sizes }) => byPartition(sizes, ({ reapedSessions }) => reapedSessions),
   },
   {
+    name: "coatcheck_unused_sessions_evicted_total",
+    kind: "counter",
+    unit: "{session}",
+    labels: ["partition"],
+    meaning: "Unused anonymous sessions that any instance has deleted to free Redis's memory",
+    read: ({ sizes }) => byPartition(sizes, ({ evictedSessions = 0 }) => evictedSessions),
+  },
+  {
     name: "coatcheck_reaper_lag_seconds",
     kind: "gauge",
     unit: "s",

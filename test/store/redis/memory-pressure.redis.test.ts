@@ -1,6 +1,8 @@
 // Redis only: the order in which history and sessions give way when memory runs short.
 
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { connect } from "node:net";
 
 import { systemClock } from "#server/base/clock.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
@@ -27,6 +29,7 @@ import { WallClock } from "../../kit/time/wall-clock.js";
 import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.js";
 import { PARTITION, request, START_MS, World } from "../contract/world.js";
 import { harnessOf, createStore, openWorld, startHarness } from "./fixtures.js";
+import { startTrimmer } from "./trim-rounds.js";
 
 const LIMIT = 32 * 2 ** 20;
 const UPDATE = { ...AUDIT, method: "coatcheck.v1.SessionService/UpdateSession" };
@@ -85,14 +88,11 @@ async function settlesBelow(share: number): Promise<void> {
   await eventually(async () => (await usedBytes(harness.redis)) < share * LIMIT);
 }
 
-/** Waits until an instance has run some rounds, which evict whatever they can. */
+/** Runs an instance for a minute of its time, in which it evicts whatever it can. */
 async function runRounds(options: HarnessOptions = {}): Promise<void> {
-  let rounds = 0;
-  function meter(name: string): void {
-    if (name === "reap_sessions") rounds += 1 / PARTITION_COUNT;
-  }
-  const { store } = await startTrimming({ ...options, meter });
-  await eventually(() => rounds >= 10);
+  const { namespace } = harness;
+  const { store, pass } = await startTrimmer(urls.url, { ...urls, namespace, log, ...options });
+  await pass(60_000, 8);
   await store.close();
 }
 
@@ -308,6 +308,49 @@ describe("history on a Redis that runs short of memory", () => {
     expect(left / LIMIT).toBeGreaterThanOrEqual(0.05);
     expect(left / LIMIT).toBeLessThan(0.07);
     expect((await sizes()).sum("audit", "evicted")).toBe(12 * 2_000);
+  });
+
+  it("keeps security history through a minute of another application's keys", async () => {
+    await change(9_000);
+    await fillTo(harness.redis, LIMIT, 0.9);
+    const { pass } = await startTrimmer(urls.url, { ...urls, namespace: harness.namespace });
+
+    await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
+    await pass(59_000);
+    expect((await sizes()).sum("audit")).toBe(9_000);
+
+    await pass(1_000);
+    expect((await sizes()).sum("audit")).toBeLessThan(9_000);
+  });
+
+  it("keeps security history and sessions however long a MONITOR is unread", async () => {
+    await change(9_000);
+    const visitor = await world.create({ subject: "" });
+    const { hostname, port, username, password } = new URL(urls.adminUrl);
+    const monitor = connect(Number(port), hostname);
+    deployment.defer(() => void monitor.destroy());
+    monitor.write(`${password === "" ? "" : `AUTH ${username} ${password}\r\n`}MONITOR\r\n`);
+    await once(monitor, "readable");
+    while ((await usedBytes(harness.redis)) < 0.9 * LIMIT)
+      await harness.redis.exists("x".repeat(200_000));
+
+    await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
+    await runRounds({ evictUnusedAfterMs: 0 });
+
+    expect([(await sizes()).sum("audit"), await world.outcome(visitor)]).toEqual([9_000, "valid"]);
+  });
+
+  it("loses security history at once if that history would cause a refusal", async () => {
+    await change(16_000);
+    await harness.redis.config(
+      "SET",
+      "maxmemory",
+      Math.round((await usedBytes(harness.redis)) / 0.86),
+    );
+
+    await startTrimmer(urls.url, { ...urls, namespace: harness.namespace });
+
+    expect((await world.tryCreate({ subject: "" })).kind).toBe("created");
   });
 
   it("gives way at once to a session that would be refused", async () => {

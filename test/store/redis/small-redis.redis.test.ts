@@ -105,7 +105,9 @@ it.each(["2048", "64"])(
       reason: "store-full",
       message: expect.stringContaining("sessions or other keys fill it") as string,
     });
-    expect((await doctor())["capacity"]).toMatch(/^warn: .* Raise maxmemory/);
+    expect((await doctor())["capacity"]).toMatch(
+      /^warn: .* Raise maxmemory.*EVICT_UNUSED_SESSIONS/,
+    );
     await expect(sessions.revoke({ sessionId: ids[0] ?? "" })).resolves.toMatchObject({
       found: true,
     });

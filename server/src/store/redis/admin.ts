@@ -91,7 +91,7 @@ async function measurePartition(runner: ScriptRunner, partition: number): Promis
     partition,
     attempt: "read the size of a partition",
     keys: [runner.keys.head(partition)],
-    args: [IDLE_SAMPLES_MAX, "peak", "reaped", "lasted", ...LIFETIME_BUCKETS],
+    args: [IDLE_SAMPLES_MAX, "peak", "reaped", "evicted", "lasted", ...LIFETIME_BUCKETS],
   });
   const counts = new ReplyList(reply);
   const fields = readCounts(counts.list(6));
@@ -105,6 +105,7 @@ async function measurePartition(runner: ScriptRunner, partition: number): Promis
     clockAheadMs: counts.number(4),
     peakSessions: fields.get("peak") ?? 0,
     reapedSessions: fields.get("reaped") ?? 0,
+    evictedSessions: fields.get("evicted") ?? 0,
     lifetimes: new Map([...fields].filter(([name]) => name.startsWith("lasted"))),
     reaperLagMs: counts.number(7),
     memory: { usedBytes: memory.number(0), limitBytes: memory.number(1) },

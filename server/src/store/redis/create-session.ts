@@ -180,6 +180,9 @@ function encodeFields(command: CreateCommand): string[] {
     if (value !== undefined && value !== 0 && value !== "") fields.push(name, String(value));
   }
   add("subject_id", command.subject);
+  // A session that continues another is never evicted as unused.
+  if (command.subject === "" && (command.imported ?? command.succeeds) !== undefined)
+    add("used", 1);
   add("idle_max", command.maxIdleTimeoutMs);
   add("window", policy.recoveryWindowMs);
   add("recovery", command.recoveryDigest);

@@ -7,6 +7,7 @@ import { replyCode } from "../connection/redis-error.js";
 import { evictableBytes, SECURITY_PARTS, TIERS } from "../history/eviction-plan.js";
 import { explainShortfall, forecastShortfall } from "../history/forecast.js";
 import {
+  dataBytes,
   decodeMemory,
   formatBytes,
   type NodeMemory,
@@ -73,11 +74,15 @@ function describeMemory(node: NodeMemory): Finding {
   const log = sumOf(node, ["log"]);
   const history = log + sumOf(node, [...AUDIT_STREAMS, "legacy", "archive"]);
   const anonymous = Math.round(sumOf(node, ["sessions"], (size) => size.anonymous ?? 0));
+  const buffers = usedBytes - dataBytes(node);
   const usage =
     `${count} stored sessions (about ${anonymous} anonymous) use about ${formatBytes(sessions)}, ` +
     `history ${formatBytes(history)} (of which the revocation log ${formatBytes(log)}), and ` +
     "other keys, such as idempotency records, and Redis itself " +
-    formatBytes(Math.max(0, usedBytes - sessions - history));
+    formatBytes(Math.max(0, usedBytes - sessions - history)) +
+    (buffers > 2 ** 20
+      ? ` (of which large client buffers ${formatBytes(buffers)}; see CLIENT LIST)`
+      : "");
   if (limitBytes === 0) return ok("capacity", usage);
   const evictable = TIERS.reduce((sum, tier) => sum + evictableBytes(node, tier), 0);
   const free = ROOM_FOR_LOGINS * limitBytes - usedBytes + evictable;
@@ -92,7 +97,8 @@ function describeMemory(node: NodeMemory): Finding {
   return warn(
     "capacity",
     `${usage}. ${fit}. There is little or no memory for anonymous sessions, which a login form may ` +
-      "need. Raise maxmemory, or create fewer of them, as with saveUninitialized: false",
+      "need. Raise maxmemory, create fewer of them, as with saveUninitialized: false, or set " +
+      "COATCHECK_EVICT_UNUSED_SESSIONS_AFTER, such as to 15m, to delete those of crawlers",
   );
 }
 

@@ -6,11 +6,13 @@ import {
 } from "../../memory-order.js";
 import {
   bytesOf,
+  dataBytes,
   type HistoryPart,
   type NodeMemory,
   type PartSize,
   sumOf,
   totalsOf,
+  UPDATE_BYTES,
 } from "./memory-usage.js";
 
 /** A kind of history that is evicted together. */
@@ -26,6 +28,8 @@ interface Tier {
   readonly isWhole?: boolean;
   /** True if even the entries that stay must not cause the eviction of a later tier. */
   readonly displacesNothing?: boolean;
+  /** True if a passing spike must not evict it. */
+  readonly outlastsSpikes?: boolean;
 }
 
 /** A part of one partition, and the number of entries to leave in it. */
@@ -38,9 +42,6 @@ export interface Cut {
 export const SECURITY_PARTS: readonly HistoryPart[] = ["audit", "expired"];
 export const ROUTINE_PARTS: readonly HistoryPart[] = ["routine", "routine_expired"];
 
-/** The size of an update's log event and idempotency record. */
-const UPDATE_BYTES = 400;
-
 /** The order of eviction. The archive's queue is last, because nothing else has its data. */
 export const TIERS: readonly Tier[] = [
   { name: "denied calls", parts: ["denied"], reserve: DENIED_RESERVE, displacesNothing: true },
@@ -48,11 +49,16 @@ export const TIERS: readonly Tier[] = [
   { name: "revocation events older than ten minutes", parts: ["log"], isWhole: true },
   {
     name: "the first release's audit entries",
-    ...{ parts: ["legacy"], isWhole: true },
+    ...{ parts: ["legacy"], isWhole: true, outlastsSpikes: true },
     ...{ reserve: SECURITY_RESERVE, reservedWith: SECURITY_PARTS },
   },
-  { name: "security history", parts: SECURITY_PARTS, reserve: SECURITY_RESERVE },
-  { name: "ended sessions that wait for the archive", parts: ["archive"] },
+  {
+    name: "security history",
+    parts: SECURITY_PARTS,
+    reserve: SECURITY_RESERVE,
+    outlastsSpikes: true,
+  },
+  { name: "ended sessions that wait for the archive", parts: ["archive"], outlastsSpikes: true },
 ];
 
 /** True if the node uses more than a share of its memory, by default so much that history must shrink. */
@@ -80,8 +86,8 @@ export function evictableBytes(node: NodeMemory, tier: Tier): number {
 
 /** Returns what a tier must give up, if all that earlier tiers can free is not enough. */
 export function planCuts(node: NodeMemory, tier: Tier): readonly Cut[] {
-  const { usedBytes, limitBytes } = totalsOf(node);
-  let excess = usedBytes - ROOM_FOR_HISTORY * limitBytes;
+  const { limitBytes } = totalsOf(node);
+  let excess = dataBytes(node) - ROOM_FOR_HISTORY * limitBytes;
   for (const earlier of TIERS.slice(0, TIERS.indexOf(tier))) {
     excess -=
       earlier.displacesNothing === true

@@ -1,7 +1,7 @@
 import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import { ROOM_FOR_ANONYMOUS } from "../../memory-order.js";
+import { ROOM_FOR_ANONYMOUS, ROOM_FOR_UNUSED } from "../../memory-order.js";
 import { StoreFullError } from "../../store-error.js";
 import type { HistoryShortfall } from "../../store-metrics.js";
 import type { ScriptRunner } from "../connection/script-runner.js";
@@ -9,6 +9,8 @@ import { type ClockReading, reportClockJump } from "./clock-jumps.js";
 import { type Cut, hasCostlyUpdates, isUnderPressure, planCuts, TIERS } from "./eviction-plan.js";
 import { explainShortfall, forecastShortfall } from "./forecast.js";
 import { decodeMemory, type NodeMemory, type PartitionMemory } from "./memory-usage.js";
+import { NodePressure } from "./node-pressure.js";
+import { evictUnusedSessions } from "./unused-sessions.js";
 
 /** The most entries that one script evicts. It must match `STEP_MAX` in `lua/trim_history.lua`. */
 const STEP_MAX = 200;
@@ -22,6 +24,9 @@ const RETRY_WAIT_MS = 250;
 /** How long refused calls start no round after one that could not free enough, in ms. */
 const RETRY_SPACING_MS = 500;
 
+/** The number of session records per partition whose size is measured. */
+const SESSION_SAMPLES = 4;
+
 const FORECAST_INTERVAL_MS = 60_000;
 const WARNING_INTERVAL_MS = 3_600_000;
 
@@ -33,9 +38,10 @@ interface TrimmerOptions {
   readonly runner: ScriptRunner;
   readonly clock: Clock;
   readonly log: Log;
+  readonly evictUnusedAfterMs?: number | undefined;
 }
 
-/** Evicts history from each Redis node that is short of memory, so that sessions get it. */
+/** Evicts history, and then unused sessions, from each Redis node that is short of memory. */
 export class HistoryTrimmer {
   /** The latest forecast, over all nodes. */
   shortfall: HistoryShortfall = { security: 0, routine: 0 };
@@ -45,6 +51,8 @@ export class HistoryTrimmer {
   /** The latest reading of the clock behind each partition. */
   readonly #readings = new Map<number, ClockReading>();
   readonly #warnedAtMs = new Map<string, number>();
+  /** By the replication id of the node. */
+  readonly #pressures = new Map<string | undefined, NodePressure>();
   #lastRound: Promise<void> = Promise.resolve();
   #roundForRetries: Promise<void> | undefined;
   #retriesFromMs = -Infinity;
@@ -85,8 +93,10 @@ export class HistoryTrimmer {
   async #trimNodes(): Promise<void> {
     const nowMs = this.#options.clock.monotonicMs();
     const isForecastDue = nowMs >= this.#forecastAtMs;
+    const groups = this.#partitionsByNode();
+    for (const id of this.#pressures.keys()) if (!groups.has(id)) this.#pressures.delete(id);
     const nodes = await successesOf(
-      this.#partitionsByNode().map((partitions) => this.#trimNode(partitions, isForecastDue)),
+      [...groups].map(([id, partitions]) => this.#trimNode(id, partitions, isForecastDue)),
     );
     const isFull = nodes.some((node) => isUnderPressure(node, ROOM_FOR_ANONYMOUS));
     this.#retriesFromMs = isFull ? systemClock.monotonicMs() + RETRY_SPACING_MS : -Infinity;
@@ -108,7 +118,7 @@ export class HistoryTrimmer {
   }
 
   /** Groups the open partitions by their node, which a replication id identifies. */
-  #partitionsByNode(): readonly (readonly number[])[] {
+  #partitionsByNode(): ReadonlyMap<string | undefined, readonly number[]> {
     const { runner } = this.#options;
     const nodes = new Map<string | undefined, number[]>();
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
@@ -116,14 +126,24 @@ export class HistoryTrimmer {
       const { replicationId } = runner.state.lastSeenLog(partition);
       nodes.set(replicationId, [...(nodes.get(replicationId) ?? []), partition]);
     }
-    return [...nodes.values()];
+    return nodes;
   }
 
-  async #trimNode(partitions: readonly number[], measuresAll: boolean): Promise<NodeMemory> {
+  async #trimNode(
+    id: string | undefined,
+    partitions: readonly number[],
+    measuresAll: boolean,
+  ): Promise<NodeMemory> {
+    const { runner, clock, evictUnusedAfterMs: age } = this.#options;
+    const pressure = this.#pressures.get(id) ?? new NodePressure();
+    this.#pressures.set(id, pressure);
     const first = await successesOf([this.#measureWithClock(partitions[0] ?? 0)]);
-    if (!measuresAll && first.length > 0 && !isUnderPressure(first)) return first;
-    let node = await this.#measureAll(partitions);
+    const isCalm = !measuresAll && first.length > 0 && !isUnderPressure(first);
+    let node = isCalm ? first : await this.#measureAll(partitions);
+    if (node.length > 0) pressure.observe(node, clock.monotonicMs());
+    if (isCalm) return node;
     for (const tier of TIERS) {
+      if (tier.outlastsSpikes === true && !pressure.justifiesLoss(node)) break;
       let evicted = 0;
       for (const cut of planCuts(node, tier)) evicted += await this.#cut(cut).catch(() => 0);
       if (evicted === 0) continue;
@@ -134,11 +154,15 @@ export class HistoryTrimmer {
       );
       node = await this.#measureAll(partitions);
     }
-    return node;
+    if (age === undefined || !pressure.hasLasted(node, ROOM_FOR_UNUSED)) return node;
+    const ceiling = pressure.ceilingBytes(node);
+    if ((await evictUnusedSessions(runner, node, { age, ceiling })) === 0) return node;
+    this.#warn("unused", "Evicting unused anonymous sessions, because Redis stays short of memory");
+    return await this.#measureAll(partitions);
   }
 
   #measureAll(partitions: readonly number[]): Promise<NodeMemory> {
-    return successesOf(partitions.map((partition) => this.#measure(partition)));
+    return successesOf(partitions.map((partition) => this.#measure(partition, SESSION_SAMPLES)));
   }
 
   async #measureWithClock(partition: number): Promise<PartitionMemory> {
@@ -150,10 +174,10 @@ export class HistoryTrimmer {
     return memory;
   }
 
-  async #measure(partition: number): Promise<PartitionMemory> {
+  async #measure(partition: number, samples = 0): Promise<PartitionMemory> {
     const { runner } = this.#options;
     const keys = [runner.keys.head(partition)];
-    const call = { partition, attempt: "measure the memory of a partition", keys, args: [0] };
+    const call = { partition, attempt: "measure the memory of a partition", keys, args: [samples] };
     return decodeMemory(partition, await runner.run("measure_memory", call));
   }
 

@@ -1,5 +1,8 @@
 import type { AuditStream } from "../../audit-trail.js";
 
+/** The size of an update's log event and idempotency record. */
+export const UPDATE_BYTES = 400;
+
 /** What eviction can shrink. `legacy` is the first release's audit streams. */
 export type HistoryPart = AuditStream | "legacy" | "log" | "archive";
 
@@ -22,6 +25,8 @@ export interface PartitionMemory {
   readonly partition: number;
   /** The memory in use on the partition's Redis node. */
   readonly usedBytes: number;
+  /** The part of it in unusually large client buffers, which eviction ignores. */
+  readonly bufferBytes: number;
   /** The node's `maxmemory`, or 0 if it has no limit. */
   readonly limitBytes: number;
   /** The node's clock. */
@@ -42,6 +47,18 @@ export function decodeMemory(partition: number, reply: unknown): PartitionMemory
 /** Returns the node's memory in use and its limit, as of the last measurement. */
 export function totalsOf(node: NodeMemory): Pick<PartitionMemory, "usedBytes" | "limitBytes"> {
   return node.at(-1) ?? { usedBytes: 0, limitBytes: 0 };
+}
+
+/** Returns the node's memory in use without unusually large client buffers. */
+export function dataBytes(node: NodeMemory): number {
+  return totalsOf(node).usedBytes - (node.at(-1)?.bufferBytes ?? 0);
+}
+
+/** Estimates the memory of this deployment's sessions, history and recent updates. */
+export function ownBytes(node: NodeMemory): number {
+  const sizes = node.flatMap(({ parts }) => Object.values(parts));
+  const recent = node.reduce((sum, { updates }) => sum + updates * UPDATE_BYTES, 0);
+  return sizes.reduce((sum, { bytes }) => sum + bytes, recent);
 }
 
 /** Adds up a figure, by default the bytes, of some parts in all partitions of a node. */

@@ -28,6 +28,7 @@ export const SCRIPT_NAMES = [
   "check_rights",
   "create_session",
   "erase_session",
+  "evict_sessions",
   "export_archive",
   "export_audit",
   "find_sessions",

@@ -117,6 +117,13 @@ describe("readEnvironment", () => {
     expect(readEnvironment({ COATCHECK_MAX_STALENESS: text }).maxStalenessMs).toBe(expected);
   });
 
+  it("reads the minimum age of evicted sessions, which needs a unit and at least a minute", () => {
+    const name = "COATCHECK_EVICT_UNUSED_SESSIONS_AFTER";
+    expect(readEnvironment({ [name]: "15m" }).evictUnusedAfterMs).toBe(900_000);
+    for (const text of ["15", "0", "59s", ""])
+      expect(() => readEnvironment({ [name]: text })).toThrow("a duration of at least 1m");
+  });
+
   it.each(["499", "60001", "61s", "0", "-1", "3 x", "1e3", ""])(
     "refuses %j as the staleness bound",
     (text) => {

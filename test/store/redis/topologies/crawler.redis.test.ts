@@ -1,0 +1,62 @@
+// A crawler locks a small Redis, and the setting cures it in real time.
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { session } from "@coatcheck/client/express-session";
+import { expect, it } from "vitest";
+
+import { startApplication } from "../../../adapters/express-session/application.js";
+import { Visitor } from "../../../adapters/express-session/visitor.js";
+import { deployment } from "../../../kit/deployment/vitest.js";
+import { steadyLuaMemory } from "../../../kit/redis/memory.js";
+
+const BOUND_MS = 3_000;
+
+it("lets visitors log in again, and keeps a returning visitor's session", async () => {
+  const { url: redisUrl, admin } = await deployment.startRedis({
+    config: { maxmemory: "12mb", "slowlog-max-len": "0" },
+  });
+  await steadyLuaMemory(admin);
+  const sessions = deployment.sdk(await deployment.startAuthorityProcess({ redisUrl }));
+  await sessions.ready();
+  const options = { saveUninitialized: false, cookie: { maxAge: 14 * 86_400_000 } };
+  const application = await startApplication(session(sessions, options));
+  async function openForm(visitor = new Visitor([application])): Promise<boolean> {
+    return (await visitor.read("/set?cart=csrf")).startsWith("302");
+  }
+  const [returning, crawler] = [new Visitor([application]), new Visitor([application])];
+  await openForm(returning);
+  await returning.open();
+  await openForm(crawler);
+  async function peek(): Promise<string> {
+    return (await sessions.validate(crawler.token ?? "", { touch: false })).kind;
+  }
+  for (let refused = 0; refused < 20;) {
+    const pages = await Promise.all(Array.from({ length: 50 }, () => openForm()));
+    if (!pages.includes(true)) refused += 1;
+  }
+  await expect(sessions.create()).rejects.toThrow("COATCHECK_EVICT_UNUSED_SESSIONS_AFTER");
+  async function evicted(): Promise<boolean> {
+    const heads = await admin.keys("*}:head");
+    return (await Promise.all(heads.map((key) => admin.hget(key, "evicted")))).every(Boolean);
+  }
+
+  const env = { COATCHECK_EVICT_UNUSED_SESSIONS_AFTER: "1m" };
+  await deployment.startAuthorityProcess({ redisUrl, env });
+  expect(await peek()).toBe("valid");
+  // The crawler continues, and the peeks keep its first session cached.
+  const deadlineMs = performance.now() + 120_000;
+  while (!(await evicted())) {
+    expect(performance.now()).toBeLessThan(deadlineMs);
+    await Promise.all([peek(), openForm(), openForm(), openForm(), sleep(50)]);
+  }
+
+  await sleep(BOUND_MS);
+  expect(await peek()).toBe("invalid");
+  expect((await returning.open()).cart).toBe("csrf");
+  for (let id = 1; id <= 100; id += 1) {
+    const visitor = new Visitor([application]);
+    expect(await openForm(visitor)).toBe(true);
+    expect((await visitor.logIn(id)).user).toEqual({ id });
+  }
+}, 400_000);

@@ -1,0 +1,23 @@
+import { PARTITION_COUNT } from "#server/session/partition.js";
+
+import type { HarnessOptions } from "../../kit/redis/harness.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { systemClock } from "#server/base/clock.js";
+import { startHarness } from "./fixtures.js";
+
+/** Starts an instance without traffic, whose reaper runs and whose monotonic time the test moves. */
+export async function startTrimmer(url: string, options: HarnessOptions) {
+  let [reaps, nowMs] = [0, 0];
+  function meter(name: string): void {
+    if (name === "reap_sessions") reaps += 1;
+  }
+  const clock = { ...systemClock, monotonicMs: () => nowMs };
+  const { store } = await startHarness(url, { ...options, clock, reapIntervalMs: 20, meter });
+  /** Moves the time, and waits until some rounds have evicted whatever they can. */
+  async function pass(ms: number, rounds = 3): Promise<void> {
+    [reaps, nowMs] = [0, nowMs + ms];
+    await eventually(() => reaps >= rounds * PARTITION_COUNT);
+  }
+  await pass(0);
+  return { store, pass };
+}
