@@ -177,6 +177,13 @@ describe("coatcheck init", () => {
     ]);
   });
 
+  it("lets instances evict unused sessions, and says which logins qualify", () => {
+    expect(runInSetup("cat", "authority-1.env")).toMatch(
+      /^#.*Logins without a subject.*\nCOATCHECK_EVICT_UNUSED_SESSIONS_AFTER=15m$/m,
+    );
+    expect(runInSetup("cat", "login.env")).not.toContain("EVICT");
+  });
+
   it("refuses to run twice", async () => {
     expect(await errorOf("init", directory)).toMatch(/already contains secrets, data/);
   });

@@ -57,6 +57,12 @@ const LOAD_TEST_CALLER: Caller = {
   hasAllTenants: true,
 };
 
+const EVICTION_LINES = [
+  "# If Redis stays short of memory, delete sessions of at least this age that have no subject and",
+  "# were never used, such as a crawler's. Logins without a subject qualify too.",
+  "COATCHECK_EVICT_UNUSED_SESSIONS_AFTER=15m",
+];
+
 const EDGE_SAMPLE = new URL("../../../edge/edge.yaml", import.meta.url);
 
 /** 43 base62 characters hold 256 bits, so that a plain hash in the ACL protects the password. */
@@ -175,25 +181,26 @@ function instanceFiles(options: SetupOptions, member: Member): Entry[] {
   const directory = join(options.directory, member.folder);
   const isSingleNode = member.sentinelPort === undefined;
   const journal = `data/journal-${number}`;
+  const { path, text = "" } = environmentFile(`authority-${number}`, options, {
+    COATCHECK_LISTEN: `${address}:${member.port}`,
+    COATCHECK_HEALTH_LISTEN: `${address}:${member.healthPort}`,
+    COATCHECK_CONFIG: join(directory, "coatcheck.yaml"),
+    COATCHECK_TLS_CERT: join(directory, "certificates/authority.pem"),
+    COATCHECK_TLS_KEY: join(directory, "secrets/authority.key"),
+    COATCHECK_TLS_CLIENT_CA: join(directory, "certificates/ca.pem"),
+    COATCHECK_REDIS_URL: isSingleNode
+      ? `redis://coatcheck:@${endpoints(members, "redisPort")}`
+      : `redis+sentinel://coatcheck:@${endpoints(members, "sentinelPort")}/main`,
+    COATCHECK_REDIS_PASSWORD_FILE: join(directory, "secrets/redis-coatcheck.password"),
+    // Without this, the authority takes a backup with `redis-cli --rdb` for a lost Redis replica.
+    ...(isSingleNode && { COATCHECK_REDIS_REPLICAS: "0" }),
+    COATCHECK_JOURNAL_DIR: join(directory, journal),
+    ...(hasVoters && number <= VOTER_COUNT && { COATCHECK_VOTER: String(number - 1) }),
+    ...(hasVoters && { COATCHECK_REQUIRE_VOTES: "1" }),
+  });
   return [
     { path: journal, isPrivate: true },
-    environmentFile(`authority-${number}`, options, {
-      COATCHECK_LISTEN: `${address}:${member.port}`,
-      COATCHECK_HEALTH_LISTEN: `${address}:${member.healthPort}`,
-      COATCHECK_CONFIG: join(directory, "coatcheck.yaml"),
-      COATCHECK_TLS_CERT: join(directory, "certificates/authority.pem"),
-      COATCHECK_TLS_KEY: join(directory, "secrets/authority.key"),
-      COATCHECK_TLS_CLIENT_CA: join(directory, "certificates/ca.pem"),
-      COATCHECK_REDIS_URL: isSingleNode
-        ? `redis://coatcheck:@${endpoints(members, "redisPort")}`
-        : `redis+sentinel://coatcheck:@${endpoints(members, "sentinelPort")}/main`,
-      COATCHECK_REDIS_PASSWORD_FILE: join(directory, "secrets/redis-coatcheck.password"),
-      // Without this, the authority takes a backup with `redis-cli --rdb` for a lost Redis replica.
-      ...(isSingleNode && { COATCHECK_REDIS_REPLICAS: "0" }),
-      COATCHECK_JOURNAL_DIR: join(directory, journal),
-      ...(hasVoters && number <= VOTER_COUNT && { COATCHECK_VOTER: String(number - 1) }),
-      ...(hasVoters && { COATCHECK_REQUIRE_VOTES: "1" }),
-    }),
+    { path, text: `${text}${EVICTION_LINES.join("\n")}\n` },
   ];
 }
 
