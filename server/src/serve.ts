@@ -102,6 +102,7 @@ function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptio
               url: redisUrl,
               namespace,
               journalPath: config.journalPath,
+              evictUnusedAfterMs: config.evictUnusedAfterMs,
               credentials,
               log,
               dangerousRedis: config.dangerousRedis,

@@ -105,6 +105,8 @@ export interface RedisStoreOptions extends StoreOptions, RepairSources, VoteSett
    * 0 disables both. @default 1_000 for the reaper, 5_000 for the sweeper
    */
   readonly reapIntervalMs?: number;
+  /** The age in ms from which a full Redis loses unused anonymous sessions. @default never */
+  readonly evictUnusedAfterMs?: number | undefined;
 }
 
 /** The default timeout of one Redis call, in ms. */
@@ -196,7 +198,7 @@ class RedisStore implements Store {
     // Without a listener, the driver would print errors. The other connections already log the same
     // failures.
     this.#subscriber?.on("error", ignore);
-    this.#trimmer = new HistoryTrimmer({ runner: this.#connections.calls, clock, log });
+    this.#trimmer = new HistoryTrimmer({ ...options, runner: this.#connections.calls, log });
     this.#endpointWatch = this.#createEndpointWatch(target);
     this.sessions = this.#createSessions();
     this.#sweeper = new RevocationSweeper({
