@@ -96,6 +96,12 @@ export class SentinelConnection {
     this.#dueAtMs = this.failure === undefined ? -Infinity : systemClock.monotonicMs() + RETRY_MS;
   }
 
+  /** Returns the reply of a subcommand about the primary, or undefined if it fails. */
+  async read(subcommand: string): Promise<readonly unknown[] | undefined> {
+    const reply = await this.#request(() => this.#call(subcommand)).catch(() => undefined);
+    return Array.isArray(reply) ? (reply as readonly unknown[]) : undefined;
+  }
+
   /** Updates `peers` if that is due. A denied request is repeated only after a reconnect. */
   async pollPeers(): Promise<void> {
     if (this.#client.status !== "ready" || systemClock.monotonicMs() < this.#peersDueAtMs) return;
@@ -175,7 +181,7 @@ function livePeer(fields: readonly unknown[]): Peer | [] {
 }
 
 /** Reads a field of a reply that alternates names and values. */
-function fieldOf(fields: readonly unknown[], name: string): string {
+export function fieldOf(fields: readonly unknown[], name: string): string {
   return String(fields[fields.indexOf(name) + 1]);
 }
 

@@ -72,11 +72,9 @@ export class Sentinels {
   #warning: string | undefined;
 
   constructor(target: RedisTarget, options: SentinelsOptions) {
-    const { hosts, name = "", tls } = target;
-    const open = socketOpener(target, options.credentials);
-    this.#members = new SentinelMembers(hosts);
+    this.#members = new SentinelMembers(target.hosts);
     this.#options = options;
-    this.#connection = { name, tls, open, logins: () => loginsOf(target, options.credentials()) };
+    this.#connection = sentinelOptionsOf(target, options.credentials);
   }
 
   /**
@@ -234,6 +232,16 @@ export class Sentinels {
 function failureOf(listed: readonly SentinelConnection[]): SentinelError {
   const reason = listed.find(({ failure }) => failure !== "NO_SENTINEL")?.failure;
   return new SentinelError(reason ?? "NO_SENTINEL");
+}
+
+/** Returns the settings for connecting to a target's Sentinels. */
+export function sentinelOptionsOf(
+  target: RedisTarget,
+  credentials: () => RedisCredentials,
+): SentinelOptions {
+  const { name = "", tls } = target;
+  const open = socketOpener(target, credentials);
+  return { name, tls, open, logins: () => loginsOf(target, credentials()) };
 }
 
 /** Returns the logins to try. Each of the user and the password defaults to that for Redis. */
