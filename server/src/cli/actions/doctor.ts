@@ -20,7 +20,8 @@ export async function examineRedis(isStrict: boolean, print: Printer): Promise<v
     findings.map(({ level, check, detail }) => ({ level, check, detail })),
   );
   const failing = findings.filter(
-    ({ level }) => level === "refuse" || (level === "warn" && isStrict),
+    ({ level, isAdvice = false }) =>
+      level === "refuse" || (level === "warn" && isStrict && !isAdvice),
   );
   if (failing.length > 0) {
     const names = [...new Set(failing.map(({ check }) => check))];

@@ -9,7 +9,10 @@ import { REDIS_VARIABLES, variableList } from "../common/variable-help.js";
 export function addRedisCommands(program: Command, printer: () => Printer): void {
   program
     .command("doctor")
-    .option("--strict", "also exit with code 1 if there are warnings")
+    .option(
+      "--strict",
+      "also exit with code 1 if there are warnings, except from sentinels and single-loss",
+    )
     .addHelpText("after", variableList([...REDIS_VARIABLES, "COATCHECK_CONFIG"]))
     .action(async (options: { readonly strict?: boolean }) => {
       const { examineRedis } = await import("../actions/doctor.js");

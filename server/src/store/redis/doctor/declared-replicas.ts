@@ -17,7 +17,8 @@ export function checkDeclaration(
   if (isExceeded) {
     const detail =
       `${setting}, but a primary was seen with ${seen}, ${NO_BOUND}. Correct the variable or ` +
-      "remove the extra Redis replicas, and then restart the authority";
+      "remove the extra Redis replicas, and then restart the authority. If maintenance adds " +
+      "a replica, set COATCHECK_REDIS_TEMPORARY_REPLICAS=1";
     return refuse("replicas", detail);
   }
   const stalePrimaryWindowMs = declaredWindowOf(state, declaration, hasSentinels);

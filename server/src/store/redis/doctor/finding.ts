@@ -12,6 +12,8 @@ export interface Finding {
   readonly detail: string;
   /** True if the failure can end at any moment without a change of settings. */
   readonly isTemporary?: boolean;
+  /** True for a warning that never affects the exit code. */
+  readonly isAdvice?: boolean;
 }
 
 export function ok(check: string, detail: string): Finding {
@@ -22,6 +24,14 @@ export function ok(check: string, detail: string): Finding {
 export function warn(check: string, detail: string): Finding {
   return { check, level: "warn", detail };
 }
+
+/** Creates a warning about availability alone, which `--strict` does not count. */
+export function advise(check: string, detail: string): Finding {
+  return { ...warn(check, detail), isAdvice: true };
+}
+
+export const USE_VOTES =
+  "Let the instances vote, as coatcheck init --sentinel does (docs/operations/voters.md)";
 
 /** Creates a finding that makes this Redis unsafe or unusable for sessions. */
 export function refuse(check: string, detail: string): Finding {

@@ -15,6 +15,8 @@ import { inspectTimeAhead } from "./clock.js";
 import { type Finding, refuse } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
 import { inspectTimesToLive } from "./memory.js";
+import { inspectSentinels } from "./sentinels.js";
+import { checkSingleLoss } from "./single-loss.js";
 import { inspectSchema } from "./version.js";
 import { inspectVoters, type VoteSettings } from "./voters.js";
 
@@ -62,7 +64,12 @@ async function inspectAll(
   try {
     const nodes = await inspectNodes({ client, target, clock, mode, skippedChecks });
     findings.push(...nodes.findings);
-    findings.push(...(await inspectVoters(client, keys, options)));
+    const voters = await inspectVoters(client, keys, options);
+    const areAllVoting = voters.every(({ level }) => level === "ok");
+    const sentinels =
+      target.kind === "sentinel" ? await inspectSentinels(target, options.credentials) : undefined;
+    findings.push(...voters, ...(sentinels === undefined ? [] : [sentinels.finding]));
+    findings.push(checkSingleLoss({ target, mode, states: nodes.states, sentinels, areAllVoting }));
     findings.push(await inspectSchema(client, keys));
     findings.push(...(await inspectCapacity(client, keys, { auditLength, auditRetentionMs })));
     findings.push(await inspectTimeAhead(client, keys));

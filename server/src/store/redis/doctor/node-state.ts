@@ -10,6 +10,7 @@ type Settings = ReadonlyMap<string, string>;
 
 /** The information that the checks need from one Redis node. */
 export interface NodeState extends PrimaryState {
+  readonly address: string;
   /** True if the user's ACL denies CONFIG GET, and false if the server itself lacks or blocks it. */
   readonly isConfigDenied: boolean;
   /** Undefined if the Redis user may not run ACL WHOAMI. */
@@ -27,6 +28,7 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
   const config = await node.config("GET", "*").catch(refusalCode);
   const user = await node.acl("WHOAMI").then(String, ifRefused);
   return {
+    address: `${node.options.host ?? ""}:${node.options.port ?? ""}`,
     info: parseInfo(info),
     config: parseConfig(config),
     isConfigDenied: config === "NOPERM",

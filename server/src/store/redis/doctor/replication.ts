@@ -8,6 +8,7 @@ import {
   refuse,
   tooFewReplicas,
   unreported,
+  USE_VOTES,
   warn,
 } from "./finding.js";
 import type { NodeState } from "./node-state.js";
@@ -38,7 +39,7 @@ export function findReplicaShortage({ info, config, replicas }: NodeState): Find
   return tooFewReplicas(
     `min-replicas-to-write is ${required ?? "at least 1"}, but too few Redis replicas follow ` +
       `this primary (connected: ${replicas}, online and within min-replicas-max-lag: ` +
-      `${goodReplicas}), so calls fail with NOREPLICAS. Check the Redis replicas`,
+      `${goodReplicas}), so calls fail with NOREPLICAS. Check the Redis replicas. A single node needs the value 0`,
   );
 }
 
@@ -61,8 +62,8 @@ export function checkReplicas({ info, config, replicas }: NodeState): Finding {
     return warn(
       "replicas",
       `min-replicas-to-write is unknown ${CONFIG_UNREADABLE}, so revocations report no time ` +
-        `limit. Set COATCHECK_REDIS_REPLICAS to the number of replicas (${connected}), or let ` +
-        "the instances vote, which needs no replica (docs/operations/voters.md)",
+        `limit. ${USE_VOTES}. Without three instances: Set COATCHECK_REDIS_REPLICAS to the number ` +
+        `of replicas (${connected}). Losing any Redis node then stops the service`,
     );
   }
   const minimum = readRequirement(config)?.replicas ?? 0;
@@ -73,10 +74,14 @@ export function checkReplicas({ info, config, replicas }: NodeState): Finding {
       : `min-replicas-to-write is ${minimum}`;
   if (minimum >= needed) return ok("replicas", `${setting} (${connected})`);
   const lag = minimum === 0 ? ", and keep min-replicas-max-lag above 0" : "";
+  const caveat =
+    needed < replicas
+      ? "That value needs a Sentinel on each Redis host"
+      : "Losing any Redis node then stops the service";
   return warn(
     "replicas",
     `${setting} (${connected}), so after a failover the old primary may keep accepting ` +
-      `revocations that are then lost. ${configSet("min-replicas-to-write", needed)}, on ` +
-      `every node${lag}`,
+      `revocations that are then lost. ${USE_VOTES}. Without three instances: ` +
+      `${configSet("min-replicas-to-write", needed)}, on every node${lag}. ${caveat}`,
   );
 }

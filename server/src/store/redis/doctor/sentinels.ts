@@ -1,0 +1,90 @@
+import type { RedisCredentials } from "../connection/login.js";
+import type { RedisTarget } from "../connection/redis-url.js";
+import { fieldOf, SentinelConnection } from "../connection/sentinel-connection.js";
+import { sentinelOptionsOf } from "../connection/sentinels.js";
+import { advise, type Finding, ok } from "./finding.js";
+
+/** Whether a failover would work. */
+export interface Promotion {
+  /** How many Sentinels it can do without. Negative if it would fail, and undefined if unknown. */
+  readonly spare?: number | undefined;
+  readonly problem?: string;
+}
+
+const LOGIN = "sentinel auth-user and auth-pass";
+
+/** Asks each Sentinel in the URL whether it could lead a failover. One that can is enough. */
+export async function inspectSentinels(
+  target: RedisTarget,
+  credentials: () => RedisCredentials = () => ({}),
+): Promise<Promotion & { readonly finding: Finding }> {
+  const views = await Promise.all(
+    target.hosts.map(async (address) => {
+      const sentinel = new SentinelConnection(address, sentinelOptionsOf(target, credentials));
+      const view = await readPromotion(sentinel);
+      sentinel.close();
+      return { ...view, name: `${address.host}:${address.port}` };
+    }),
+  );
+  const best = Math.max(...views.map(({ spare }) => spare ?? -1));
+  const spare = best < 0 && views.some((view) => view.spare === undefined) ? undefined : best;
+  const problems = [...new Set(views.flatMap(({ problem }) => problem ?? []))].map((problem) => {
+    const names = views.filter((view) => view.problem === problem).map(({ name }) => name);
+    return `${names.join(", ")}: ${problem}`;
+  });
+  const verdict = `the Sentinels ${(spare ?? 0) < 0 ? "cannot" : "can"} promote a Redis replica`;
+  const detail = [spare === undefined ? `cannot tell whether ${verdict}` : verdict, ...problems];
+  return { spare, finding: (problems.length === 0 ? ok : advise)("sentinels", detail.join(". ")) };
+}
+
+async function readPromotion(sentinel: SentinelConnection): Promise<Promotion> {
+  await sentinel.poll();
+  const { failure } = sentinel;
+  if (failure?.startsWith("SENTINEL_") === true) return { problem: `login failed (${failure})` };
+  if (failure !== undefined) return fails(`names no primary (${failure})`);
+  const primary = await sentinel.read("master");
+  if (primary === undefined) return hidden("master");
+  // The doctor has just reached the primary, so the fault is on the Sentinel's side.
+  if (!isMonitored(primary)) return fails(`cannot monitor the primary. Check ${LOGIN}`);
+  const peers = await sentinel.peers();
+  const known = 1 + Number(fieldOf(primary, "num-other-sentinels"));
+  const usable = peers === undefined ? known : 1 + peers.length;
+  const needed = Math.max(Number(fieldOf(primary, "quorum")), Math.floor(known / 2) + 1);
+  if (usable < needed) {
+    return fails(
+      `needs ${needed} Sentinels for a failover, but reaches ${usable} of ${known}. Check the ` +
+        "quorum, the other Sentinels and sentinel sentinel-pass",
+    );
+  }
+  const obstacle = await findReplicaProblem(sentinel, Number(fieldOf(primary, "num-slaves")));
+  return obstacle ?? (peers === undefined ? hidden("sentinels") : { spare: usable - needed });
+}
+
+async function findReplicaProblem(
+  sentinel: SentinelConnection,
+  known: number,
+): Promise<Promotion | undefined> {
+  if (known === 0) return fails("knows no Redis replica. Finding a new one takes up to 10 s");
+  const replicas = (await sentinel.read("replicas"))?.filter(Array.isArray);
+  if (replicas === undefined) return hidden("replicas");
+  const healthy = replicas.filter(
+    (replica) => isMonitored(replica) && fieldOf(replica, "master-link-status") === "ok",
+  );
+  if (healthy.some((replica) => fieldOf(replica, "slave-priority") !== "0")) return undefined;
+  if (replicas.length < known) return { problem: "hides a replica with replica-announced no" };
+  if (healthy.length > 0) return fails("every healthy Redis replica has replica-priority 0");
+  return fails(`knows no healthy Redis replica. Check the replicas, and ${LOGIN}`);
+}
+
+/** A Sentinel learns a node's run id from INFO, so it has none if it could never log in. */
+function isMonitored(node: readonly unknown[]): boolean {
+  return fieldOf(node, "runid") !== "" && !/_down|disconnected/.test(fieldOf(node, "flags"));
+}
+
+function fails(problem: string): Promotion {
+  return { spare: -1, problem };
+}
+
+function hidden(subcommand: string): Promotion {
+  return { problem: `SENTINEL ${subcommand} failed. Grant the user +sentinel|${subcommand}` };
+}
