@@ -20,6 +20,8 @@ describe("the sample files for Redis", () => {
     expect(granted?.split(" ")).toEqual([
       ...ACL_RULES,
       ...CLUSTER_ACL_RULES,
+      // Optional, so the permission check does not require it.
+      "+cluster|nodes",
       ...recommended.split(" "),
     ]);
   });
