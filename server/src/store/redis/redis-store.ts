@@ -467,7 +467,8 @@ class RedisStore implements Store {
       if (isDue) await this.#preflight.check();
       if (isDue || this.#permissions.isDue) await this.#permissions.check();
     }
-    await this.#connections.prepare();
+    // One unreachable cluster node must not stop the reaping and eviction on the others.
+    await this.#connections.prepare().catch(ignore);
     // Steps with work take turns, so that they do not block Redis. Idle ones share a round trip.
     const isIdle = this.#reapedInRound === 0;
     this.#reapedInRound = 0;

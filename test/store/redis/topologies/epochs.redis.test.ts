@@ -6,6 +6,7 @@ import { AvailabilityLog } from "#server/store/redis/connection/availability-log
 import { sentinelsOf } from "#server/store/redis/connection/create-client.js";
 import { RedisConnections } from "#server/store/redis/connection/redis-connections.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
 import { LossRepair } from "#server/store/redis/failover/loss-repair.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import type { Cluster } from "ioredis";
@@ -26,7 +27,7 @@ async function connect(url: string): Promise<RedisConnections> {
     keys: createKeySpace("cc:"),
     states: new AvailabilityLog(systemClock, silentLog, 16),
     partitionState: repair.state,
-    needsVotes: false,
+    mode: new TrustMode(target, {}),
     logRetention: 100,
     auditLength: 0,
     auditRetentionMs: 0,

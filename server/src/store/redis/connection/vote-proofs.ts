@@ -90,8 +90,7 @@ type RecentProbes = Map<number, readonly (Tally & { readonly sentAtMs: number })
 
 /**
  * Each partition has its own proof, because it has its own generation. A generation exists on one
- * primary only, so a probe stays usable after a reconnect. In a cluster, one dead node would
- * otherwise keep resetting the proofs of all others.
+ * primary only, so a probe stays usable after a reconnect.
  */
 export function voteProofs(runner: VoteRunner): ProofMethod {
   const recent: RecentProbes = new Map();

@@ -46,7 +46,8 @@ async function readPromotion(sentinel: SentinelConnection): Promise<Promotion> {
   if (primary === undefined) return hidden("master");
   // The doctor has just reached the primary, so the fault is on the Sentinel's side.
   if (!isMonitored(primary)) return fails(`cannot monitor the primary. Check ${LOGIN}`);
-  const peers = await sentinel.peers();
+  await sentinel.pollPeers();
+  const { peers } = sentinel;
   const known = 1 + Number(fieldOf(primary, "num-other-sentinels"));
   const usable = peers === undefined ? known : 1 + peers.length;
   const needed = Math.max(Number(fieldOf(primary, "quorum")), Math.floor(known / 2) + 1);
