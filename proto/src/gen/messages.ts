@@ -9347,9 +9347,13 @@ export const SessionEnd: MessageFns<SessionEnd> = {
  * deadline and reports the stage reached in `achieved`. A retry with the same `request_id` waits
  * again.
  *
- * The time limit in the response's `effective_within` holds even if networks or processes fail.
- * That field is unset if the Redis configuration allows no limit, that is, if an old primary could
- * keep serving requests indefinitely after a failover.
+ * The time limit in the response's `effective_within` holds even if networks or processes fail,
+ * provided that Redis keeps the revocation. A revocation that is only COMMITTED can be lost in a
+ * failover, or have been accepted by a primary that was already replaced. The limit then counts
+ * from its replay, when an authority instance that saw it reaches the new primary.
+ *
+ * `effective_within` is unset if the Redis configuration allows no limit, that is, if an old
+ * primary could keep serving requests indefinitely after a failover.
  */
 export const Propagation = {
   /** UNSPECIFIED - The same as COMMITTED. */
