@@ -97,6 +97,7 @@ function toSetup(directoryArgument: string, flags: InitFlags): SetupOptions {
   }
   const { voters: hasVoters = false } = flags;
   const members = planMembers(flags);
+  if (typeof members === "string") throw new CommandError(EXIT.usage, members);
   // A certificate holds whole seconds.
   const expiresAt = new Date(Math.floor(systemClock.wallMs() / 1000) * 1000 + days * DAY_MS);
   return { directory, tenant, members, hosts, expiresAt, hasVoters, hasLoadTest };

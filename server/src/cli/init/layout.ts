@@ -1,5 +1,4 @@
 import { VOTER_COUNT } from "../../base/voters.js";
-import { CommandError, EXIT } from "../common/exit.js";
 import { HEALTH_PORT_OFFSET, PORT_MAX } from "./ports.js";
 
 export interface LayoutFlags {
@@ -31,8 +30,8 @@ interface Listener {
   readonly option: string;
 }
 
-/** Assigns the addresses and ports. Throws a usage error if the flags do not fit together. */
-export function planMembers(flags: LayoutFlags): readonly Member[] {
+/** Assigns the addresses and ports. If the flags do not fit together, returns the reason. */
+export function planMembers(flags: LayoutFlags): readonly Member[] | string {
   const { ports, addresses, sentinel: hasSentinels = false } = flags;
   const { healthPorts = ports.map((port) => port + HEALTH_PORT_OFFSET) } = flags;
   const redisPorts = hasSentinels ? flags.redisPorts : [flags.redisPort];
@@ -41,13 +40,13 @@ export function planMembers(flags: LayoutFlags): readonly Member[] {
     hasSentinels &&
     [ports, redisPorts, sentinelPorts].some(({ length }) => length !== VOTER_COUNT)
   ) {
-    refuse("--ports, --redis-ports and --sentinel-ports must each list three ports.");
+    return "--ports, --redis-ports and --sentinel-ports must each list three ports.";
   }
   if (flags.voters === true && ports.length < VOTER_COUNT) {
-    refuse(`--voters needs at least ${VOTER_COUNT} instances, but --ports lists ${ports.length}.`);
+    return `--voters needs at least ${VOTER_COUNT} instances, but --ports lists ${ports.length}.`;
   }
   if (healthPorts.length !== ports.length || healthPorts.some((port) => port > PORT_MAX)) {
-    refuse(`--health-ports must list one port up to ${PORT_MAX} for each port in --ports.`);
+    return `--health-ports must list one port up to ${PORT_MAX} for each port in --ports.`;
   }
   const members = ports.map((port, index) => ({
     number: index + 1,
@@ -61,7 +60,7 @@ export function planMembers(flags: LayoutFlags): readonly Member[] {
   const taken = new Set<string>();
   for (const { address, port, option } of members.flatMap(listenersOf)) {
     if (taken.has(`${address}:${port}`))
-      refuse(`Port ${port} would be used twice. Change ${option}.`);
+      return `Port ${port} would be used twice. Change ${option}.`;
     taken.add(`${address}:${port}`);
   }
   return members;
@@ -96,8 +95,4 @@ export function redisPaths({
   const data = sentinelPort === undefined ? "data/redis" : `data/redis-${number}`;
   const redis = sentinelPort === undefined ? "redis.conf" : `${data}/redis.conf`;
   return { data, redis, sentinel: `${data}/sentinel.conf` };
-}
-
-function refuse(message: string): never {
-  throw new CommandError(EXIT.usage, message);
 }

@@ -81,7 +81,7 @@ function settings(name: string, passwords: Passwords): string[] {
 /** Fills in the passwords and their digests, and drops the lines of users that have none. */
 function fillSample(name: string, passwords: Passwords): string[] {
   return readSample(name).flatMap((line) => {
-    const [placeholder, user = "", digest] = /([A-Z]+)_PASSWORD(_SHA256)?/.exec(line) ?? [];
+    const [placeholder, user = "", digest] = /\b([A-Z]+)_PASSWORD(_SHA256)?/.exec(line) ?? [];
     if (placeholder === undefined) return [line];
     const password = passwords.get(user.toLowerCase());
     if (password === undefined) return [];
