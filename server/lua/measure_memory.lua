@@ -23,7 +23,7 @@
 -- @include lib/update_count.lua
 
 local SAMPLES = 16
-local DAY_MS = 86400000
+local DAY_MS, RECENT_MS = 86400000, 600000
 -- Unless sessions are about to be refused, exporters and watchers get this long to read an entry.
 local UNREAD_MS, ROOM_FOR_UNREAD = 5000, 0.79
 local AUDIT_ENTRY_OVERHEAD = 100
@@ -65,7 +65,7 @@ local function measure_trail(trail)
   end)
   local oldest = redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2]
   part.ageMs = oldest and math.max(0, now - math.floor(oldest / PLACES_PER_MS)) or 0
-  part.lastDay = count_since(key, DAY_MS)
+  part.lastDay, part.recent = count_since(key, DAY_MS), count_since(key, RECENT_MS)
   if not is_routine(trail) then
     -- Every release's doctor takes a missing newest entry for tampering.
     part.spare = math.max(0, part.entries - 1)

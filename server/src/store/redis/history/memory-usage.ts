@@ -16,6 +16,8 @@ export interface PartSize {
   readonly ageMs?: number;
   /** The number of an audit trail's entries from the last 24 hours. */
   readonly lastDay?: number;
+  /** The number from the last ten minutes, whose calls may still have idempotency records. */
+  readonly recent?: number;
   /** The number of sessions that have no user. */
   readonly anonymous?: number;
 }
@@ -54,11 +56,12 @@ export function dataBytes(node: NodeMemory): number {
   return totalsOf(node).usedBytes - (node.at(-1)?.bufferBytes ?? 0);
 }
 
-/** Estimates the memory of this deployment's sessions, history and recent updates. */
+/** Estimates the memory of this deployment's sessions, history and idempotency records. */
 export function ownBytes(node: NodeMemory): number {
   const sizes = node.flatMap(({ parts }) => Object.values(parts));
-  const recent = node.reduce((sum, { updates }) => sum + updates * UPDATE_BYTES, 0);
-  return sizes.reduce((sum, { bytes }) => sum + bytes, recent);
+  const updates = node.reduce((sum, each) => sum + each.updates, 0);
+  const audited = sumOf(node, ["audit", "routine"], ({ recent = 0 }) => recent);
+  return sizes.reduce((sum, { bytes }) => sum + bytes, Math.max(updates, audited) * UPDATE_BYTES);
 }
 
 /** Adds up a figure, by default the bytes, of some parts in all partitions of a node. */
