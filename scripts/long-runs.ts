@@ -28,6 +28,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["restores", "npm run bench -- journal restores && npm run bench -- failover"],
   ["faults", "npm run suite -- faults --once"],
   ["votes", "npm run suite -- faults --votes --once"],
+  ["healing", "npm run suite -- healing"],
   ["crowd", "npm run suite -- crowd"],
   ["stores", "npm run suite -- stores"],
   ["generated", "COATCHECK_TEST_STEPS=100000 npm test -- express-session/generated"],

@@ -13,6 +13,7 @@ const SUITES = new Map([
   ["model", `${VITEST} --mode=model`],
   ["schedules", "test/guarantee/schedules/run.ts"],
   ["faults", "--redis test/guarantee/harness/run.ts"],
+  ["healing", "--redis test/guarantee/healing/run.ts"],
   ["crowd", "--redis test/guarantee/crowd/run.ts"],
   ["leaks", "--redis test/guarantee/leaks/run.ts"],
   ["mutants", "--redis test/guarantee/mutants/run.ts"],
