@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect, parseArgs } from "node:util";
@@ -134,6 +134,7 @@ try {
 } catch (error) {
   keepFolder();
   totals.failed = 1;
+  log(`Load average: ${loadavg()[0]?.toFixed(1) ?? "unknown"}`);
   log(`FAILED with seed ${SEED}. The logs and the data are in ${folder}\n${inspect(error)}`);
 }
 print(`Operations: ${selected.map(({ name, count }) => `${name} ${count}`).join(", ")}`);
