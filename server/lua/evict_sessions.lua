@@ -36,7 +36,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/changed.lua
 -- @include lib/label.lua
 
-local EXAMINED_MAX, DELETED_MAX, REST_MIN_MS = 400, 20, 5000
+local EXAMINED_MAX, DELETED_MAX, REST_MIN_MS, REST_MAX_MS = 400, 20, 5000, 30000
 -- Events may take a quarter of the log at once, and then half of it in ten minutes.
 local BURST_MS, EVENT_MS = 300000, math.ceil(1200000 / ARGV[1])
 
@@ -88,5 +88,6 @@ rank = rank + examined - deleted
 local score = tonumber(redis.call('ZRANGE', queue, rank, rank, 'WITHSCORES')[2] or nil)
 head_changes['evict:score'], head_changes['evict:ties'] = score or 0, score and rank - rank_of(score) or 0
 -- A rest of 1 ms per session limits the cost of a queue in which none qualifies.
-head_changes['evict:next'], head_changes['evict:paid'] = score and 0 or now + math.max(REST_MIN_MS, rank), paid
+local rest = math.min(math.max(REST_MIN_MS, rank), REST_MAX_MS)
+head_changes['evict:next'], head_changes['evict:paid'] = score and 0 or now + rest, paid
 return { text(examined), text(deleted) }

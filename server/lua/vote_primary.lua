@@ -12,7 +12,7 @@
 -- Returns {status, generation, the latest probe, the latest probe that two voters answered in this
 -- generation, the log's election, the time of the name's latest vote, the time until which both
 -- other voters have voted (0 if one has stopped), what a failback waits for, and the time of the
--- latest majority}
+-- latest majority if the log has missed an election}
 --   "PROBED", "VOTED"
 --   "OUTDATED"    the log is in another generation
 --   "SUPERSEDED"  the voter knows of a later election on another primary
@@ -198,6 +198,9 @@ if command.voter then
       elected = head.gen
       store('elected', { generation = text(elected), rid = head.rid })
     end
+  elseif not elected and cutoffs.elected and tonumber(parse('elected').generation) < command.elected then
+    -- A promoted node that missed an election needs no failback, but has lost as much.
+    majority_at = vote_times()[2]
   end
   status = vote(holder, elected)
   others_at = status == 'TAKEN' and vote_times(command.voter)[1] or 0

@@ -37,7 +37,7 @@ export async function init(directory: string, flags: InitFlags, print: Printer):
   const [, script = ""] = process.argv;
   const invocation = { script, cwd: process.cwd(), env: readLaunchVariables() };
   const commands = nextCommands(setup, invocation);
-  const hosts = hostCommands(setup, invocation);
+  const hosts = hostCommands(setup);
   const doctor = doctorCommand(setup, invocation);
   const edge = edgeCommand(setup, invocation);
   const loadTest = setup.hasLoadTest === true ? loadTestCommand(setup, invocation) : undefined;

@@ -37,10 +37,10 @@ export function nextCommands(setup: SetupOptions, invocation: Invocation): reado
 }
 
 /** Returns the directory and the start commands of each host, or nothing for one machine. */
-export function hostCommands(setup: SetupOptions, invocation: Invocation): HostCommands[] {
+export function hostCommands(setup: SetupOptions): HostCommands[] {
   return setup.members.flatMap((member) => {
     const directory = join(setup.directory, member.folder);
-    const commands = startCommands(member, directory, commandName(invocation));
+    const commands = startCommands(member, directory, "coatcheck");
     return member.folder === "" ? [] : [{ address: member.address, directory, commands }];
   });
 }
@@ -64,7 +64,8 @@ export function doctorCommand(
 ): string {
   const folder = members[0]?.folder ?? "";
   const path = folder === "" ? displayPath(directory, invocation) : join(directory, folder);
-  return `${commandName(invocation)} doctor --env ${quoteForShell(join(path, "authority-1.env"))}`;
+  const coatcheck = folder === "" ? commandName(invocation) : "coatcheck";
+  return `${coatcheck} doctor --env ${quoteForShell(join(path, "authority-1.env"))}`;
 }
 
 /** Returns the shell command that starts the edge of a setup. */

@@ -1,5 +1,6 @@
 // A superseded primary is promoted again before it has resynchronized (P-145).
 
+import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -126,6 +127,30 @@ it("serves again once the cluster has promoted the old primary", LONG, async () 
   expect(await voters[1].firstOutcome(ended.token)).toBe("REVOKED");
   expect(await voters[1].firstOutcome(live.token)).toBe("VALID");
   await voters[1].untilLogged("Repeat every erasure");
+});
+
+it("reports the loss if the old primary had received part of a full copy", LONG, async () => {
+  const { old, next, voters, promote } = await startFleet();
+  const [a] = voters;
+  const ended = await a.login();
+  await promote();
+  await old.admin.set("marker", "diverged");
+  for (const { endpoint } of voters) endpoint.redirect(next.port);
+  await eventually(() => a.revoke(ended.sessionId));
+  for (let key = 0; key < 300; key += 1) await next.admin.set(`filler:${key}`, randomBytes(20_000));
+  await next.admin.config("SET", "rdb-key-save-delay", "100000");
+  await old.admin.replicaof("127.0.0.1", next.port);
+  await eventually(async () => /master_sync_read_bytes:[1-9]/.test(await old.admin.info()));
+
+  await next.kill();
+  await old.admin.replicaof("NO", "ONE");
+  for (const { endpoint } of voters) endpoint.redirect(old.port);
+
+  expect(await old.admin.get("marker")).toBe("diverged");
+  expect(await a.firstOutcome(ended.token)).toBe("REVOKED");
+  await eventually(() =>
+    JSON.stringify(voters.map(({ log }) => log.entries)).includes("Repeat every erasure"),
+  );
 });
 
 it("follows a plain endpoint back after a minute, if the voters opt in", LONG, async () => {

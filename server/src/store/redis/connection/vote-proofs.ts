@@ -49,7 +49,7 @@ export interface Tally {
   readonly othersVotedAtMs: number;
   /** What a failback waits for, or an empty string if no voter finds this primary superseded. */
   readonly failback: string;
-  /** During a failback: the time at which two voters last voted here. */
+  /** If the log has missed an election: the time at which two voters last voted here. Else 0. */
   readonly majorityAtMs: number;
 }
 

@@ -15,8 +15,8 @@ export class NodePressure {
   readonly #readings: { atMs: number; bytes: number }[] = [];
   /** For each share of `maxmemory`, when pressure above it was last found to be lasting. */
   readonly #lastedAtMs = new Map<number, number>();
-  /** The data that Coatcheck's own did not explain before the current rise. */
-  #otherBytes = 0;
+  /** The data that Coatcheck's own did not explain before the current rise, if that was seen. */
+  #otherBytes: number | undefined;
   #nowMs = 0;
 
   observe(node: NodeMemory, atMs: number): void {
@@ -53,7 +53,10 @@ export class NodePressure {
     const hasLasted = this.hasLasted(node, ROOM_FOR_HISTORY);
     if (hasLasted || usedBytes <= ROOM_FOR_HISTORY * limitBytes)
       this.#otherBytes = dataBytes(node) - own;
-    const explained = Math.min(usedBytes, own + this.#otherBytes);
+    const explained = Math.min(
+      usedBytes,
+      this.#otherBytes === undefined ? ownBytes(node) : own + this.#otherBytes,
+    );
     if (explained <= (ROOM_FOR_ANONYMOUS - 0.01) * limitBytes) return hasLasted;
     // The eviction may need several rounds.
     this.#lastedAtMs.set(ROOM_FOR_HISTORY, this.#nowMs);

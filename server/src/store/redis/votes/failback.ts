@@ -70,13 +70,9 @@ export class Failback {
       : { firstAtMs: atMs, dueAtMs: atMs };
     const sinceMs = isSuperseded ? Math.min(seen?.sinceMs ?? atMs, atMs) : Infinity;
     this.#observations.set(partition, { tally, atMs, sinceMs, reading });
-    if (
-      before !== undefined &&
-      before.tally.failback !== "" &&
-      tally.elected > before.tally.elected
-    ) {
-      this.#logLoss(before.tally.majorityAtMs);
-    }
+    const isElected = !isSuperseded && tally.elected > (before?.tally.elected ?? 0);
+    const { majorityAtMs } = before?.tally ?? tally;
+    if (isElected && majorityAtMs > 0) this.#logLoss(majorityAtMs);
     if (atMs < reading.dueAtMs) return;
     reading.dueAtMs = Infinity;
     void readEpoch(partition).then((epoch) => {
@@ -101,9 +97,9 @@ export class Failback {
     this.#loggedAtMs = clock.monotonicMs();
     log.warn(
       { dataUntil: new Date(dataUntilMs).toISOString() },
-      "The voters have elected a superseded primary again, and have replayed their revocations. " +
-        "Logins, updates and audit entries after the time in the field 'dataUntil' are lost. " +
-        "Repeat every erasure since then",
+      "The voters have elected a primary with data from before the last failover, and have " +
+        "replayed their revocations. Logins, updates and audit entries after the time in the " +
+        "field 'dataUntil' are lost. Repeat every erasure since then",
     );
   }
 }

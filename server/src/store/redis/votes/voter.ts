@@ -24,10 +24,11 @@ const REFUSALS: Readonly<Record<string, string>> = {
     "cannot, run coatcheck restore",
   JOURNALS:
     `${SUPERSEDED} do not elect this one, because their journals may lack revocations that it ` +
-    "lacks too. To use it, run coatcheck restore",
+    "lacks too. To use it, run coatcheck restore, with --revoke-all if it refuses the journals",
   CONSENT:
     `${SUPERSEDED} elect this one within seconds if the Sentinels or the cluster have promoted it ` +
-    "again, or after a minute with COATCHECK_ALLOW_FAILBACK=1. Otherwise run coatcheck restore",
+    "again (this needs +sentinel|master or +cluster|nodes), or after a minute with " +
+    "COATCHECK_ALLOW_FAILBACK=1. Otherwise run coatcheck restore",
   TAKEN:
     "another process or journal has voted under its name. If its journal was lost, it votes " +
     "again once both other voters are running. Otherwise give each instance its own COATCHECK_VOTER",
