@@ -47,6 +47,8 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/settling.lua
 -- @include lib/scope.lua
 -- @include lib/kept.lua
+-- @include lib/token_slots.lua
+-- @include lib/precondition.lua
 
 -- True if this history has the place.
 local function has_place(revision)
@@ -122,6 +124,13 @@ end
 
 -- Returns true if the history lacked what the event says.
 local function say_again(event)
+  local unmatched = event.unmatched -- see lib/unmatched.lua
+  if unmatched then
+    local s = load_sessions({ unmatched.session })[1]
+    return s and not is_foreign(s, unmatched.precondition)
+      and not (unmatched.presented and find_token(s, unmatched.presented) == 'unknown')
+      and revoke_again(s, unmatched, event.event)
+  end
   if event.session then
     -- reassert_update.lua has exempted the session if it has the values of a lost updateSubject.
     return not redis.call('HGET', prefix .. 'l', 'u:' .. event.event)

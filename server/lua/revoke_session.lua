@@ -44,6 +44,7 @@ local command
 -- @include lib/request.lua
 -- @include lib/recovery.lua
 -- @include lib/changed.lua
+-- @include lib/unmatched.lua
 
 local function without_record(key, heir_id)
   if not command.tell then
@@ -51,7 +52,7 @@ local function without_record(key, heir_id)
   end
   local id = heir_id or string.sub(key, #prefix + 3)
   for position, tenant_id in ipairs(command.tell) do
-    append_changed({ id = id, tenant_id = tenant_id }, command.event .. '.' .. position)
+    append_changed({ id = id, tenant_id = tenant_id }, command.event .. '.' .. position, nil, unmatched_field(heir_id))
   end
   return { 'TOLD', place(), head.lmax }
 end

@@ -43,6 +43,25 @@ describe.each(fleetsSince("483b531e"))(
       }
     });
 
+    it("ignore a journaled logout that found no record, whose token they would not check", async () => {
+      const { old, next, voters, promote } = await startVoters([CURRENT, CURRENT, CURRENT]);
+      const [voter] = voters;
+      const ended = await voter.logIn();
+      await promote();
+      const lost = await voter.logIn();
+      for (const { endpoint } of voters) endpoint.redirect(next.port);
+      await voter.logOut(lost);
+      await voter.logOut(ended);
+      await Promise.all(voters.map((each) => each.stop()));
+
+      const env = { COATCHECK_JOURNAL_DIR: voter.journal };
+      const client = deployment.sdk(await release.serveRedis(deployment, old.url, env));
+      await client.ready();
+
+      expect(await client.validate(ended)).toMatchObject({ outcome: "revoked" });
+      expect(await client.validate(lost)).toMatchObject({ kind: "valid" });
+    });
+
     it("elect a new primary with a current voter, and replay the logouts that it lacks", async () => {
       const { old, next, voters, promote } = await startVoters([release, CURRENT, release]);
       const [older, current, third] = voters;

@@ -41,6 +41,8 @@ export interface RevocationEvent {
   readonly deviceDigest?: string | undefined;
   /** For one session: the call's order and key digests, the new version, and the values' digest. */
   readonly proof?: { order: number; keys: string[]; version: number; digest: string } | undefined;
+  /** For a revocation that found no record: its conditions and cause, as `lib/unmatched.lua` stores them. */
+  readonly unmatched?: object;
   readonly target: EventTarget;
   /** For a cutoff by revision, the matching sessions issued before this revision are revoked. */
   readonly cutoff: Revision | undefined;

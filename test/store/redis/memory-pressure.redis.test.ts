@@ -323,6 +323,29 @@ describe("history on a Redis that runs short of memory", () => {
     expect((await sizes()).sum("audit")).toBeLessThan(9_000);
   });
 
+  it("keeps 1,000 logouts without a record for replay, in each generation", async () => {
+    function logOut() {
+      return world.revoke(world.createCommand(), { notifiesCaches: true });
+    }
+    await Promise.all(Array.from({ length: 1_010 }, logOut));
+    await world.openGeneration();
+    await logOut();
+
+    expect((await world.events()).filter((event) => "unmatched" in event)).toHaveLength(1_001);
+  });
+
+  it("keeps a large security history if an instance starts during a spike", async () => {
+    await change(16_000);
+    await world.setTime(1_200_000);
+    const limit = Math.round((await usedBytes(harness.redis)) / 0.7);
+    await harness.redis.config("SET", "maxmemory", limit);
+    await fillTo(harness.redis, limit, 0.9);
+
+    await startTrimmer(urls.url, { ...urls, namespace: harness.namespace });
+
+    expect((await sizes()).sum("audit")).toBe(16_000);
+  });
+
   it("keeps security history and sessions however long a MONITOR is unread", async () => {
     await change(9_000);
     const visitor = await world.create({ subject: "" });

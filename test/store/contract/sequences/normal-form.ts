@@ -8,7 +8,7 @@ interface RevisionLike {
 /**
  * Normalizes a store's results so that they can be compared with another store's. Generations are
  * renumbered in order of first appearance, buffers become hex strings, and undefined fields are
- * removed.
+ * removed. So is an event's `unmatched`, because only the Redis store replays events.
  */
 export class NormalForm {
   readonly #generations = new Map<number, number>();
@@ -18,7 +18,9 @@ export class NormalForm {
     if (Array.isArray(value)) return value.map((each) => this.of(each));
     if (typeof value !== "object" || value === null) return value;
     if (isRevision(value)) return `${value.partition}/${this.#ordinal(value)}/${value.sequence}`;
-    const known = Object.entries(value).filter(([, each]) => each !== undefined);
+    const known = Object.entries(value).filter(
+      ([name, each]) => each !== undefined && name !== "unmatched",
+    );
     return Object.fromEntries(known.map(([name, each]) => [name, this.of(each)]));
   }
 

@@ -5,6 +5,7 @@ import { join as joinPath } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { partitionOf } from "#server/session/partition.js";
+import { formatToken, randomSecret } from "#server/session/token.js";
 import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
 import { describe, expect, it } from "vitest";
 
@@ -89,6 +90,37 @@ describe("instances that rely on votes", () => {
     await b.untilLogged("run coatcheck restore");
     await restore(old);
     for (const voter of voters) expect(await voter.firstOutcome(live.token)).toBe("REVOKED");
+  });
+
+  it("replay the logout of a login that only the old primary has, if it was authorized", async () => {
+    const { old, next, voters, promote, restore } = await startFleet();
+    const [a] = voters;
+    await promote();
+    const [byToken, byId, forged, foreign] = [
+      await a.login(),
+      await a.login(),
+      await a.login(),
+      await a.login(),
+    ];
+    for (const { endpoint } of voters) endpoint.redirect(next.port);
+    for (const { token } of [byToken, byId, forged, foreign]) await a.until(token, "NOT_FOUND");
+    const { api } = a.instance;
+    await api.revoke({ target: { $case: "token", value: byToken.token } });
+    await a.revoke(byId.sessionId);
+    await api.revoke({
+      target: { $case: "token", value: formatToken(forged.sessionId, randomSecret()) },
+    });
+    await api.revoke({
+      target: { $case: "sessionId", value: foreign.sessionId },
+      tenantId: "other",
+    });
+
+    await next.kill();
+    for (const { endpoint } of voters) endpoint.redirect(old.port);
+    await restore(old);
+
+    const outcomes = [byToken, byId, forged, foreign].map(({ token }) => a.firstOutcome(token));
+    expect(await Promise.all(outcomes)).toEqual(["REVOKED", "REVOKED", "VALID", "VALID"]);
   });
 
   it("revoke a session whose updateSubject the promoted replica lacks (P-141)", async () => {

@@ -153,6 +153,14 @@ function toReplay({ event, effectRevision }: RememberedEvent): EventToReplay {
  * values are in no event, unless its proof shows that the session has them (P-141).
  */
 export function effectOf(event: RevocationEvent): object {
+  if (event.unmatched !== undefined && event.target.kind === "session") {
+    // An older release would skip the conditions, so it sees the cutoff of a subject that cannot exist.
+    return {
+      ...{ event: `${event.eventId}.1`, scope: "subject", subject: "-" },
+      cutoff: encodeRevision(event.revision),
+      unmatched: { ...event.unmatched, session: event.target.sessionId },
+    };
+  }
   const isChange = event.kind === "changed";
   return {
     // The revocation is a different event from the change, so it needs its own id.

@@ -35,6 +35,7 @@ function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
   // before.
   const original = cutoff === undefined ? revision : decodeRevision(partition, cutoff);
   const proof = fields.get("subject_wide") ?? "";
+  const unmatched = fields.get("unmatched");
   return {
     revision,
     eventId: fields.get("id") ?? "",
@@ -48,6 +49,7 @@ function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
     atMs: toNumber(fields.get("at") ?? ""),
     ...(fields.has("device") && { deviceDigest: fields.get("device") }),
     ...(fields.has("subject_wide") && { isSubjectWide: true }),
+    ...(unmatched !== undefined && { unmatched: JSON.parse(unmatched) as object }),
     ...(proof.startsWith("{") && { proof: JSON.parse(proof) as RevocationEvent["proof"] }),
   };
 }

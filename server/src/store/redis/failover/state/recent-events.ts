@@ -82,7 +82,7 @@ export class RecentEvents {
    * event (`ageMs` above 0) and the memory is full.
    */
   remember(event: RevocationEvent, ageMs = 0): boolean {
-    if (!revokesAccess(event)) return true;
+    if (!revokesAccess(event) && event.unmatched === undefined) return true;
     const { partition } = event.revision;
     const { events } = partitionAt(this.#partitions, partition);
     const nowMs = this.#clock.monotonicMs();
