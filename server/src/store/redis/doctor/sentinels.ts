@@ -41,6 +41,7 @@ async function readPromotion(sentinel: SentinelConnection): Promise<Promotion> {
   await sentinel.poll();
   const { failure } = sentinel;
   if (failure?.startsWith("SENTINEL_") === true) return { problem: `login failed (${failure})` };
+  if (failure === "NO_SENTINEL") return fails(`is unreachable (${failure})`);
   if (failure !== undefined) return fails(`names no primary (${failure})`);
   const primary = await sentinel.read("master");
   if (primary === undefined) return hidden("master");
