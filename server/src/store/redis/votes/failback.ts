@@ -75,13 +75,18 @@ export class Failback {
     if (isElected && majorityAtMs > 0) this.#logLoss(majorityAtMs);
     if (atMs < reading.dueAtMs) return;
     reading.dueAtMs = Infinity;
-    void readEpoch(partition).then((epoch) => {
-      // The Sentinels may need seconds to agree, or permissions may hide the epoch for good.
-      const pauseMs = epoch === undefined ? atMs - reading.firstAtMs + VOTE_INTERVAL_MS : Infinity;
-      reading.dueAtMs =
-        atMs + Math.min(pauseMs, isSuperseded ? VOTE_INTERVAL_MS : EPOCH_INTERVAL_MS);
-      reading.epoch = epoch;
-    });
+    readEpoch(partition)
+      .then((epoch) => {
+        // The Sentinels may need seconds to agree, or permissions may hide the epoch for good.
+        const pauseMs =
+          epoch === undefined ? atMs - reading.firstAtMs + VOTE_INTERVAL_MS : Infinity;
+        reading.dueAtMs =
+          atMs + Math.min(pauseMs, isSuperseded ? VOTE_INTERVAL_MS : EPOCH_INTERVAL_MS);
+        reading.epoch = epoch;
+      })
+      .catch(() => {
+        reading.dueAtMs = atMs + VOTE_INTERVAL_MS;
+      });
   }
 
   #recent(partition: number): Observation | undefined {

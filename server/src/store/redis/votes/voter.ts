@@ -8,8 +8,7 @@ import {
   VOTE_WINDOW_MS,
   type VoteRunner,
 } from "../connection/vote-proofs.js";
-import type { LossRepair } from "../failover/loss-repair.js";
-import { codeOf } from "../journal/journal-directory.js";
+import { codeOf, type JournalDirectory } from "../journal/journal-directory.js";
 import { Failback, type FailbackOptions } from "./failback.js";
 import { readVoteRecord, VoteFile } from "./vote-file.js";
 
@@ -37,7 +36,10 @@ const REFUSALS: Readonly<Record<string, string>> = {
 interface VoterOptions extends Omit<FailbackOptions, "clock"> {
   /** The voter's name, from 0 to 2. */
   readonly voter: number;
-  readonly repair: Pick<LossRepair, "directory" | "coverage">;
+  readonly repair: {
+    readonly directory: JournalDirectory | undefined;
+    coverage(): { readonly sinceMs: number; readonly lossUntilMs: number };
+  };
 }
 
 /** The latest probe that a pull has read, with the head of the log at that time. */
