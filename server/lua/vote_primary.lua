@@ -153,7 +153,7 @@ local function try_failback(others, holder, majority_at)
   local own = {
     generation = text(head.gen), elected = text(command.elected), at = text(now), consents = command.consents,
     intact = command.loss <= majority_at,
-    older = holder and holder.journal == command.journal and command.since <= majority_at + CLOCK_TOLERANCE_MS,
+    older = holder and command.journal == holder.journal and command.since <= majority_at + CLOCK_TOLERANCE_MS,
   }
   store('failback:' .. command.voter, own)
   local function count(flag)

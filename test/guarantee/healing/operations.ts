@@ -17,7 +17,7 @@ export interface Round {
   readonly recover: (absent?: Member) => Promise<void>;
 }
 
-export interface Operation {
+interface Operation {
   /**
    * The other operation of the round must claim none of these. That keeps a round within the
    * assumptions of docs/protocol/votes.md, because only one operation can replace the primary.

@@ -51,7 +51,8 @@ async function recover(absent?: Member): Promise<void> {
   const instances = setup.instances.filter((instance) => instance !== absent);
   const startMs = performance.now();
   let reachable = { state: "", sinceMs: startMs, served: new Set<string>() };
-  for (; performance.now() - startMs < WAIT_MS_MAX; await sleep(500)) {
+  while (performance.now() - startMs < WAIT_MS_MAX) {
+    await sleep(500);
     for (const { name, hasCrashed } of setup.members) assert(!hasCrashed, `${name} has crashed`);
     const primary = await setup.primary().catch(() => undefined);
     if (primary === undefined || !instances.every(({ isUp }) => isUp)) continue;

@@ -1,8 +1,8 @@
+import { systemClock } from "#server/base/clock.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 
 import type { HarnessOptions } from "../../kit/redis/harness.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { systemClock } from "#server/base/clock.js";
 import { startHarness } from "./fixtures.js";
 
 /** Starts an instance without traffic, whose reaper runs and whose monotonic time the test moves. */

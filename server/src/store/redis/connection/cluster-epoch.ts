@@ -1,5 +1,5 @@
 /** A primary that serves slots, as one line of CLUSTER NODES describes it. */
-export interface ClusterPrimary {
+interface ClusterPrimary {
   readonly id: string;
   /** True for the node that sent the reply. */
   readonly isSelf: boolean;

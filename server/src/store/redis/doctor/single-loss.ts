@@ -46,7 +46,8 @@ function fatalLosses({ target, mode, states, sentinels, areAllVoting }: Survey):
       return `${primary} or a Redis replica, because every online replica is required. ${fix}`;
     });
   const spare = sentinels?.spare ?? Infinity;
-  if (spare < 0 && losses.length === 0) losses.push("the primary, which the Sentinels cannot replace");
+  if (spare < 0 && losses.length === 0)
+    losses.push("the primary, which the Sentinels cannot replace");
   if (spare === 0) losses.push("a host with the primary and a Sentinel, as no Sentinel is spare");
   if (target.kind === "cluster" && states.length < 3 && !mode.isDurable) {
     losses.push("any primary, because a cluster needs three primaries to fail over by itself");
