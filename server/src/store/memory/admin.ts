@@ -57,6 +57,7 @@ export function measurePartition(partition: MemoryPartition): PartitionSize {
     liveSessions: partition.counts.total,
     storedSessions: partition.records.size,
     expiredSessions: statistics.expired,
+    evictedSessions: 0,
     logEvents: partition.log.size,
     clockAheadMs: partition.aheadMs,
     peakSessions: statistics.peak,
