@@ -23,6 +23,7 @@ import { RevocationListeners } from "./telemetry/revocation-listeners.js";
 import { GuardedSynchronizer } from "./test-time/fake-timers.js";
 import { openNetwork } from "./test-time/network.js";
 import type { Transport } from "./transport/transport.js";
+import { Delegator } from "./validation/delegator.js";
 import { TenantRefusals } from "./validation/tenant-refusals.js";
 import { TouchReporter } from "./validation/touch-reporter.js";
 import type { ValidateOptions } from "./validation/validate-options.js";
@@ -36,6 +37,7 @@ import { Watchers } from "./watch/watchers.js";
 export class ClientCore {
   readonly synchronizer: CacheSynchronizer;
   readonly validator: Validator;
+  readonly delegator: Delegator;
   readonly followers: Followers;
   readonly watchers: Watchers;
   readonly revocationListeners: RevocationListeners;
@@ -103,6 +105,7 @@ export class ClientCore {
         this.watchers.onResponse(reply);
       },
     });
+    this.delegator = new Delegator({ options, transport, validator: this.validator });
     this.followers = this.#createFollowers();
     this.#unregister =
       options.meterProvider && registerMetrics(options.meterProvider, () => this.status());
@@ -179,6 +182,7 @@ export class ClientCore {
     await Promise.all([this.#touches.close(), this.#refusals.close()]);
     this.#transport.close();
     this.#cache.clear();
+    this.delegator.clear();
   }
 
   #createFollowers(): Followers {
@@ -232,5 +236,5 @@ export class ClientCore {
 
 /** Returns the options for revalidating a followed token, which must not count as activity. */
 function recheckOptionsOf({ tenantId, minRevision }: FollowerState): ValidateOptions {
-  return { tenantId, touch: false, ...(minRevision === undefined ? {} : { minRevision }) };
+  return { tenantId, touch: false, acceptDelegation: true, ...(minRevision && { minRevision }) };
 }

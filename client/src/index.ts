@@ -134,3 +134,4 @@ export type { CustomTransport as Transport } from "./transport/custom-transport.
 // For the compiler, which must be able to name a result's type in an application's declarations
 export type { CompleteStatus } from "./telemetry/client-status.js";
 export type { CompleteValidation } from "./validation/validation.js";
+export type { DelegateOptions, Delegation, DelegationTerms } from "./validation/delegator.js";

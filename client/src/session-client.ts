@@ -1,3 +1,4 @@
+import type { Added } from "./base/added.js";
 import { SessionAuthorityError } from "./base/errors.js";
 import type { RevocationEvent } from "./base/event.js";
 import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
@@ -55,6 +56,7 @@ import { callable, callback, isPlainObject, name } from "./options/option-valida
 import { readArgument, readOptions } from "./options/read-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
 import type { ClientStatus, CompleteStatus } from "./telemetry/client-status.js";
+import type { DelegateOptions, Delegation } from "./validation/delegator.js";
 import type { ValidateOptions } from "./validation/validate-options.js";
 import { type AdapterCounter, COUNT } from "./validation/validation-counters.js";
 import type { TenantScope } from "./validation/validation-input.js";
@@ -67,6 +69,19 @@ import {
   type WatchExpiriesOptions,
   type WatchOptions,
 } from "./watch/watchers.js";
+
+interface Delegating {
+  /**
+   * Validates a user's token, and exchanges it for a delegation token that works only at the services
+   * in `audience`. That token survives periodic rotations, ends with the session or any other
+   * rotation, and authorizes no change. Call this for each request, after your CSRF check: the client
+   * reuses recent tokens. Requires the `issuer` and `validator` roles.
+   */
+  readonly delegate: (
+    token: TokenLike | null | undefined,
+    options: DelegateOptions,
+  ) => Promise<Delegation>;
+}
 
 /**
  * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and
@@ -83,7 +98,7 @@ import {
  * To fake a client in tests, type the fake as `Pick<SessionClient, …>`, because later releases add
  * methods.
  */
-export interface SessionClient extends AsyncDisposable {
+export interface SessionClient extends AsyncDisposable, Added<Delegating> {
   /* eslint-disable @typescript-eslint/no-explicit-any -- `SubjectLike` explains the default of `Fake` */
 
   // `validate` and `status` have two overloads. A call uses the first with the default `IsCall`, so
@@ -250,6 +265,7 @@ export interface SessionClient extends AsyncDisposable {
   /**
    * Watches a session on behalf of a long-lived connection, such as a WebSocket. The returned
    * signal aborts when the session ends. Call `close()` on the result when the connection closes.
+   * It also accepts a delegation token, until that expires, so admit the connection with `validate`.
    *
    * Watching a session does not count as activity, so it does not extend the idle deadline. A
    * client can follow up to 100,000 connections; beyond that, the signal is already aborted with
@@ -328,8 +344,9 @@ export interface SessionClient extends AsyncDisposable {
  */
 export type TenantSessions = Omit<
   SessionClient,
-  "tenant" | "validateAnyTenant" | "status" | "close" | typeof Symbol.asyncDispose
->;
+  "tenant" | "validateAnyTenant" | "status" | "close" | "delegate" | typeof Symbol.asyncDispose
+> &
+  Added<Delegating>;
 
 /**
  * Creates a {@link SessionClient}. It opens no connection until it is first used. Throws an
@@ -436,6 +453,14 @@ class AuthorityClient implements SessionClient {
 
   async rotate(token: TokenLike, options: RotateOptions): Promise<Rotation> {
     return await this.#open(async () => await this.#mutations.rotate(token, options));
+  }
+
+  async delegate(token: unknown, options: DelegateOptions): Promise<Delegation> {
+    return await this.#open(async () => {
+      const { synchronizer, delegator } = this.#core;
+      synchronizer.start();
+      return await delegator.delegate(token, options, chooseTenant(this.#scope.tenantIds));
+    });
   }
 
   async recover(recoveryToken: TokenLike, options: RecoverOptions = {}): Promise<Recovery> {

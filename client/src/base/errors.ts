@@ -61,7 +61,8 @@ export function retryAfterMsOf(error: SessionAuthorityError): number {
  * - `store-unavailable`: the authority could not reach its session store.
  * - `store-outcome-unknown`: the session store did not respond, so the change may have been
  *   applied.
- * - `key-unavailable`: the authority instance lacks the key that decrypts the session's attributes.
+ * - `key-unavailable`: the authority instance lacks the key that decrypts the session's attributes,
+ *   or the key that signs or verifies a delegation token.
  * - `unsupported-schema`: the stored data was written by a newer version of the authority.
  * - `behind`: the authority instance has not yet read the revocation log as far as the client has,
  *   or a login marker cannot be checked.

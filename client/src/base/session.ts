@@ -268,6 +268,8 @@ export interface ValidationReply {
    * expired through inactivity and the request identified it by id instead of by token.
    */
   readonly recoverableForMs?: number | undefined;
+  /** The remaining lifetime of a valid delegation token, in milliseconds. */
+  readonly delegationValidForMs?: number | undefined;
   /** When and why the session ended, if it has. */
   readonly ended: SessionEnd | undefined;
 }

@@ -5,12 +5,13 @@ import { wrongValue } from "./invalid-argument.js";
 
 const TOKEN_PREFIX = "cc1_";
 const RECOVERY_TOKEN_PREFIX = "ccr1_";
+export const DELEGATION_PREFIX = "ccd1_";
+const DELEGATION_LENGTH_MAX = 1_600;
 const SESSION_ID_START = TOKEN_PREFIX.length;
 const SESSION_ID_LENGTH = 24;
 const SECRET_LENGTH = 43;
 const CHECKSUM_LENGTH = 6;
-const CHECKSUM_START = TOKEN_PREFIX.length + SESSION_ID_LENGTH + SECRET_LENGTH;
-const TOKEN_LENGTH = CHECKSUM_START + CHECKSUM_LENGTH;
+const TOKEN_LENGTH = SESSION_ID_START + SESSION_ID_LENGTH + SECRET_LENGTH + CHECKSUM_LENGTH;
 
 const SESSION_ID_SHAPE = /^0[0-9a-f][0-9A-Za-z]{22}$/;
 const BASE62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -98,8 +99,7 @@ export function sessionIdOf(token: string): string | undefined {
  * storing it would keep the token in the heap.
  */
 export function sliceSessionId(token: string): string | undefined {
-  if (!hasTokenShape(token)) return undefined;
-  if (crc32(token.slice(0, CHECKSUM_START)) !== decodeChecksum(token)) return undefined;
+  if (!hasTokenShape(token) || !hasValidChecksum(token)) return undefined;
   return token.slice(SESSION_ID_START, SESSION_ID_START + SESSION_ID_LENGTH);
 }
 
@@ -111,10 +111,25 @@ export function sessionIdOfRecoveryToken(recoveryToken: string): string | undefi
   const expectedLength = TOKEN_LENGTH - TOKEN_PREFIX.length + RECOVERY_TOKEN_PREFIX.length;
   if (recoveryToken.length !== expectedLength || !recoveryToken.startsWith(RECOVERY_TOKEN_PREFIX))
     return undefined;
-  const sessionIdStart = RECOVERY_TOKEN_PREFIX.length;
-  const sessionId = copyString(
-    recoveryToken.slice(sessionIdStart, sessionIdStart + SESSION_ID_LENGTH),
+  return sessionIdAfter(RECOVERY_TOKEN_PREFIX, recoveryToken);
+}
+
+/** True if a string has the prefix and a possible length of a delegation token. */
+export function isDelegationToken(text: string): boolean {
+  const { length } = text;
+  return (
+    length > TOKEN_LENGTH && length <= DELEGATION_LENGTH_MAX && text.startsWith(DELEGATION_PREFIX)
   );
+}
+
+/** Extracts the session id from a delegation token; undefined if its format or checksum is wrong. */
+export function sessionIdOfDelegation(token: string): string | undefined {
+  const isWellFormed = isDelegationToken(token) && hasValidChecksum(token);
+  return isWellFormed ? sessionIdAfter(DELEGATION_PREFIX, token) : undefined;
+}
+
+function sessionIdAfter(prefix: string, token: string): string | undefined {
+  const sessionId = copyString(token.slice(prefix.length, prefix.length + SESSION_ID_LENGTH));
   return isSessionId(sessionId) ? sessionId : undefined;
 }
 
@@ -138,8 +153,10 @@ export function tokenDigest(token: string): string {
  * Computes a token's digest in the form that the cache stores: one character per byte, which is
  * faster to produce than hex and half as long. Returns undefined if the length is not a token's.
  */
-export function binaryTokenDigest(token: string): string | undefined {
-  return token.length === TOKEN_LENGTH ? crypto.hash("sha256", token, "binary") : undefined;
+export function binaryTokenDigest(token: string, isDelegated = false): string | undefined {
+  return isDelegated || token.length === TOKEN_LENGTH
+    ? crypto.hash("sha256", token, "binary")
+    : undefined;
 }
 
 /** Converts a digest from the cache's binary form to the hex form of `tokenDigest`. */
@@ -158,13 +175,14 @@ function hasTokenShape(token: string): boolean {
   return true;
 }
 
-/** Decodes the checksum in a token's last six characters. The format must already be checked. */
-function decodeChecksum(token: string): number {
+/** Checks the checksum in a token's last six characters. */
+function hasValidChecksum(token: string): boolean {
+  const start = token.length - CHECKSUM_LENGTH;
   let checksum = 0;
-  for (let index = CHECKSUM_START; index < TOKEN_LENGTH; index += 1) {
+  for (let index = start; index < token.length; index += 1) {
     checksum = checksum * 62 + base62DigitValue(token.charCodeAt(index));
   }
-  return checksum;
+  return checksum === crc32(token.slice(0, start));
 }
 
 function base62DigitValue(charCode: number): number {

@@ -20,8 +20,11 @@ export interface SessionSnapshot {
 
 /** One cached validation response. */
 export interface CacheEntry {
-  /** The digest of the validated token. The token itself is never stored (S-20). */
-  readonly digest: string;
+  /**
+   * The digest of the session's own token; undefined if only delegation tokens may use the entry.
+   * The token itself is never stored (S-20).
+   */
+  readonly digest: string | undefined;
   readonly snapshot: SessionSnapshot;
   /** When the request was sent. The response's age counts from this time. */
   readonly sentAt: Instant;
@@ -54,7 +57,8 @@ type SessionIdIndex<Key> = Map<Key, string | Set<string>>;
  * entry (see `markUsed`).
  */
 export class EntryTable<
-  Entry extends Pick<CacheEntry, "snapshot"> & { readonly digest?: string } = CacheEntry,
+  Entry extends Pick<CacheEntry, "snapshot"> & { readonly digest?: string | undefined } =
+    CacheEntry,
 > {
   readonly #entries: BoundedMap<string, Entry>;
   readonly #bySubject: SessionIdIndex<string> = new Map();

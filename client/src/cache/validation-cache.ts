@@ -26,9 +26,10 @@
  * bounded, and evicting one raises the partition's `minCacheableRevision`: an older response is
  * returned to its caller but not cached.
  */
+import { BoundedMap } from "../base/bounded-map.js";
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import { ageMs, type Instant } from "../base/instant.js";
-import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
+import { compareRevisions, isSameRevision, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
 import { type CacheEntry, EntryTable } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
@@ -49,6 +50,7 @@ import {
   type TokenLookup,
   type ResponseVerdict,
 } from "./verdict.js";
+import { type Verification, verifiedForMs } from "./verification.js";
 
 /**
  * The maximum age of a response that grants no lease, in ms. It equals the default staleness bound.
@@ -77,6 +79,8 @@ export class ValidationCache {
   readonly #mutationOrder: MutationOrder;
   readonly #mutationApplier: MutationApplier;
   readonly #deniedTokens = new Denials();
+  /** The verified delegation tokens, by digest. */
+  readonly #verifications: BoundedMap<string, Verification>;
   #logFollower: LogFollower;
   /** Responses to requests from before the last `clear` are discarded. */
   #cacheClearCount = 0;
@@ -89,6 +93,7 @@ export class ValidationCache {
   constructor(limits: CacheLimits) {
     this.#limits = limits;
     this.#entries = new EntryTable(limits.entriesMax, undefined, limits.bytesMax);
+    this.#verifications = new BoundedMap(limits.entriesMax, () => undefined);
     const raiseMinCacheableRevision = (revision: Revision): void => {
       this.#logFollower.partition(revision.partition).raiseMinCacheableRevision(revision);
     };
@@ -142,6 +147,11 @@ export class ValidationCache {
     return this.#entries.findByDigest(digest);
   }
 
+  /** Returns the session id of a delegation token that the authority has verified. */
+  verifiedSessionId(digest: string): string | undefined {
+    return this.#verifications.get(digest)?.sessionId;
+  }
+
   /** Returns the digest of the token for which a session is cached, if it is. */
   digestOf(sessionId: string): string | undefined {
     return this.#entries.get(sessionId)?.digest;
@@ -163,8 +173,10 @@ export class ValidationCache {
   lookup(token: TokenLookup, now: Instant): LookupResult {
     const denial = this.#tombstoneDenialOf(token.sessionId);
     if (denial !== undefined) return denial;
-    const entry = this.#entryOf(token, now);
+    const entry = this.#entryOf(token.sessionId, now);
     if (entry === undefined || entry.isInDoubt) return { kind: "miss" };
+    const matchesForMs = this.#matchesForMs(entry, token.digest, { now });
+    if (matchesForMs <= 0) return { kind: "miss" };
     const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
     if (minRevision !== undefined && !meetsMinRevision(entry, partitionState, minRevision))
@@ -175,6 +187,7 @@ export class ValidationCache {
     return {
       kind: "hit",
       entry,
+      matchesForMs,
       ageMs: ageMs(lease.sentAt, now),
       leaseDurationMs: lease.leaseDurationMs,
     };
@@ -195,9 +208,11 @@ export class ValidationCache {
     now: Instant,
   ): { readonly entry: CacheEntry; readonly ageMs: number } | undefined {
     if (this.#tombstoneDenialOf(token.sessionId) !== undefined) return undefined;
-    const entry = this.#entryOf(token, now);
+    const entry = this.#entryOf(token.sessionId, now);
     const history = token.ridesOutage === true ? this.#leaseHistory : undefined;
     if (entry === undefined || (entry.isInDoubt && history === undefined)) return undefined;
+    const { digest, staleMaxMs } = token;
+    if (this.#matchesForMs(entry, digest, { now, staleMaxMs }) <= 0) return undefined;
     const isRefused = this.#stoppedAtMs !== undefined || entry.isContradicted;
     if (history !== undefined && isRefused) return undefined;
     const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
@@ -286,6 +301,8 @@ export class ValidationCache {
     const sessionEnd = this.#revocations.cutoffEndOf(snapshot.session, snapshot.issued);
     if (sessionEnd !== undefined) return { kind: "deny", outcome: "revoked", ended: sessionEnd };
     if (responseAgeMs >= snapshot.validForMs) return { kind: "discard", cause: "too-old" };
+    if (responseAgeMs >= (reply.delegationValidForMs ?? Infinity))
+      return { kind: "discard", cause: "too-old" };
     return {
       kind: "accept",
       snapshot,
@@ -309,9 +326,14 @@ export class ValidationCache {
     if (reply.outcome === "valid" && reply.maxStalenessMs <= 0) this.#stoppedAtMs = now.monotonicMs;
     // An old primary may not know the session, but its other rejections are true.
     const isRejection = reply.outcome !== "valid" && reply.outcome !== "not-found";
-    if (isRejection && this.#leaseHistory && entry?.digest === digest) entry.isContradicted = true;
+    const isDenied = isRejection || verdict.kind === "deny";
+    // The end of a session concerns all its tokens, but a delegation token can also end alone.
+    const isAboutEntry =
+      (isDenied && this.#verifications.delete(digest) && reply.asOf !== undefined) ||
+      entry?.digest === digest;
+    if (isRejection && this.#leaseHistory && entry && isAboutEntry) entry.isContradicted = true;
     if (verdict.kind === "deny") {
-      if (entry?.digest === digest) this.drop(request.sessionId);
+      if (isAboutEntry) this.drop(request.sessionId);
       this.#deniedTokens.record(digest, reply.asOf, request.sendSequence);
     }
     if (verdict.kind !== "accept") return undefined;
@@ -327,8 +349,18 @@ export class ValidationCache {
       },
     );
     if (notCachedReason !== undefined) return notCachedReason;
+    const { tokenFamily, delegationValidForMs: validForMs } = reply;
+    if (validForMs !== undefined && tokenFamily !== undefined) {
+      const { sessionId } = snapshot.session;
+      this.#verifications.set(digest, {
+        sessionId,
+        tokenFamily,
+        sentAt: request.sentAt,
+        validForMs,
+      });
+    }
     this.#entries.put({
-      digest,
+      digest: validForMs === undefined ? digest : this.#currentDigestAt(entry, snapshot.asOf),
       snapshot,
       sentAt: request.sentAt,
       sendSequence: request.sendSequence,
@@ -387,6 +419,7 @@ export class ValidationCache {
     this.#entries.clear();
     this.#revocations.clear();
     this.#deniedTokens.clear();
+    this.#verifications.clear();
     this.#leaseHistory &&= new LeaseHistory();
     this.#mutationOrder.recordCompletionForAll();
     this.#logFollower = this.#createLogFollower();
@@ -405,10 +438,31 @@ export class ValidationCache {
     return { kind: "denied", outcome, ended: tombstone.sessionEnd };
   }
 
-  #entryOf(token: { sessionId: string; digest: string }, now: Instant): CacheEntry | undefined {
-    const entry = this.#entries.get(token.sessionId);
-    if (entry?.digest !== token.digest) return undefined;
+  #entryOf(sessionId: string, now: Instant): CacheEntry | undefined {
+    const entry = this.#entries.get(sessionId);
+    if (entry === undefined) return undefined;
     return ageMs(entry.sentAt, now) < entry.snapshot.validForMs ? entry : undefined;
+  }
+
+  /** Returns how much longer a token may use its session's entry, in ms (P-03, P-150). */
+  #matchesForMs(
+    entry: CacheEntry,
+    digest: string,
+    { now, staleMaxMs }: { readonly now: Instant; readonly staleMaxMs?: number },
+  ): number {
+    if (entry.digest === digest) return Infinity;
+    const verification = this.#verifications.get(digest);
+    if (verification === undefined) return 0;
+    if (!isSameRevision(verification.tokenFamily, entry.snapshot.tokenFamily)) return 0;
+    return verifiedForMs(verification, now, staleMaxMs);
+  }
+
+  /** Returns an entry's digest if its token is known to be the current one at `asOf` (P-151). */
+  #currentDigestAt(entry: CacheEntry | undefined, asOf: Revision): string | undefined {
+    if (entry === undefined || entry.isInDoubt || entry.isContradicted) return undefined;
+    const state = this.#logFollower.partition(asOf.partition);
+    const hasMissedNoEvent = state.covers(entry.snapshot.asOf) && hasApplied(state, asOf);
+    return hasMissedNoEvent && !entry.snapshot.superseded ? entry.digest : undefined;
   }
 
   #recordHit(entry: CacheEntry, now: Instant): void {

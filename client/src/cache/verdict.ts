@@ -37,6 +37,8 @@ export type LookupResult =
   | {
       readonly kind: "hit";
       readonly entry: CacheEntry;
+      /** How much longer the token matches the entry, in ms. It is finite for a delegation token. */
+      readonly matchesForMs: number;
       readonly ageMs: number;
       readonly leaseDurationMs: number;
     }

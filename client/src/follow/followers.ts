@@ -4,7 +4,7 @@ import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import type { Randomness } from "../base/random.js";
 import { partitionOf, type Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
-import { sessionIdOf, Token } from "../base/token.js";
+import { isDelegationToken, sessionIdOf, sessionIdOfDelegation, Token } from "../base/token.js";
 import type { LogChanges } from "../cache/log-follower.js";
 import type { PartitionState } from "../cache/partition-state.js";
 import { Backoff } from "../sync/backoff.js";
@@ -110,7 +110,7 @@ export class Followers {
   follow(input: unknown, tenantId: string, listener?: AttributeListener): Follow {
     const controller = new AbortController();
     const token = Token.charactersOf(input) ?? "";
-    const sessionId = sessionIdOf(token);
+    const sessionId = sessionIdOf(token) ?? sessionIdOfDelegation(token);
     if (sessionId === undefined) {
       const isNone = input === undefined || input === null || input === "";
       controller.abort({ kind: "invalid", outcome: isNone ? "no-token" : "malformed" });
@@ -124,6 +124,7 @@ export class Followers {
     const follower: Follower = {
       tenantId,
       token: new Token(token),
+      isDelegated: isDelegationToken(token),
       sessionId,
       controller,
       backoff: new Backoff(this.#options.randomness),
@@ -259,7 +260,7 @@ export class Followers {
       case "valid":
         follower.listener?.onChecked(result.isByFamily ? undefined : validation.session.attributes);
         // The listener may have closed the follower.
-        if (this.#has(follower)) this.#onValid(follower, validation, result.sourceEntry);
+        if (this.#has(follower)) this.#onValid(follower, validation, result);
         break;
       case "invalid":
         this.#end(follower, validation);
@@ -274,7 +275,7 @@ export class Followers {
   #onValid(
     follower: Follower,
     { session, superseded }: Extract<Validation, { kind: "valid" }>,
-    sourceEntry: ValidationResult["sourceEntry"],
+    { sourceEntry, matchesForMs = Infinity }: ValidationResult,
   ): void {
     // A response for a followed session carries no session data, so the known deadlines may be old.
     const hasSessionData = session !== follower.session;
@@ -303,7 +304,7 @@ export class Followers {
     // Wait for events only if the partition has a lease, whose expiry reveals an outage. It has none
     // until the first Sync after a reset, or if Syncs are rejected because of another tenant.
     const hasEvents = partition?.lease !== undefined && this.#options.isCovered(follower.tenantId);
-    const delayMs = hasEvents && !isBeforeReset ? remainingMs : 0;
+    const delayMs = hasEvents && !isBeforeReset ? Math.min(remainingMs, matchesForMs) : 0;
     if (follower.listener !== undefined) follower.listener.isOutdated = !hasEvents || isBeforeReset;
     this.#scheduleCheck(follower, Math.max(delayMs, this.#options.boundMs()));
   }

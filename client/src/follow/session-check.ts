@@ -24,6 +24,7 @@ export interface SessionQueries {
 export interface FollowerState {
   readonly tenantId: string;
   readonly token: Token;
+  readonly isDelegated: boolean;
   readonly sessionId: string;
   /** The session as it was last returned; undefined before the first response. */
   readonly session: Session | undefined;
@@ -65,6 +66,8 @@ export class SessionCheck {
     const { session, tokenFamily, minRevision, listener } = follower;
     const cached = this.#queries.fromCache(follower);
     if (cached !== undefined) return cached;
+    // A check by family would outlast the delegation token (P-152).
+    if (follower.isDelegated) return await this.#queries.fromAuthority(follower);
     if (session === undefined || tokenFamily === undefined) return await this.#byToken(follower);
     // Only the holder of a valid token gets the session data.
     if (listener?.isOutdated === true && !listener.isTokenRetired) {

@@ -23,6 +23,7 @@ import { fromExpiriesResponse } from "./revocation-messages.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
   fromImportResponse,
+  fromDelegateResponse,
   fromListResponse,
   fromLookupResponse,
   fromRecoverResponse,
@@ -33,6 +34,7 @@ import {
   fromUpdateSubjectResponse,
   fromValidateResponse,
   toCreateRequest,
+  toDelegateRequest,
   toImportRequest,
   toRecoverRequest,
   toReportRefusalsRequest,
@@ -240,13 +242,22 @@ function streamedWrites(
 
 function otherMutations(
   context: CallContext<SessionServiceClient>,
-): Pick<Transport, "beginLogin" | "updateSubject" | "recover" | "importSession" | "exchange"> {
+): Pick<
+  Transport,
+  "beginLogin" | "delegate" | "updateSubject" | "recover" | "importSession" | "exchange"
+> {
   return {
     beginLogin: async (call, options) =>
       await callWithRetries(context, options, {
         method: "BeginLogin",
         send: (client, ...rest) => client.beginLogin(call, ...rest),
         read: ({ loginMarker }: BeginLoginResponse) => loginMarker,
+      }),
+    delegate: async (call, options) =>
+      await callWithRetries(context, options, {
+        method: "DelegateSession",
+        send: (client, ...rest) => client.delegateSession(toDelegateRequest(call), ...rest),
+        read: fromDelegateResponse,
       }),
     updateSubject: async (call, options) =>
       await callWithRetries(context, options, {

@@ -9,6 +9,8 @@ import type {
   ValidateCall,
   CreateCall,
   CreateReply,
+  DelegateCall,
+  DelegateReply,
   LifetimeCall,
   ListReply,
   LookupReply,
@@ -71,6 +73,7 @@ export function toValidateRequest(call: ValidateCall): wire.ValidateSessionReque
     tenantId: call.tenantId,
     anyTenant: call.anyTenant && { tenantIds: [...call.anyTenant] },
     token: call.token,
+    delegationToken: call.delegationToken ?? "",
     touch: call.touch ? wire.TouchMode.TOUCH : wire.TouchMode.PEEK,
     audienceClientIds: [],
     binding: undefined,
@@ -117,6 +120,23 @@ function toValidationReply(
     // Most sessions still have their first token family, so share one object to save cache memory.
     tokenFamily: isSameRevision(tokenFamily, issuedRevision) ? issuedRevision : tokenFamily,
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
+    delegationValidForMs:
+      response.delegationValidFor && fromDuration(response.delegationValidFor, 0),
+    ended: fromSessionEnd(response.ended),
+  };
+}
+
+export function toDelegateRequest(call: DelegateCall): wire.DelegateSessionRequest {
+  const { tenantId, token, audience, lifetimeMs } = call;
+  const lifetime = lifetimeMs === undefined ? undefined : toDuration(lifetimeMs);
+  return { tenantId, token, audience: [...audience], lifetime };
+}
+
+export function fromDelegateResponse(response: wire.DelegateSessionResponse): DelegateReply {
+  return {
+    outcome: fromOutcome(response.outcome),
+    token: response.delegationToken,
+    validForMs: fromDuration(response.validFor, 0),
     ended: fromSessionEnd(response.ended),
   };
 }

@@ -451,6 +451,8 @@ export interface Transport {
   reportRefusals(call: ReportCall, options: CallOptions): Promise<void>;
   /** Returns a login marker. */
   beginLogin?(call: { readonly tenantId: string }, options: CallOptions): Promise<string>;
+  /** Exchanges a session token for a delegation token. */
+  delegate?(call: DelegateCall, options: CallOptions): Promise<DelegateReply>;
   /** Creates a session. */
   create(call: CreateCall, options: CallOptions): Promise<CreateReply>;
   get(call: GetCall, options: CallOptions): Promise<Session>;
@@ -521,12 +523,25 @@ export interface ValidateCall {
    */
   readonly tenantId: string;
   readonly anyTenant?: readonly string[] | undefined;
-  /** The token, or an empty string if `followed` is set. */
+  /** The token, or an empty string if `followed` or `delegationToken` is set. */
   readonly token: string;
+  readonly delegationToken?: string | undefined;
   readonly followed?: FollowedSession | undefined;
   /** True if a successful validation counts as activity. */
   readonly touch: boolean;
   readonly minRevision: Revision | undefined;
+}
+
+export interface DelegateCall {
+  readonly tenantId: string;
+  readonly token: string;
+  readonly audience: readonly string[];
+  readonly lifetimeMs: number | undefined;
+}
+
+export interface DelegateReply extends Pick<ValidationReply, "outcome" | "ended" | "validForMs"> {
+  /** The delegation token, if `outcome` is `valid`. */
+  readonly token: string;
 }
 
 /** A cache miss to send to the authority. */

@@ -51,6 +51,7 @@ export const VALIDATE: Schema<ValidateOptions> = {
   binding: nested(BINDING),
   requirements: nested(REQUIREMENTS),
   touch: flag,
+  acceptDelegation: flag,
   minRevision: nested(REVISION),
   versionHint: integer(0, Number.MAX_SAFE_INTEGER),
   maxStaleOnErrorMs: numberInRange(0, STALE_MAX_MS, "ms"),
@@ -125,6 +126,12 @@ export interface ValidateOptions extends Conditions {
    * to `true`.
    */
   readonly touch?: boolean;
+  /**
+   * Also accepts a delegation token that names this service. For such a token, `binding` is ignored
+   * and the validation is never activity. By default, a delegation token is `malformed`, as it
+   * should be wherever users can reach the service.
+   */
+  readonly acceptDelegation?: boolean;
   /**
    * A revision that another call returned for this session. The result then includes all changes up
    * to that revision, so a service can see an update that another service has just made.

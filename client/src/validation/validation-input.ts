@@ -1,7 +1,13 @@
 import { storableAddress, storableUserAgent } from "../base/device-limits.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
-import { binaryTokenDigest, sliceSessionId, Token } from "../base/token.js";
+import {
+  binaryTokenDigest,
+  isDelegationToken,
+  sessionIdOfDelegation,
+  sliceSessionId,
+  Token,
+} from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { readOptions } from "../options/read-options.js";
 import { chooseTenant } from "../options/tenant-choice.js";
@@ -40,6 +46,8 @@ export interface ValidationInput {
   /** The token's digest. For a followed session, it is a key that cannot collide with a digest. */
   readonly digest: string;
   readonly followed: FollowTarget | undefined;
+  /** True if `token` is a delegation token that the caller accepts. */
+  readonly isDelegated: boolean;
   readonly touch: boolean;
   readonly conditions: ResolvedConditions | undefined;
   readonly minRevision: Revision | undefined;
@@ -71,11 +79,15 @@ export function parseValidationInput(
   if (token === undefined || token === null) return { kind: "invalid", outcome: "no-token" };
   const text = Token.charactersOf(token);
   if (text === "") return { kind: "invalid", outcome: "no-token" };
-  const digest = text === undefined ? undefined : binaryTokenDigest(text);
-  if (text === undefined || digest === undefined) return { kind: "invalid", outcome: "malformed" };
+  if (text === undefined) return { kind: "invalid", outcome: "malformed" };
+  const isDelegated = options.acceptDelegation === true && isDelegationToken(text);
+  const digest = binaryTokenDigest(text, isDelegated);
+  if (digest === undefined) return { kind: "invalid", outcome: "malformed" };
   // A string with a cached digest is that entry's token, so its format and checksum need no check.
-  const entry = cache.findByDigest(digest);
-  const sessionId = entry?.snapshot.session.sessionId ?? sliceSessionId(text);
+  const entry = isDelegated ? undefined : cache.findByDigest(digest);
+  const sessionId = isDelegated
+    ? (cache.verifiedSessionId(digest) ?? sessionIdOfDelegation(text))
+    : (entry?.snapshot.session.sessionId ?? sliceSessionId(text));
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
   const outageMaxMs = input?.[OUTAGE_MAX_MS] ?? 0;
   return {
@@ -86,8 +98,9 @@ export function parseValidationInput(
     // Reuse the entry's own string, so that later comparisons are pointer comparisons.
     digest: entry?.digest ?? digest,
     followed: undefined,
-    touch: options.touch ?? true,
-    conditions: input === undefined ? undefined : conditionsOf(options),
+    isDelegated,
+    touch: !isDelegated && (options.touch ?? true),
+    conditions: input === undefined ? undefined : conditionsOf(options, isDelegated),
     minRevision: options.minRevision,
     versionHint: options.versionHint ?? 0,
     skipsCache: false,
@@ -113,6 +126,7 @@ export function followedInput(
     sessionId,
     digest: `${sessionId} ${tokenFamily.generation}-${tokenFamily.sequence}`,
     followed,
+    isDelegated: false,
     touch: false,
     conditions: undefined,
     minRevision,
@@ -137,8 +151,9 @@ export function isOtherTenant(input: ValidationInput, tenantId: string): boolean
   return input.tenantId !== tenantId && input.tenantId !== undefined;
 }
 
-function conditionsOf(input: Conditions): ResolvedConditions | undefined {
-  const { audienceClientIds = [], binding, requirements } = input;
+function conditionsOf(input: Conditions, isDelegated: boolean): ResolvedConditions | undefined {
+  const { audienceClientIds = [], requirements } = input;
+  const binding = isDelegated ? undefined : input.binding;
   if (audienceClientIds.length === 0 && binding === undefined && requirements === undefined) {
     return undefined;
   }

@@ -83,10 +83,12 @@ export interface ValidResult<Form extends Partial<Model> = Partial<Model>> exten
   readonly bindingWarnings: readonly BindingField[];
 }
 
-/** A validation result, with its supporting data if it is `valid`. */
+/** A validation result, with its supporting data if it is `valid` or `stale`. */
 export interface ValidationResult {
   readonly validation: Validation;
   readonly sourceEntry?: SourceEntry;
+  /** The time until a valid delegation token needs another verification, in ms. */
+  readonly matchesForMs?: number;
 }
 
 /**

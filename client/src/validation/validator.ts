@@ -10,6 +10,7 @@ import type { ValidationReply } from "../base/session.js";
 import type { SessionSnapshot } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { LookupResult, PendingValidation } from "../cache/verdict.js";
+import { verifiedForMs } from "../cache/verification.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
 import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
@@ -47,7 +48,7 @@ import { VersionHintValidator } from "./version-hint.js";
 const REQUESTS_PER_VALIDATION_MAX = 3;
 
 /** The failures that allow a stale result. Authentication and permission failures are excluded. */
-const STALE_ALLOWED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
+export const STALE_ALLOWED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "unreachable",
   "timeout",
   "overloaded",
@@ -161,7 +162,11 @@ export class Validator {
       digest,
       sendSequence: request.sendSequence,
       onResponse: (reply) =>
-        this.#onResponse({ tenantId, digest, followed: undefined }, { request }, reply),
+        this.#onResponse(
+          { tenantId, digest, followed: undefined, isDelegated: false },
+          { request },
+          reply,
+        ),
     };
   }
 
@@ -204,11 +209,13 @@ export class Validator {
         holdsForMs: Math.min(
           lookup.leaseDurationMs - lookup.ageMs,
           snapshot.validForMs - elapsedMs,
+          lookup.matchesForMs,
         ),
-        superseded: snapshot.superseded,
+        superseded: snapshot.superseded && !input.isDelegated,
         bindingWarnings: verdict.bindingWarnings,
       },
       sourceEntry: lookup.entry,
+      matchesForMs: lookup.matchesForMs,
     };
   }
 
@@ -262,6 +269,8 @@ export class Validator {
     { request, reply }: RequestAndReply,
   ): ValidationResult | "retry" {
     const { cache, counters, touchReporter } = this.#context;
+    if (ignoresDelegation(input, reply))
+      return this.#onFailure(input, { reason: "not-implemented", retryAfterMs: undefined });
     const now = instantOf(this.#clock);
     const verdict = cache.checkResponse(request, reply, now);
     if (verdict.kind === "discard") {
@@ -286,6 +295,10 @@ export class Validator {
       touchReporter.record(snapshot.session, input.digest, now);
       if (this.#isNearIdleExpiry(snapshot, verdict.ageMs)) touchReporter.flushSoon();
     }
+    const { sentAt } = request;
+    const { delegationValidForMs: validForMs } = reply;
+    const matchesForMs =
+      validForMs === undefined ? Infinity : verifiedForMs({ sentAt, validForMs }, now);
     const cacheableMs = reply.cacheable
       ? Math.min(verdict.leaseDurationMs, snapshot.validForMs)
       : 0;
@@ -295,11 +308,12 @@ export class Validator {
         session: snapshot.session,
         source: "authority",
         ageMs: verdict.ageMs,
-        holdsForMs: Math.max(0, cacheableMs - verdict.ageMs),
+        holdsForMs: Math.max(0, Math.min(cacheableMs - verdict.ageMs, matchesForMs)),
         superseded: snapshot.superseded,
         bindingWarnings: conditionVerdict.bindingWarnings,
       },
-      sourceEntry: { snapshot, sentAt: request.sentAt },
+      sourceEntry: { snapshot, sentAt },
+      matchesForMs,
     };
   }
 
@@ -340,7 +354,7 @@ export class Validator {
       call: {
         tenantId,
         anyTenant: allowedTenantIds,
-        token,
+        ...(input.isDelegated ? { token: "", delegationToken: token } : { token }),
         followed: followedSessionOf(input),
         touch: countsAsTouch,
         minRevision,
@@ -388,7 +402,7 @@ export class Validator {
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
   #onResponse(
-    input: Pick<ValidationInput, "tenantId" | "digest" | "followed">,
+    input: Pick<ValidationInput, "tenantId" | "digest" | "followed" | "isDelegated">,
     { request }: Pick<SendState, "request">,
     response: ValidationReply,
   ): RequestAndReply {
@@ -398,6 +412,7 @@ export class Validator {
     if (request === undefined)
       throw new Error("Internal error: a validation response arrived before its request was sent");
     if (followed !== undefined) return { request, reply: withSession(response, followed) };
+    if (ignoresDelegation(input, response)) return { request, reply: response };
     const reply = this.#uncacheableIfTenantUnwatched(
       restrictToTenants(response, allowedTenantIds ?? [tenantId]),
     );
@@ -455,7 +470,10 @@ export class Validator {
     counters.staleAccepts += 1;
     synchronizer.recordStaleAccept();
     if (input.touch) touchReporter.record(snapshot.session, input.digest, now);
-    return { validation: { kind: "stale", session: snapshot.session, ageMs: staleHit.ageMs } };
+    return {
+      validation: { kind: "stale", session: snapshot.session, ageMs: staleHit.ageMs },
+      sourceEntry: entry,
+    };
   }
 
   #refuseLiveSession(
@@ -481,6 +499,15 @@ export class Validator {
       snapshot.validForMs - elapsedMs <= Math.max(outageMs, 2 * this.#context.options.touchFlushMs)
     );
   }
+}
+
+/** True if an older authority or custom transport has not read the delegation token (P-149). */
+function ignoresDelegation(
+  { isDelegated }: Pick<ValidationInput, "isDelegated">,
+  { outcome, delegationValidForMs }: ValidationReply,
+): boolean {
+  if (!isDelegated) return false;
+  return outcome === "valid" ? delegationValidForMs === undefined : outcome === "malformed";
 }
 
 /**

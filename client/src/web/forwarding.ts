@@ -7,14 +7,15 @@ export const FORWARDED_HEADER = "coatcheck-forwarded";
 /** No session has a longer device id, so a longer one is not worth forwarding. */
 const DEVICE_ID_LENGTH_MAX = 256;
 
-interface Forwarded {
+export interface Forwarded {
   readonly binding: PresentedBinding;
   readonly version: number | undefined;
   readonly isPassive: boolean;
 }
 
 /** Encodes the header's value in printable ASCII, which both HTTP and gRPC can carry. */
-export function encodeForwarded({ binding, version, isPassive }: Forwarded): string {
+export function encodeForwarded(forwarded: Partial<Forwarded>): string {
+  const { binding = {}, version, isPassive = false } = forwarded;
   const deviceId = textOf(binding.deviceId);
   return new URLSearchParams({
     ip: storableAddress(textOf(binding.ipAddress)),

@@ -77,6 +77,12 @@ export interface GateOptions<Native> {
    */
   readonly binding?: (request: Native) => PresentedBinding;
   /**
+   * Also accepts a bearer delegation token that names this service. Its request skips the device
+   * binding, is not activity, and cannot change the session. A function chooses for each request, and
+   * must return `true` synchronously. Leave this off wherever users can reach the service.
+   */
+  readonly acceptDelegation?: boolean | ((request: Native) => boolean);
+  /**
    * Return `true` if the request comes from one of your own services. The adapter then checks the
    * session against the device data that `forwardingHeaders` added, instead of that service's own
    * address and user agent. Authenticate the caller here, because a thief could forge that data. By
@@ -209,6 +215,8 @@ export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions
     clientId: name,
     tenantId: callback(),
     binding: callback(),
+    acceptDelegation: (accept, option) =>
+      typeof accept === "function" ? (accept as () => boolean) : flag(accept, option),
     trustForwardedBinding: callback(),
     whenUnavailable: oneOf({ refuse: true, continue: true }),
     maxStaleOnErrorMs: (limit, option) =>

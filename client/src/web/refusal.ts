@@ -6,7 +6,8 @@ import type { Validation } from "../validation/validation.js";
  * one of these:
  *
  * - `anonymous`: the route requires a logged-in user, but the session is anonymous.
- * - `wrong-client`: the session's client id is not in the rule's `audienceClientIds`.
+ * - `wrong-client`: the session's client id is not in the rule's `audienceClientIds`, or a request
+ *   with a delegation token tried to change or delegate its session.
  * - `cross-origin`: a browser sent the request from an untrusted origin.
  * - `csrf-token`: the CSRF token is missing or wrong.
  * - `unavailable`: the session could not be checked or changed.

@@ -1,5 +1,4 @@
 import { SessionAuthorityError } from "../base/errors.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOfRecoveryToken, sessionIdOf } from "../base/token.js";
 import type { FollowOptions } from "../follow/attribute-listener.js";
@@ -18,7 +17,6 @@ import { name } from "../options/option-validators.js";
 import { readArgument, readOptions, type Schema } from "../options/read-options.js";
 import { type Requirements, REQUIREMENTS } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
-import { encodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import { readRule, type Rule } from "./gate-options.js";
 import type {
   Issued,
@@ -112,7 +110,7 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   async ensure(options: WithMaps<StartOptions> = {}): Promise<Session> {
-    if (this.validation.kind === "stale") return this.#validSession();
+    if (this.validation.kind === "stale" || this.#state.isDelegated) return this.#validSession();
     return await this.#change(async ({ validation }) => {
       if (validation.kind === "valid") return validation.session;
       // Do not create a session here, because its cookie would replace the one that a login has
@@ -277,6 +275,7 @@ export class SessionActions<Native> implements RequestSession {
   /** Runs changes one at a time, and refuses them if the token could not be checked. */
   async #change<Result>(change: (state: VisitState<Native>) => Promise<Result>): Promise<Result> {
     const changed = Promise.allSettled([this.#lastChange]).then(async () => {
+      this.#state.expectOwnToken();
       this.#state.expectChecked();
       return await orUnavailable(change(this.#state));
     });
@@ -350,28 +349,6 @@ export class SessionActions<Native> implements RequestSession {
     this.#state.validation = validationOf(session);
     return issued;
   }
-}
-
-/**
- * Returns the HTTP headers or gRPC metadata entries for calling another service on the user's
- * behalf: the token, the user's device data, the session's version and whether the request is
- * passive. Send them only to your own services. The result is empty if the request has no valid
- * session. Throws a `SessionRefusal` with status 503 if the session could not be checked.
- */
-export function forwardingHeaders(coatcheck: RequestSession): Record<string, string> {
-  if (!(coatcheck instanceof SessionActions))
-    throw new InvalidArgumentError(
-      "coatcheck",
-      "the session object of a request, such as request.coatcheck",
-    );
-  const state = SessionActions.stateOf(coatcheck);
-  const { token = "", binding, session, validation, isPassive } = state;
-  if (validation.kind === "unavailable") throw state.refuse();
-  if (session === undefined) return {};
-  return {
-    authorization: `Bearer ${token}`,
-    [FORWARDED_HEADER]: encodeForwarded({ binding, version: session.version, isPassive }),
-  };
 }
 
 /** Checks the parts of a rule that depend only on the session's subject and client id. */

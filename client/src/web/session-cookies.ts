@@ -257,7 +257,11 @@ export function readCookie(header: string | null | undefined, name: string): str
  * is missing or holds other credentials.
  */
 export function readBearerToken(header: string | null | undefined): string | undefined {
+  return readBearer(header, "cc1_");
+}
+
+export function readBearer(header: string | null | undefined, prefix: string): string | undefined {
   if (header?.slice(0, 7).toLowerCase() !== "bearer ") return undefined;
   const credentials = header.slice(7).trim();
-  return credentials.startsWith("cc1_") ? credentials : undefined;
+  return credentials.startsWith(prefix) ? credentials : undefined;
 }

@@ -113,7 +113,7 @@ class OpenVisit<Native> implements Visit {
   readonly writeHeaders: Visit["writeHeaders"];
 
   constructor(state: VisitState<Native>, refusal: Visit["refusal"]) {
-    this.refusal = refusal;
+    this.refusal = state.gateRefusal = refusal;
     this.coatcheck = new SessionActions(state);
     this.writeHeaders = (headers) => {
       state.hasResponded = true;

@@ -5,7 +5,7 @@ import {
 } from "../base/errors.js";
 import { ageMs, type Instant, instantOf } from "../base/instant.js";
 import type { Session } from "../base/session.js";
-import { sessionIdOf } from "../base/token.js";
+import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.js";
 import type { FollowOptions } from "../follow/attribute-listener.js";
 import type { Follow } from "../follow/followers.js";
 import type { TenantSessions } from "../session-client.js";
@@ -23,7 +23,7 @@ import { staleLimit } from "./gate-options.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
 import type { Issued } from "./request-session.js";
 import { ResponseCookies } from "./response-cookies.js";
-import { readBearerToken, readCookie } from "./session-cookies.js";
+import { readBearer, readBearerToken, readCookie } from "./session-cookies.js";
 
 /**
  * The temporary failures, which become a 503 refusal. Other errors are passed on to the handler.
@@ -76,6 +76,11 @@ export class VisitState<Native> {
   readonly isSelectedPassive: boolean;
   /** Also true if a caller forwarded that choice. It is untrusted, so it may only suppress a touch. */
   readonly isPassive: boolean;
+  /** True if `token` is a delegation token that the adapter accepts. */
+  readonly isDelegated: boolean;
+  readonly staleMaxMs: number;
+  /** The refusal of the gate's own checks. An error handler may still see the session. */
+  gateRefusal: SessionRefusal | undefined;
   token: string | undefined;
   validation = NO_TOKEN;
   hasResponded = false;
@@ -86,7 +91,6 @@ export class VisitState<Native> {
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
   #reusable: { readonly validation: Validation; readonly calledAt: Instant } | undefined;
-  readonly #staleMaxMs: number;
   /** When a call to the authority last ended in a stale result. */
   #staleAt: Instant | undefined;
 
@@ -95,13 +99,15 @@ export class VisitState<Native> {
     request: GateRequest<Native>,
     sessions: TenantSessions,
   ) {
-    const bearer = readBearerToken(request.header("authorization"));
+    const delegation = readDelegation(context, request);
+    this.isDelegated = delegation !== undefined;
+    const bearer = delegation ?? readBearerToken(request.header("authorization"));
     const cookie = request.header("cookie");
     this.context = context;
     this.request = request;
     this.sessions = sessions;
     const { maxStaleOnErrorMs: limit = 0 } = context.options;
-    this.#staleMaxMs =
+    this.staleMaxMs =
       typeof limit === "number" ? limit : staleLimit(limit(request.native), "maxStaleOnErrorMs");
     this.token = bearer ?? readToken(context, cookie);
     this.cookies = bearer === undefined ? new ResponseCookies(context, request) : undefined;
@@ -123,13 +129,22 @@ export class VisitState<Native> {
   get session(): Session | undefined {
     const { validation } = this;
     if (validation.kind === "valid") return validation.session;
-    return validation.kind === "stale" && this.#staleMaxMs > 0 ? validation.session : undefined;
+    return validation.kind === "stale" && this.staleMaxMs > 0 ? validation.session : undefined;
   }
 
   /** Throws a 503 refusal unless the authority's verdict on the token is known, as a change needs. */
   expectChecked(): void {
     const { kind } = this.validation;
     if (kind === "unavailable" || kind === "stale") throw this.refuse();
+  }
+
+  /** Throws a 403 refusal if the request has a delegation token. */
+  expectOwnToken(): void {
+    if (!this.isDelegated) return;
+    const cause = new Error(
+      "A delegation token cannot change its session or be exchanged again. Pass it on with forwardingHeaders",
+    );
+    throw this.refusal("wrong-client", { cause });
   }
 
   get reach(): CookieReach {
@@ -182,7 +197,7 @@ export class VisitState<Native> {
         : this.context.cookies.readVersion(this.request.header("cookie"), token);
     const active = versionHint === undefined ? { binding } : { binding, versionHint };
     const options = this.isPassive ? { touch: false, ...active } : active;
-    this.validation = await this.#validate(options, this.#staleMaxMs);
+    this.validation = await this.#validate(options, this.staleMaxMs);
     this.#reusable = { validation: this.validation, calledAt };
     // This runs after the pending promise callbacks, and before any timer or I/O callback.
     process.nextTick(() => (this.#reusable = undefined));
@@ -191,11 +206,12 @@ export class VisitState<Native> {
   /** Validates the token again. This is not activity, and leaves `validation` as it is. */
   async revalidate(requirements: Requirements, allowsStale: boolean): Promise<Validation> {
     const options = { binding: this.binding, requirements, touch: false };
-    return await this.#validate(options, allowsStale ? this.#staleMaxMs : 0);
+    return await this.#validate(options, allowsStale ? this.staleMaxMs : 0);
   }
 
-  async #validate(strict: AdapterValidateOptions, staleMaxMs: number): Promise<Validation> {
+  async #validate(given: AdapterValidateOptions, staleMaxMs: number): Promise<Validation> {
     const { sessions, token = "", context } = this;
+    const strict = this.isDelegated ? { acceptDelegation: true, ...given } : given;
     if (staleMaxMs === 0) return await sessions.validate(token, strict);
     const options: AdapterValidateOptions = { [OUTAGE_MAX_MS]: staleMaxMs, ...strict };
     const staleMs = this.#staleAt ? ageMs(this.#staleAt, instantOf(context.clock)) : Infinity;
@@ -274,6 +290,25 @@ export class VisitState<Native> {
     if (this.cookies !== undefined && this.token !== undefined) this.cookies.wasRefused = true;
     return refusal;
   }
+}
+
+/** Returns the request's delegation token, if it has one and the adapter accepts it. */
+function readDelegation<Native>(
+  { options, reporter }: GateContext<Native>,
+  request: GateRequest<Native>,
+): string | undefined {
+  const token = readBearer(request.header("authorization"), DELEGATION_PREFIX);
+  if (token === undefined) return undefined;
+  const { acceptDelegation: accept } = options;
+  if (accept === undefined) {
+    reporter.warnOnce(
+      "ignored a delegation token",
+      "set acceptDelegation to true in an internal service, and to false at a public entrance",
+    );
+  }
+  return (typeof accept === "function" ? accept(request.native) : accept) === true
+    ? token
+    : undefined;
 }
 
 /** Returns the session cookie's value, unless the old store's cookie has that name and set it. */

@@ -706,7 +706,15 @@ export interface AnyTenant {
 export const AnyTenant = coatcheck_v1_session_service.AnyTenant as MessageFns<AnyTenant>;
 
 /** The token to validate. */
-export interface ValidateSessionRequest {
+export interface ValidateSessionRequest extends Added<{
+  /**
+   * A token from DelegateSession, instead of `token` or `followed`. `touch` and `binding` are then
+   * ignored. The outcome is EXPIRED_ABSOLUTE after its expiry, and NOT_FOUND if it is damaged or does
+   * not name the caller. MALFORMED means that the authority is too old to know this field, so treat
+   * that outcome like the status UNAVAILABLE.
+   */
+  delegationToken: string;
+}> {
   /** The session's tenant. Set either this or `any_tenant`. A token of another tenant is NOT_FOUND. */
   tenantId: string;
   /** The token as the user presented it. It must be empty if `followed` is set. */
@@ -796,8 +804,42 @@ export interface ValidateSessionResponse {
    * (`followed`), the outcome is EXPIRED_IDLE, and recovery is possible.
    */
   recoverableFor?: Duration | undefined;
+  /**
+   * The time until a VALID `delegation_token` expires, which `valid_for` does not reflect. Cache the
+   * token's result no longer than this, and no longer than 60 s.
+   */
+  delegationValidFor?: Duration | undefined;
 }
 export const ValidateSessionResponse = coatcheck_v1_session_service.ValidateSessionResponse as MessageFns<ValidateSessionResponse>;
+
+/** The session to delegate, and the terms. */
+export interface DelegateSessionRequest {
+  /** Required. The session's tenant. */
+  tenantId: string;
+  /** The user's session token. A delegation token is MALFORMED. */
+  token: string;
+  /** The names of the callers that may validate the result, 1 to 16 of them. */
+  audience: string[];
+  /**
+   * From 1 s to the configured `delegation.max_lifetime`. Defaults to 5 minutes, or to that limit if
+   * it is shorter.
+   */
+  lifetime: Duration | undefined;
+}
+export const DelegateSessionRequest = coatcheck_v1_session_service.DelegateSessionRequest as MessageFns<DelegateSessionRequest>;
+
+/** A delegation token, or the reason why there is none. */
+export interface DelegateSessionResponse {
+  /** Whether the session token is valid and, if not, why. */
+  outcome: coatcheck_v1_session.ValidationOutcome;
+  /** The delegation token, if the outcome is VALID. It is a secret. */
+  delegationToken: string;
+  /** The time until the delegation token expires. */
+  validFor: Duration | undefined;
+  /** When and why the session ended, if it has. */
+  ended: SessionEnd | undefined;
+}
+export const DelegateSessionResponse = coatcheck_v1_session_service.DelegateSessionResponse as MessageFns<DelegateSessionResponse>;
 
 /** The tokens to validate. */
 export interface BatchValidateSessionsRequest {
@@ -1854,6 +1896,7 @@ export type SessionServiceService = {
   readonly updateSession: ServiceMethod<"/coatcheck.v1.SessionService/UpdateSession", UpdateSessionRequest, UpdateSessionResponse, false>;
   readonly updateSubjectSessions: ServiceMethod<"/coatcheck.v1.SessionService/UpdateSubjectSessions", UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse, false>;
   readonly rotateSession: ServiceMethod<"/coatcheck.v1.SessionService/RotateSession", RotateSessionRequest, RotateSessionResponse, false>;
+  readonly delegateSession: ServiceMethod<"/coatcheck.v1.SessionService/DelegateSession", DelegateSessionRequest, DelegateSessionResponse, false>;
   readonly revokeSession: ServiceMethod<"/coatcheck.v1.SessionService/RevokeSession", RevokeSessionRequest, RevokeSessionResponse, false>;
   readonly revokeSubjectSessions: ServiceMethod<"/coatcheck.v1.SessionService/RevokeSubjectSessions", RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse, false>;
   readonly revokeTenantSessions: ServiceMethod<"/coatcheck.v1.SessionService/RevokeTenantSessions", RevokeTenantSessionsRequest, RevokeTenantSessionsResponse, false>;
@@ -1874,6 +1917,7 @@ export interface SessionServiceServer extends grpc.UntypedServiceImplementation,
   reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
   lookupSessions: grpc.handleUnaryCall<LookupSessionsRequest, LookupSessionsResponse>;
   updateSubjectSessions: grpc.handleUnaryCall<UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse>;
+  delegateSession: grpc.handleUnaryCall<DelegateSessionRequest, DelegateSessionResponse>;
   revokeProviderSessions: grpc.handleUnaryCall<RevokeProviderSessionsRequest, RevokeProviderSessionsResponse>;
   importSessions: grpc.handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
   exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
@@ -2006,6 +2050,15 @@ export interface SessionServiceClient extends grpc.Client {
   rotateSession(request: RotateSessionRequest, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   rotateSession(request: RotateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   rotateSession(request: RotateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
+  /**
+   * Exchanges a session token for a delegation token, with which the named callers can validate the
+   * session but not change it. That token survives periodic rotations, and ends at its own expiry, at
+   * any other rotation and with its session. The call stores nothing and is not session activity.
+   * Check the binding and the CSRF protection of the user's request first.
+   */
+  delegateSession(request: DelegateSessionRequest, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
+  delegateSession(request: DelegateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
+  delegateSession(request: DelegateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
   /** Revokes one session permanently. */
   revokeSession(request: RevokeSessionRequest, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
   revokeSession(request: RevokeSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;

@@ -4802,8 +4802,8 @@ export const ErrorReason = {
   /** SESSION_STILL_LIVE - FAILED_PRECONDITION: the session to recover is still active, so its token still works. */
   SESSION_STILL_LIVE: 30,
   /**
-   * KEY_UNAVAILABLE - UNAVAILABLE: this authority instance has no key that decrypts the session's attributes. The
-   * error metadata has `key_id`.
+   * KEY_UNAVAILABLE - UNAVAILABLE: this authority instance has no key that decrypts the session's attributes, and the
+   * error metadata has `key_id`. Or it has no key to sign or verify a delegation token.
    */
   KEY_UNAVAILABLE: 31,
   /**
@@ -9771,7 +9771,16 @@ export interface ValidateSessionRequest {
    * Set this instead of `tenant_id` if you do not know the token's tenant. It costs one extra read
    * from the store. It is not allowed with `followed` or in a batch.
    */
-  anyTenant?: AnyTenant | undefined;
+  anyTenant?:
+    | AnyTenant
+    | undefined;
+  /**
+   * A token from DelegateSession, instead of `token` or `followed`. `touch` and `binding` are then
+   * ignored. The outcome is EXPIRED_ABSOLUTE after its expiry, and NOT_FOUND if it is damaged or does
+   * not name the caller. MALFORMED means that the authority is too old to know this field, so treat
+   * that outcome like the status UNAVAILABLE.
+   */
+  delegationToken?: string | undefined;
 }
 
 /** The result of validating one token. */
@@ -9854,7 +9863,53 @@ export interface ValidateSessionResponse {
    * How much longer the session can be recovered. Set only if the request checks a session by id
    * (`followed`), the outcome is EXPIRED_IDLE, and recovery is possible.
    */
-  recoverableFor?: Duration | undefined;
+  recoverableFor?:
+    | Duration
+    | undefined;
+  /**
+   * The time until a VALID `delegation_token` expires, which `valid_for` does not reflect. Cache the
+   * token's result no longer than this, and no longer than 60 s.
+   */
+  delegationValidFor?: Duration | undefined;
+}
+
+/** The session to delegate, and the terms. */
+export interface DelegateSessionRequest {
+  /** Required. The session's tenant. */
+  tenantId?:
+    | string
+    | undefined;
+  /** The user's session token. A delegation token is MALFORMED. */
+  token?:
+    | string
+    | undefined;
+  /** The names of the callers that may validate the result, 1 to 16 of them. */
+  audience?:
+    | string[]
+    | undefined;
+  /**
+   * From 1 s to the configured `delegation.max_lifetime`. Defaults to 5 minutes, or to that limit if
+   * it is shorter.
+   */
+  lifetime?: Duration | undefined;
+}
+
+/** A delegation token, or the reason why there is none. */
+export interface DelegateSessionResponse {
+  /** Whether the session token is valid and, if not, why. */
+  outcome?:
+    | ValidationOutcome
+    | undefined;
+  /** The delegation token, if the outcome is VALID. It is a secret. */
+  delegationToken?:
+    | string
+    | undefined;
+  /** The time until the delegation token expires. */
+  validFor?:
+    | Duration
+    | undefined;
+  /** When and why the session ended, if it has. */
+  ended?: SessionEnd | undefined;
 }
 
 /** The tokens to validate. */
@@ -12457,6 +12512,7 @@ function createBaseValidateSessionRequest(): ValidateSessionRequest {
     minRevision: undefined,
     followed: undefined,
     anyTenant: undefined,
+    delegationToken: "",
   };
 }
 
@@ -12490,6 +12546,9 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     }
     if (message.anyTenant !== undefined) {
       AnyTenant.encode(message.anyTenant, writer.uint32(74).fork()).join();
+    }
+    if (message.delegationToken !== undefined && message.delegationToken !== "") {
+      writer.uint32(82).string(message.delegationToken);
     }
     return writer;
   },
@@ -12582,6 +12641,14 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
             message.anyTenant = AnyTenant.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.delegationToken = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12618,6 +12685,7 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     message.anyTenant = (object.anyTenant !== undefined && object.anyTenant !== null)
       ? AnyTenant.fromPartial(object.anyTenant)
       : undefined;
+    message.delegationToken = object.delegationToken ?? "";
     return message;
   },
 };
@@ -12637,6 +12705,7 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
     bindingWarnings: [],
     tokenFamily: undefined,
     recoverableFor: undefined,
+    delegationValidFor: undefined,
   };
 }
 
@@ -12682,6 +12751,9 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     }
     if (message.recoverableFor !== undefined) {
       Duration.encode(message.recoverableFor, writer.uint32(106).fork()).join();
+    }
+    if (message.delegationValidFor !== undefined) {
+      Duration.encode(message.delegationValidFor, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -12806,6 +12878,14 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
             message.recoverableFor = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.delegationValidFor = Duration.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12851,6 +12931,202 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
       : undefined;
     message.recoverableFor = (object.recoverableFor !== undefined && object.recoverableFor !== null)
       ? Duration.fromPartial(object.recoverableFor)
+      : undefined;
+    message.delegationValidFor = (object.delegationValidFor !== undefined && object.delegationValidFor !== null)
+      ? Duration.fromPartial(object.delegationValidFor)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDelegateSessionRequest(): DelegateSessionRequest {
+  return { tenantId: "", token: "", audience: [], lifetime: undefined };
+}
+
+export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
+  encode(message: DelegateSessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantId !== undefined && message.tenantId !== "") {
+      writer.uint32(10).string(message.tenantId);
+    }
+    if (message.token !== undefined && message.token !== "") {
+      writer.uint32(18).string(message.token);
+    }
+    if (message.audience !== undefined && message.audience.length !== 0) {
+      for (const v of message.audience) {
+        writer.uint32(26).string(v!);
+      }
+    }
+    if (message.lifetime !== undefined) {
+      Duration.encode(message.lifetime, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DelegateSessionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDelegateSessionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenantId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.token = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.audience!.push(el);
+            }
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.lifetime = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DelegateSessionRequest>): DelegateSessionRequest {
+    return DelegateSessionRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DelegateSessionRequest>): DelegateSessionRequest {
+    const message = createBaseDelegateSessionRequest();
+    message.tenantId = object.tenantId ?? "";
+    message.token = object.token ?? "";
+    message.audience = object.audience?.map((e) => e) || [];
+    message.lifetime = (object.lifetime !== undefined && object.lifetime !== null)
+      ? Duration.fromPartial(object.lifetime)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDelegateSessionResponse(): DelegateSessionResponse {
+  return { outcome: 0, delegationToken: "", validFor: undefined, ended: undefined };
+}
+
+export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
+  encode(message: DelegateSessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.outcome !== undefined && message.outcome !== 0) {
+      writer.uint32(8).int32(message.outcome);
+    }
+    if (message.delegationToken !== undefined && message.delegationToken !== "") {
+      writer.uint32(18).string(message.delegationToken);
+    }
+    if (message.validFor !== undefined) {
+      Duration.encode(message.validFor, writer.uint32(26).fork()).join();
+    }
+    if (message.ended !== undefined) {
+      SessionEnd.encode(message.ended, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DelegateSessionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDelegateSessionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.outcome = reader.int32() as any;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.delegationToken = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.validFor = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.ended = SessionEnd.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DelegateSessionResponse>): DelegateSessionResponse {
+    return DelegateSessionResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DelegateSessionResponse>): DelegateSessionResponse {
+    const message = createBaseDelegateSessionResponse();
+    message.outcome = object.outcome ?? 0;
+    message.delegationToken = object.delegationToken ?? "";
+    message.validFor = (object.validFor !== undefined && object.validFor !== null)
+      ? Duration.fromPartial(object.validFor)
+      : undefined;
+    message.ended = (object.ended !== undefined && object.ended !== null)
+      ? SessionEnd.fromPartial(object.ended)
       : undefined;
     return message;
   },
@@ -19766,6 +20042,23 @@ export const SessionServiceService = {
       Buffer.from(RotateSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RotateSessionResponse => RotateSessionResponse.decode(value),
   },
+  /**
+   * Exchanges a session token for a delegation token, with which the named callers can validate the
+   * session but not change it. That token survives periodic rotations, and ends at its own expiry, at
+   * any other rotation and with its session. The call stores nothing and is not session activity.
+   * Check the binding and the CSRF protection of the user's request first.
+   */
+  delegateSession: {
+    path: "/coatcheck.v1.SessionService/DelegateSession" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: DelegateSessionRequest): Buffer =>
+      Buffer.from(DelegateSessionRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): DelegateSessionRequest => DelegateSessionRequest.decode(value),
+    responseSerialize: (value: DelegateSessionResponse): Buffer =>
+      Buffer.from(DelegateSessionResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): DelegateSessionResponse => DelegateSessionResponse.decode(value),
+  },
   /** Revokes one session permanently. */
   revokeSession: {
     path: "/coatcheck.v1.SessionService/RevokeSession" as const,
@@ -19947,6 +20240,13 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
    * `bind_subject` replaces an anonymous session with a new one.
    */
   rotateSession: handleUnaryCall<RotateSessionRequest, RotateSessionResponse>;
+  /**
+   * Exchanges a session token for a delegation token, with which the named callers can validate the
+   * session but not change it. That token survives periodic rotations, and ends at its own expiry, at
+   * any other rotation and with its session. The call stores nothing and is not session activity.
+   * Check the binding and the CSRF protection of the user's request first.
+   */
+  delegateSession: handleUnaryCall<DelegateSessionRequest, DelegateSessionResponse>;
   /** Revokes one session permanently. */
   revokeSession: handleUnaryCall<RevokeSessionRequest, RevokeSessionResponse>;
   /** Revokes a user's sessions: all, all but one, or those on one device. */
@@ -20243,6 +20543,27 @@ export interface SessionServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RotateSessionResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Exchanges a session token for a delegation token, with which the named callers can validate the
+   * session but not change it. That token survives periodic rotations, and ends at its own expiry, at
+   * any other rotation and with its session. The call stores nothing and is not session activity.
+   * Check the binding and the CSRF protection of the user's request first.
+   */
+  delegateSession(
+    request: DelegateSessionRequest,
+    callback: (error: ServiceError | null, response: DelegateSessionResponse) => void,
+  ): ClientUnaryCall;
+  delegateSession(
+    request: DelegateSessionRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: DelegateSessionResponse) => void,
+  ): ClientUnaryCall;
+  delegateSession(
+    request: DelegateSessionRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: DelegateSessionResponse) => void,
   ): ClientUnaryCall;
   /** Revokes one session permanently. */
   revokeSession(

@@ -16,6 +16,7 @@ import {
   createRevocationService,
   revocationServiceDefinition,
 } from "../rpc/revocation/revocation-service.js";
+import { DelegationSigner } from "../rpc/session/delegation-signer.js";
 import { LoginMarkers } from "../rpc/session/login-markers.js";
 import type { SessionContext } from "../rpc/session/session-context.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
@@ -112,6 +113,7 @@ export function sessionContext(context: AuthorityContext): SessionContext {
     },
     tenantRules: (tenantId: string) => settings.current.tenants.get(tenantId),
     rateLimits: context.overloadControl.rates,
+    delegationSigner: new DelegationSigner(() => settings.current, context.store, context.log),
     loginMarkers: new LoginMarkers(context.store, context.hub),
     propagation: context.propagation,
     incidents: context.incidents,

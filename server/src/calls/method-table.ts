@@ -105,6 +105,8 @@ export const RPC_METHODS: MethodTable = {
   beginLogin: { roles: ["issuer"], tenants: "field", shed: "create", weight: 1 },
   createSession: { roles: ["issuer"], tenants: "field", shed: "create", weight: 1 },
   validateSession: { roles: ["validator"], tenants: "field", shed: "validate", weight: 1 },
+  // It serves users who are already logged in, so it is shed as late as a validation.
+  delegateSession: { roles: ["issuer"], tenants: "field", shed: "validate", weight: 1 },
   batchValidateSessions: {
     roles: ["validator"],
     tenants: "items",

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { UnreadableFileError } from "../base/files.js";
 import { readSecretFile } from "../base/text.js";
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
-import { name } from "./fields.js";
+import { duration, name } from "./fields.js";
 
 /** The maximum number of keys. It allows a monthly rotation over the longest session lifetime. */
 const ENCRYPTION_KEYS_MAX = 16;
@@ -19,17 +19,26 @@ export const encryptionSchema = z.strictObject({
   write_key: name().optional(),
 });
 
+export const DELEGATION_LIFETIME_MAX_MS = 3_600_000;
+
+/** The `delegation` section, whose keys sign delegation tokens. */
+export const delegationSchema = encryptionSchema.extend({
+  keys: encryptionSchema.shape.keys.default([]),
+  max_lifetime: duration({ min: 1_000, max: 30 * 86_400_000 }).optional(),
+});
+
 /**
- * Reads the encryption keys. Throws a `RangeError` that names the invalid entry. The error omits
+ * Reads the keys of a section. Throws a `RangeError` that names the invalid entry. The error omits
  * the file's content and also its path, because the key itself may have been entered as the path.
  */
 export function readKeyring(
   section: z.output<typeof encryptionSchema> | undefined,
   previous: Keyring = NO_KEYS,
+  sectionName = "encryption",
 ): Keyring {
   const keys = new Map<string, KeyObject>();
   for (const [index, { id, file }] of (section?.keys ?? []).entries()) {
-    const entry = `encryption.keys[${index}]`;
+    const entry = `${sectionName}.keys[${index}]`;
     if (keys.has(id)) {
       throw new RangeError(`${entry}.id: it must be unique, but an earlier key has the same id`);
     }
@@ -45,7 +54,9 @@ export function readKeyring(
   if (id === undefined) return { keys, writeKey: undefined };
   const key = keys.get(id);
   if (key === undefined) {
-    throw new RangeError("encryption.write_key: it must be the id of one of encryption.keys");
+    throw new RangeError(
+      `${sectionName}.write_key: it must be the id of one of ${sectionName}.keys`,
+    );
   }
   return { keys, writeKey: { id, key } };
 }

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { lettersOf } from "../session/denied-names.js";
 import { SHIPPED_POLICIES } from "../session/shipped-policies.js";
 import { ROLES } from "./callers/caller.js";
-import { encryptionSchema } from "./encryption.js";
+import { delegationSchema, encryptionSchema } from "./encryption.js";
 import { name, tenantId, wholeNumber } from "./fields.js";
 import { limitsSchema } from "./limits-schema.js";
 import { completePolicy, DEVICE_LIMIT_BOUND, hasUnboundedSearch } from "./policies.js";
@@ -107,6 +107,7 @@ export const fileSchema = z
       .default({}),
     denied_attributes: z.array(deniedAttributeSchema()).max(DENIED_ATTRIBUTES_MAX).optional(),
     encryption: encryptionSchema.optional(),
+    delegation: delegationSchema.optional(),
     tenants: z.array(tenantSchema).max(LIST_LENGTH_MAX).default([]),
     /** If omitted, calls are not authenticated, and by default only loopback is served. */
     callers: z.array(callerSchema).min(1).max(CALLERS_MAX).optional(),

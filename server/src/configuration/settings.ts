@@ -2,7 +2,7 @@ import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { compileDeniedNames, type DeniedNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
 import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.js";
-import { readKeyring } from "./encryption.js";
+import { DELEGATION_LIFETIME_MAX_MS, readKeyring } from "./encryption.js";
 import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
 import { type PolicyOverrides, resolvePolicies } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";
@@ -17,6 +17,8 @@ export interface Settings {
   readonly deniedAttributes: DeniedNames;
   /** The keys that encrypt attributes in the store. */
   readonly keyring: Keyring;
+  /** The keys and the longest lifetime of delegation tokens. */
+  readonly delegation: Keyring & { readonly lifetimeMaxMs: number };
   /** The restrictions by tenant id. A tenant that is not listed has none. */
   readonly tenants: ReadonlyMap<string, TenantRules>;
   /** The configured callers. If undefined, every client is treated as the same local caller. */
@@ -38,6 +40,7 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
     policies: resolvePolicies(policies),
     deniedAttributes: compileDeniedNames(),
     keyring: NO_KEYS,
+    delegation: { ...NO_KEYS, lifetimeMaxMs: DELEGATION_LIFETIME_MAX_MS },
     tenants: new Map(),
     callers: undefined,
     limits: {},
@@ -61,6 +64,10 @@ export function buildSettings(file: ConfigurationFile, previous: Settings | unde
     policies: resolvePolicies(Object.fromEntries(overrides)),
     deniedAttributes: compileDeniedNames(file.denied_attributes),
     keyring: readKeyring(file.encryption, previous?.keyring),
+    delegation: {
+      ...readKeyring(file.delegation, previous?.delegation, "delegation"),
+      lifetimeMaxMs: file.delegation?.max_lifetime ?? DELEGATION_LIFETIME_MAX_MS,
+    },
     tenants: new Map(file.tenants.map((tenant) => [tenant.id, toTenantRules(tenant)])),
     callers: file.callers && new CallerDirectory(file.callers.map(toCallerRecord)),
     limits: file.limits,

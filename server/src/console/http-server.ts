@@ -34,7 +34,7 @@ const STATUSES: Readonly<Record<Failure["kind"], number>> = {
 };
 
 /** A session or recovery token that an application put into a name or a note. */
-const TOKEN = /ccr?1_[0-9A-Za-z]{40,}/g;
+const TOKEN = /ccr?1_[0-9A-Za-z]{40,}|ccd1_[\w-]{40,}/g;
 
 interface ConsoleContext {
   readonly assets: ReadonlyMap<string, Asset>;

@@ -162,7 +162,7 @@ function formatWithPrefix(prefix: string, sessionId: string, secret: string): st
   return body + checksum(body);
 }
 
-function checksum(body: string): string {
+export function checksum(body: string): string {
   return toBase62(crc32(body), CHECKSUM_CHARS);
 }
 

@@ -52,6 +52,7 @@ let aheadMs = 0;
 /** The type requires a row for every method of the contract. */
 const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   beginLogin: "reads",
+  delegateSession: "reads",
   createSession: (api, tenantId) => api.create({ tenantId }),
   validateSession: "uses",
   batchValidateSessions: "uses",

@@ -433,6 +433,7 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
       });
       return;
     case "beginLogin":
+    case "delegateSession":
     case "createSession":
     case "updateSubjectSessions":
     case "importSessions":
@@ -500,6 +501,7 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     listSessions: ListSessionsRequest.create({ tenantId: tenant, subject }),
     lookupSessions: { tenantId: tenant, clientId: "", label: subject },
     updateSession: UpdateSessionRequest.create({ sessionId, set: new Map([["a", "b"]]) }),
+    delegateSession: { tenantId: tenant, token, audience: ["root"] },
     beginLogin: { tenantId: tenant },
     updateSubjectSessions: UpdateSubjectSessionsRequest.create({ tenantId: tenant, subject }),
     rotateSession: RotateSessionRequest.create({ token, trigger: RotationTrigger.PERIODIC }),

@@ -14,14 +14,19 @@ export interface Keys {
  * Writes the key files, and returns a configuration that encrypts with them. Its default policy
  * keeps two versions and allows recovery.
  */
-export function keyedConfiguration(deployment: Deployment, { ids, write }: Keys): object {
+export function keyedConfiguration(deployment: Deployment, keys: Keys): object {
+  return {
+    policies: { default: { history_versions: 2, recovery_window: "1h" } },
+    encryption: keysSection(deployment, keys),
+  };
+}
+
+/** Writes the key files, and returns an `encryption` or `delegation` section. */
+export function keysSection(deployment: Deployment, { ids, write }: Keys): object {
   const folder = deployment.folder();
   const keys = ids.map((id) => ({ id, file: join(folder, id) }));
   for (const { id, file } of keys) {
     writeFileSync(file, `${createHash("sha256").update(id).digest("base64")}\n`);
   }
-  return {
-    policies: { default: { history_versions: 2, recovery_window: "1h" } },
-    encryption: { keys, write_key: write },
-  };
+  return { keys, write_key: write };
 }

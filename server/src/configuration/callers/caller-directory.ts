@@ -30,11 +30,13 @@ const SERVICE_KEY = /^[\w+/=-]{43,128}$/;
  * constant time, so timing reveals neither which one matched nor how closely.
  */
 export class CallerDirectory {
+  readonly names: ReadonlySet<string>;
   readonly #byUri = new Map<string, Caller>();
   readonly #byDnsName = new Map<string, Caller>();
   readonly #keys: { readonly hash: Buffer; readonly caller: Caller }[] = [];
 
   constructor(records: readonly CallerRecord[]) {
+    this.names = new Set(records.map(({ name }) => name));
     for (const record of records) {
       const caller: Caller = {
         name: record.name,

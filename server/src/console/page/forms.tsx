@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { linkTo, type Route } from "./route.js";
 
-const TOKEN = /ccr?1_[0-9A-Za-z]{40}/;
+const TOKEN = /ccr?1_[0-9A-Za-z]{40}|ccd1_[\w-]{40}/;
 
 /** Stops the browser's own submission, and returns the form's values. */
 export function valuesOf(event: TargetedSubmitEvent<HTMLFormElement>): Record<string, string> {

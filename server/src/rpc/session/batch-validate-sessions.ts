@@ -4,7 +4,6 @@ import type { RpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";
 import { partitionOf } from "../../session/partition.js";
 import type { AuditOrigin } from "../../store/commands/common.js";
-import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import { inSteps } from "../../store/steps.js";
 import { requireTenant } from "../auth/authorization.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
@@ -18,6 +17,7 @@ import {
 import type { SessionContext } from "./session-context.js";
 import {
   malformedTokenResponse,
+  type ParsedValidation,
   validateInStore,
   parseValidateRequest,
 } from "./validate-session.js";
@@ -36,7 +36,7 @@ interface Failure extends ItemResult {
 
 interface PendingItem {
   readonly index: number;
-  readonly command: ValidateCommand;
+  readonly command: ParsedValidation;
 }
 
 /** The caller of a batch, and the callbacks that report failed items. */
@@ -90,7 +90,7 @@ class Batch {
         if (command === undefined) {
           this.results[index] = {
             field: BATCH_FIELDS.response,
-            bytes: malformedTokenResponse(this.#context),
+            bytes: malformedTokenResponse(this.#context, item),
           };
           return;
         }

@@ -13,6 +13,7 @@ import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import type { SessionStore } from "../../store/session-store.js";
 import type { PropagationWaiter } from "../common/propagation.js";
 import type { RevocationCounters } from "../common/revocation.js";
+import type { DelegationSigner } from "./delegation-signer.js";
 import type { LoginMarkers } from "./login-markers.js";
 
 interface SessionCounters extends RevocationCounters {
@@ -46,6 +47,7 @@ export interface SessionContext {
   readonly counters: SessionCounters;
   readonly log: Log;
   readonly rateLimits: RateLimits;
+  readonly delegationSigner: DelegationSigner;
   readonly loginMarkers: LoginMarkers;
   /** Waits until a revocation reaches the requested propagation level. */
   readonly propagation: PropagationWaiter;

@@ -27,6 +27,7 @@ import { revokeTenantRules } from "../validation/revoke-rules.js";
 import { BEGIN_LOGIN_RULES, clockDependentRules } from "../validation/session-rules.js";
 import { batchValidateSessions } from "./batch-validate-sessions.js";
 import { createSession } from "./create-session.js";
+import { delegateSession } from "./delegate-session.js";
 import { getSession } from "./get-session.js";
 import { listSessions } from "./list-sessions.js";
 import { lookupSessions } from "./lookup-sessions.js";
@@ -166,6 +167,9 @@ export function createSessionService(
       updateSubjectSessions(withTracedStore(context), request, call),
     ),
     rotateSession: unary(calls, shared.rotateSession),
+    delegateSession: unary(calls, (request, call) =>
+      delegateSession(withTracedStore(context), request, call),
+    ),
     revokeSession: unary(calls, shared.revokeSession),
     revokeSubjectSessions: unary(calls, shared.revokeSubjectSessions),
     revokeTenantSessions: unary(calls, async (request, call) => {

@@ -5,6 +5,8 @@ import {
 } from "@coatcheck/proto";
 
 import { floorMillis, fromWireRevision } from "../../session/codec/convert.js";
+import { parseDelegation, type ParsedDelegation } from "../../session/delegation-token.js";
+import type { ValidationOutcome } from "../../session/outcome.js";
 import { partitionOf } from "../../session/partition.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import { decryptRecord } from "../../store/codec/encrypted-data.js";
@@ -16,10 +18,17 @@ import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { VALIDATE_RULES } from "../validation/session-rules.js";
 import {
   encodeFollowedSessionReply,
-  encodeMalformedReply,
+  encodeRejection,
   encodeValidateReply,
 } from "../wire/validate-reply.js";
 import type { SessionContext } from "./session-context.js";
+
+/** A store command. With a delegation token, it has no credential until that token is verified. */
+export interface ParsedValidation extends ValidateCommand {
+  readonly delegation?: ParsedDelegation;
+  /** The remaining lifetime of the verified delegation token, in ms. */
+  readonly delegationValidForMs?: number;
+}
 
 /** Validates one token and returns an encoded `ValidateSessionResponse`. */
 export async function validateSession(
@@ -29,7 +38,7 @@ export async function validateSession(
 ): Promise<Buffer> {
   let command = parseValidateRequest(request);
   if (command === undefined) {
-    return malformedTokenResponse(context);
+    return malformedTokenResponse(context, request);
   }
   if (request.anyTenant !== undefined) {
     const tenantIds = tenantsToWatch(call.caller, request.anyTenant.tenantIds);
@@ -41,13 +50,21 @@ export async function validateSession(
 /** Validates one token in the store, counts the outcome and encodes the response. */
 export async function validateInStore(
   context: SessionContext,
-  command: ValidateCommand,
-  call: Pick<AdmittedCall, "callerKey" | "origin">,
+  parsed: ParsedValidation,
+  call: Pick<AdmittedCall, "caller" | "callerKey" | "origin">,
 ): Promise<Buffer> {
+  let command = parsed;
+  const { delegation, tenantId } = parsed;
+  // If `findTenant` found no session, the store rejects the command with a revision (P-55).
+  if (delegation !== undefined && tenantId !== "") {
+    const verified = context.delegationSigner.verify(delegation, tenantId, call.caller);
+    if (typeof verified === "string") return reject(context, verified);
+    command = { ...parsed, tokenFamily: delegation.tokenFamily, delegationValidForMs: verified };
+  }
   const reply = await context.store.validate(command);
-  // A missing followed session does not count as a guess, because the request has no secret. Also,
-  // after an outage a service's open connections would use up its quota of unknown tokens.
-  if (reply.outcome === "not-found" && command.tokenFamily === undefined) {
+  // A missing followed or delegated session is no guess at a session's secret. Also, after an outage
+  // a service's open connections and jobs would use up its quota of unknown tokens.
+  if (reply.outcome === "not-found" && command.tokenDigest !== "") {
     await context.rateLimits.countMiss({
       caller: call.callerKey,
       sessionId: command.sessionId,
@@ -77,9 +94,17 @@ async function findTenant(
  * Builds the store command for a request. Returns undefined if the token has the wrong format or
  * checksum, so a malformed token causes no I/O (S-03).
  */
-export function parseValidateRequest(request: ValidateSessionRequest): ValidateCommand | undefined {
+export function parseValidateRequest(
+  request: ValidateSessionRequest,
+): ParsedValidation | undefined {
   enforceRules(VALIDATE_RULES, request);
-  const { followed, token } = request;
+  const { followed, token, delegationToken } = request;
+  if (delegationToken !== "") {
+    const delegation = parseDelegation(delegationToken);
+    if (delegation === undefined) return undefined;
+    const command = toCommand(request, { sessionId: delegation.sessionId, tokenDigest: "" });
+    return { ...command, touch: false, binding: undefined, delegation };
+  }
   if (followed?.tokenFamily !== undefined) {
     const { sessionId, tokenFamily } = followed;
     requireSamePartition("followed.token_family", tokenFamily, sessionId);
@@ -99,15 +124,18 @@ export function parseValidateRequest(request: ValidateSessionRequest): ValidateC
 /** Counts the validation outcome and encodes the response. */
 function countAndEncode(
   context: SessionContext,
-  command: ValidateCommand,
+  command: ParsedValidation,
   storeReply: ValidateReply,
 ): Buffer {
-  const reply = withDecryptedData(context, command, storeReply);
+  const { tokenFamily, delegationValidForMs } = command;
+  const isFollowed = tokenFamily !== undefined && delegationValidForMs === undefined;
+  const reply = isFollowed ? storeReply : withDecryptedData(context, command, storeReply);
   context.counters.countOutcome(reply.outcome);
   const { maxStalenessMs } = context.incidents;
-  if (command.tokenFamily !== undefined) return encodeFollowedSessionReply(reply, maxStalenessMs);
+  if (isFollowed) return encodeFollowedSessionReply(reply, maxStalenessMs);
   return encodeValidateReply(reply, {
     maxStalenessMs,
+    delegationValidForMs,
     cacheable:
       context.incidents.allowsCaching &&
       command.audienceClientIds.length === 0 &&
@@ -116,21 +144,28 @@ function countAndEncode(
   });
 }
 
-/** Decrypts the attributes for the response. A response for a followed session has none. */
+/** Decrypts the attributes for the response. */
 function withDecryptedData(
   { keyring }: SessionContext,
   command: ValidateCommand,
   reply: ValidateReply,
 ): ValidateReply {
-  if (reply.record === undefined || command.tokenFamily !== undefined) return reply;
+  if (reply.record === undefined) return reply;
   const record = decryptRecord(keyring, reply.record, command.tenantId);
   return record === reply.record ? reply : { ...reply, record };
 }
 
-/** Counts a malformed token and encodes the response. */
-export function malformedTokenResponse(context: SessionContext): Buffer {
-  context.counters.countOutcome("malformed");
-  return encodeMalformedReply(context.incidents.maxStalenessMs);
+/** Rejects a malformed token. For a delegation token, MALFORMED denotes an older authority (P-149). */
+export function malformedTokenResponse(
+  context: SessionContext,
+  { delegationToken }: ValidateSessionRequest,
+): Buffer {
+  return reject(context, delegationToken === "" ? "malformed" : "not-found");
+}
+
+function reject(context: SessionContext, outcome: ValidationOutcome): Buffer {
+  context.counters.countOutcome(outcome);
+  return encodeRejection(outcome, context.incidents.maxStalenessMs);
 }
 
 function toCommand(

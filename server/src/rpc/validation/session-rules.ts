@@ -2,6 +2,7 @@ import {
   type BatchValidateSessionsRequest,
   type BeginLoginRequest,
   type CreateSessionRequest,
+  type DelegateSessionRequest,
   type GetSessionRequest,
   type ListSessionsRequest,
   type LookupSessionsRequest,
@@ -165,6 +166,21 @@ export const BEGIN_LOGIN_RULES = rulesOf<BeginLoginRequest>({
   tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
 });
 
+export const DELEGATE_RULES = rulesOf<DelegateSessionRequest>({
+  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
+  token: [],
+  audience: [
+    itemCount("audience", (req) => req.audience, 16),
+    mustBe(
+      "audience",
+      "one or more caller names of 1 to 64 characters from A-Z a-z 0-9 _ . -",
+      ({ audience }) =>
+        audience.length > 0 && audience.every((name) => /^[\w.-]{1,64}$/.test(name)),
+    ),
+  ],
+  lifetime: [duration("lifetime", (req) => req.lifetime)],
+});
+
 /** The rules of ValidateSession, and of each item of a batch. */
 export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
   {
@@ -190,6 +206,11 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     },
     // A malformed token is not an error. The response has the outcome MALFORMED.
     token: [],
+    delegationToken: [
+      mustBe("delegation_token", "empty if token or followed is set", (req) => {
+        return req.delegationToken === "" || (req.token === "" && req.followed === undefined);
+      }),
+    ],
     touch: [knownEnum("touch", (req) => req.touch, TouchMode)],
     audienceClientIds: [
       itemCount("audience_client_ids", (req) => req.audienceClientIds, 16),

@@ -7,6 +7,7 @@ import {
   toWireOutcome,
   toWireRevision,
 } from "../../session/codec/convert.js";
+import type { ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateResult } from "../../store/commands/update-session.js";
@@ -35,6 +36,8 @@ interface CachingOptions {
    * or requirements, because the result then applies to that request only (S-18).
    */
   readonly cacheable: boolean;
+  /** The remaining lifetime of the request's delegation token, in ms. */
+  readonly delegationValidForMs?: number | undefined;
 }
 
 const OUTCOME_VALID = toWireOutcome("valid");
@@ -51,6 +54,7 @@ const TAG_CACHEABLE = 0x40;
 const TAG_MAX_STALENESS = 0x4a;
 const TAG_BINDING_WARNINGS = 0x5a;
 const TAG_TOKEN_FAMILY = 0x62;
+const TAG_DELEGATION_VALID_FOR = 0x72;
 
 // Tags of Session.
 const TAG_SESSION_STATE = 0x20;
@@ -72,8 +76,8 @@ const TAG_SEQUENCE = 0x18;
 
 /**
  * The buffer size for all fields except the stored session data. 5 timestamps of at most 19 bytes,
- * state and version, 3 revisions of at most 24, 3 durations, 3 scalars and 3 warnings of at most 12
- * bytes total less than 375.
+ * state and version, 3 revisions of at most 24, 4 durations, 3 scalars and 3 warnings of at most 12
+ * bytes total less than 400.
  */
 const SCRATCH_BUFFER_BYTES = 512;
 
@@ -130,10 +134,10 @@ export function validationAfterUpdate(
   };
 }
 
-/** Encodes the response to a malformed token, which needs no store lookup. */
-export function encodeMalformedReply(maxStalenessMs: number): Buffer {
+/** Encodes the response to a token that is rejected without a store lookup. */
+export function encodeRejection(outcome: ValidationOutcome, maxStalenessMs: number): Buffer {
   const response = ValidateSessionResponse.create({
-    outcome: toWireOutcome("malformed"),
+    outcome: toWireOutcome(outcome),
     maxStaleness: millisToDuration(maxStalenessMs),
   });
   return encode(response);
@@ -222,6 +226,8 @@ function writeFieldsAfterSession(
     scratch.writeString(TAG_BINDING_WARNINGS, field);
   }
   if (reply.tokenFamily !== undefined) scratch.writeRevision(TAG_TOKEN_FAMILY, reply.tokenFamily);
+  if (caching.delegationValidForMs !== undefined)
+    scratch.writeTime(TAG_DELEGATION_VALID_FOR, caching.delegationValidForMs);
 }
 
 /** Writes small fields into a shared buffer, which is overwritten for the next response. */

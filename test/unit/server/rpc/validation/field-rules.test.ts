@@ -13,6 +13,7 @@ import {
 import {
   BATCH_RULES,
   BEGIN_LOGIN_RULES,
+  DELEGATE_RULES,
   GET_RULES,
   LIST_RULES,
   LOOKUP_RULES,
@@ -96,6 +97,7 @@ const RULE_CASES: readonly RuleCase[] = [
     table: UPDATE_RULES,
     valid: UpdateSessionRequest.create({ sessionId: SESSION_ID, tenantId: "t" }),
   },
+  { name: "DelegateSession", table: DELEGATE_RULES, valid: { tenantId: "t", audience: ["a"] } },
   { name: "BeginLogin", table: BEGIN_LOGIN_RULES, valid: { tenantId: "t" } },
   {
     name: "UpdateSubjectSessions",

@@ -1,5 +1,5 @@
 import {
-  encodeMalformedReply,
+  encodeRejection,
   encodeValidateReply,
   validForMs,
 } from "#server/rpc/wire/validate-reply.js";
@@ -140,7 +140,7 @@ describe("a refusal", () => {
   });
 
   it("of a malformed token carries only the outcome and the staleness bound", () => {
-    expect(ValidateSessionResponse.decode(encodeMalformedReply(1500))).toEqual(
+    expect(ValidateSessionResponse.decode(encodeRejection("malformed", 1500))).toEqual(
       ValidateSessionResponse.create({
         outcome: ValidationOutcome.MALFORMED,
         maxStaleness: { seconds: 1n, nanos: 500_000_000 },

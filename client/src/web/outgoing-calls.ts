@@ -1,0 +1,79 @@
+import { SessionAuthorityError } from "../base/errors.js";
+import { InvalidArgumentError } from "../base/invalid-argument.js";
+import type { Token } from "../base/token.js";
+import type { DelegationTerms } from "../validation/delegator.js";
+import { OUTAGE_MAX_MS } from "../validation/validate-options.js";
+import { encodeForwarded, type Forwarded, FORWARDED_HEADER } from "./forwarding.js";
+import { SessionRefusal } from "./refusal.js";
+import type { RequestSession } from "./request-session.js";
+import { SessionActions } from "./session-actions.js";
+import { orUnavailable, type VisitState } from "./visit-state.js";
+
+/**
+ * Exchanges the request's token for a delegation token, for example to put it into a job. Rejects
+ * with a `SessionRefusal` if the request has no valid session, has a delegation token itself, or
+ * the authority is unavailable. Requires the `issuer` role.
+ */
+export async function delegationToken(
+  coatcheck: RequestSession,
+  terms: DelegationTerms,
+): Promise<Token> {
+  const state = stateOf(coatcheck);
+  if (state.gateRefusal !== undefined) throw state.gateRefusal;
+  if (state.session === undefined) throw state.refuse();
+  state.expectOwnToken();
+  const options = { ...terms, binding: state.binding, [OUTAGE_MAX_MS]: state.staleMaxMs };
+  const result = await orUnavailable(
+    state.sessions.delegate(state.token, options).catch((cause: unknown) => {
+      if (!(cause instanceof SessionAuthorityError)) throw cause;
+      if (cause.reason !== "key-unavailable" && cause.reason !== "not-implemented") throw cause;
+      state.context.reporter.warnOnce("could not get a delegation token", cause.message);
+      throw new SessionRefusal("unavailable", { cause });
+    }),
+  );
+  if (result.kind === "invalid") throw state.refuse(result);
+  return result.token;
+}
+
+/**
+ * Returns the HTTP headers or gRPC metadata entries for calling a service on the user's behalf: a
+ * delegation token and the session's version. It rejects like `delegationToken`.
+ */
+export async function delegationHeaders(
+  coatcheck: RequestSession,
+  terms: DelegationTerms,
+): Promise<Record<string, string>> {
+  const token = await delegationToken(coatcheck, terms);
+  return headersOf(token.reveal(), { version: coatcheck.session?.version });
+}
+
+/**
+ * Returns the HTTP headers or gRPC metadata entries that pass the request's own token on to another
+ * service. If that is the user's token, they include the user's device data, and anyone who reads
+ * them can act as the user anywhere, so a gateway should use `delegationHeaders`.
+ *
+ * The result is empty if the request has no valid session. Throws a `SessionRefusal` with status
+ * 503 if the session could not be checked.
+ */
+export function forwardingHeaders(coatcheck: RequestSession): Record<string, string> {
+  const state = stateOf(coatcheck);
+  const { token = "", binding, session, validation, isPassive, isDelegated } = state;
+  if (validation.kind === "unavailable") throw state.refuse();
+  if (session === undefined) return {};
+  return headersOf(token, {
+    version: session.version,
+    ...(!isDelegated && { binding, isPassive }),
+  });
+}
+
+function headersOf(token: string, forwarded: Partial<Forwarded>): Record<string, string> {
+  return { authorization: `Bearer ${token}`, [FORWARDED_HEADER]: encodeForwarded(forwarded) };
+}
+
+function stateOf(coatcheck: RequestSession): VisitState<unknown> {
+  if (coatcheck instanceof SessionActions) return SessionActions.stateOf(coatcheck);
+  throw new InvalidArgumentError(
+    "coatcheck",
+    "the session object of a request, such as request.coatcheck",
+  );
+}

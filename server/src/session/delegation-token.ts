@@ -1,0 +1,69 @@
+import { createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
+
+import type { Revision } from "./revision.js";
+import { checksum, encodeSecret, parseSessionId } from "./token.js";
+
+// docs/protocol/delegation.md specifies the format.
+
+const PREFIX = "ccd1_";
+const FINGERPRINT_CHARS = 8;
+const FORMAT = /^(ccd1_(\w{24})(\w{8})([\w-]{1,1514}))(\w{43})(\w{6})$/;
+
+export interface DelegationClaims {
+  readonly sessionId: string;
+  readonly tokenFamily: Revision;
+  /** The expiry on the store's clock. */
+  readonly expiresAtMs: number;
+  /** The names of the callers that may validate the token. None contains a comma. */
+  readonly audience: readonly string[];
+}
+
+/** A well-formed delegation token. Its claims are untrusted until `hasValidMac` accepts it. */
+export interface ParsedDelegation extends DelegationClaims {
+  readonly fingerprint: string;
+  readonly signedText: string;
+  readonly mac: string;
+}
+
+const fingerprints = new WeakMap<KeyObject, string>();
+
+/**
+ * Identifies a key by its value. With its configured id, an instance that has another key under that
+ * id would take genuine tokens for forged.
+ */
+export function fingerprintOf(key: KeyObject): string {
+  const fingerprint = fingerprints.get(key) ?? macOf(key, "").slice(0, FINGERPRINT_CHARS);
+  fingerprints.set(key, fingerprint);
+  return fingerprint;
+}
+
+export function signDelegation(claims: DelegationClaims, key: KeyObject, tenantId: string): string {
+  const { sessionId, tokenFamily, expiresAtMs, audience } = claims;
+  const fields = [tokenFamily.generation, tokenFamily.sequence, expiresAtMs, ...audience];
+  const signedText =
+    PREFIX + sessionId + fingerprintOf(key) + Buffer.from(fields.join()).toString("base64url");
+  const body = signedText + macOf(key, `${signedText}\n${tenantId}`);
+  return body + checksum(body);
+}
+
+/** Returns undefined if the format or the checksum is wrong. */
+export function parseDelegation(text: string): ParsedDelegation | undefined {
+  const [, signedText = "", sessionId = "", fingerprint = "", claims = "", mac = "", sum] =
+    FORMAT.exec(text) ?? [];
+  const partition = parseSessionId(sessionId);
+  if (partition === undefined || checksum(signedText + mac) !== sum) return undefined;
+  const fields = Buffer.from(claims, "base64url").toString().split(",");
+  const [generation, sequence, expiry, ...audience] = fields;
+  const tokenFamily = { partition, generation: Number(generation), sequence: Number(sequence) };
+  const expiresAtMs = Number(expiry);
+  return { sessionId, tokenFamily, expiresAtMs, audience, fingerprint, signedText, mac };
+}
+
+export function hasValidMac(token: ParsedDelegation, key: KeyObject, tenantId: string): boolean {
+  const expected = macOf(key, `${token.signedText}\n${tenantId}`);
+  return timingSafeEqual(Buffer.from(expected), Buffer.from(token.mac));
+}
+
+function macOf(key: KeyObject, text: string): string {
+  return encodeSecret(createHmac("sha256", key).update(text).digest());
+}
