@@ -23,7 +23,7 @@ import { readWithinBound } from "../kit/time/within-bound.js";
 
 const PAGES = [
   ...["install", "how-it-works", "express", "express-session", "logout", "attributes"],
-  ...["long-connections", "outages", "tests"],
+  ...["long-connections", "services", "outages", "tests"],
 ];
 const LAST_PAGE = "production";
 const BOUND_MS = PRODUCTION_TIMING.authority.maxStalenessMs;
@@ -50,7 +50,7 @@ it("each page of the guide ends with a link to the next", () => {
 it("the guide's examples print what its pages show", { timeout: 300_000 }, async () => {
   const redis = await startRedis();
   onTestFinished(() => redis.close());
-  const ports = await freePorts("7443", "3000", "3001", "3002");
+  const ports = await freePorts("7443", "3000", "3001", "3002", "3003");
   const reader = new Reader(projectWith(ports.set("6379", Number(new URL(redis.url).port))));
 
   await reader.follow(PAGES.flatMap((page) => codeBlocksOf(pathOf(page))));

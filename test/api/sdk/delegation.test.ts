@@ -1,9 +1,14 @@
 // P-149 to P-153.
 
+import { promisify } from "node:util";
+
 import type { SessionClient, Validation } from "@coatcheck/client";
+import { SessionServiceService } from "@coatcheck/proto";
+import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
 import { ADA, CALLERS, delegated, startDelegating } from "../../kit/deployment/delegation.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const ACCEPT = { acceptDelegation: true };
@@ -123,9 +128,13 @@ describe("a receiver", () => {
     expect(await check(orders, job, { audienceClientIds: ["admin"] })).toBe("not-found");
   });
 
-  it("reports no activity", async () => {
-    const { clock, orders, job } = await start(HOUR);
+  it("causes no activity, nor does an exchange or a plain gRPC client", async () => {
+    const { authority, clock, gateway, orders, token, job } = await start(HOUR);
     await clock.advance(29 * 60_000);
+    await delegated(gateway, token);
+    await deployment
+      .api(authority, { serviceKey: CALLERS.orders.key })
+      .validate("", { delegationToken: job });
     await check(orders, job);
     await check(orders, job);
 
@@ -190,6 +199,25 @@ it("a removed key is out of use after a minute, and its jobs end at their expiry
   expect(await check(orders, await delegated(gateway, token, terms))).toBe("authority");
   await clock.advance(540_000);
   expect(await check(orders, job)).toBe("expired-absolute");
+});
+
+it("an instance that does not know the field makes the token unavailable, not invalid", async () => {
+  const { authority, job } = await start();
+  const upstream = deployment.api(authority, { serviceKey: CALLERS.orders.key });
+  const older = new Server();
+  older.addService(SessionServiceService, {
+    validateSession: ({ request }, done) =>
+      upstream.client.validateSession({ ...request, delegationToken: "" }, done),
+  });
+  deployment.defer(() => older.forceShutdown());
+  const port = await promisify(older.bindAsync.bind(older))(
+    "127.0.0.1:0",
+    ServerCredentials.createInsecure(),
+  );
+
+  expect(await check(deployment.sdk(`127.0.0.1:${port}`, { batching: false }), job)).toBe(
+    "not-implemented",
+  );
 });
 
 describe("follow", () => {

@@ -10,7 +10,7 @@ import { eventually } from "../time/eventually.js";
 import type { CodeBlock } from "./code-blocks.js";
 
 /** The first line of a program or a diff names its file, and for an addition also the position. */
-const HEADER = /^ ?\/\/ ([\w.]+\.mjs)(?:: add before (.+))?\n/;
+const HEADER = /^ ?\/\/ ([\w.]+\.(?:mjs|proto))(?:: add before (.+))?\n/;
 
 /**
  * The directory and the terminals of a user who follows the guide. It contains the compiled
@@ -105,7 +105,7 @@ export class GuideProject {
   #serviceOf(command: string): { readonly file: string; readonly port: number } | undefined {
     const file = /\bnode (\w+\.mjs)$/.exec(command)?.[1];
     if (file === undefined) return undefined;
-    const port = /\.listen\((\d+)/.exec(this.#read(file))?.[1];
+    const port = /\.(?:listen\(|bindAsync\("127\.0\.0\.1:)(\d+)/.exec(this.#read(file))?.[1];
     return port === undefined ? undefined : { file, port: Number(port) };
   }
 
