@@ -29,6 +29,7 @@ import { TouchReporter } from "./validation/touch-reporter.js";
 import type { ValidateOptions } from "./validation/validate-options.js";
 import { type AdapterCounter, createValidationCounters } from "./validation/validation-counters.js";
 import { Validator } from "./validation/validator.js";
+import { WatchLag } from "./watch/watch-lag.js";
 import { Watchers } from "./watch/watchers.js";
 
 /**
@@ -93,6 +94,7 @@ export class ClientCore {
     this.watchers = new Watchers(
       { transport, clock: networkClock, randomness, identity },
       this.#cache,
+      new WatchLag(clock, logger),
     );
     this.validator = new Validator({
       ...context,
@@ -160,6 +162,7 @@ export class ClientCore {
         counters: this.#counters,
         inFlight: this.validator.inFlightCount,
         followers: this.followers.count,
+        watchLagMs: this.watchers.lag.readMs(),
         awaitedEnds: this.#expiryTracker.counts,
       },
       instantOf(this.#options.clock),

@@ -63,6 +63,8 @@ export interface ClientStatus<Form extends Partial<Model> = Partial<Model>> exte
    * can read its store, even while incident mode has stopped caching.
    */
   readonly syncAgeMs?: number | undefined;
+  /** The age in milliseconds of the oldest event that a `watch` loop has not handled, or 0. */
+  readonly watchLagMs?: number | undefined;
   /** The number of cached sessions. */
   readonly entries: number;
   /** The number of sessions that the cache remembers as revoked. */
@@ -148,6 +150,7 @@ interface StatusContext {
   readonly counters: ValidationCounters;
   readonly inFlight: number;
   readonly followers: number;
+  readonly watchLagMs: number;
   readonly awaitedEnds: ClientStatus["awaitedEnds"];
 }
 
@@ -167,6 +170,7 @@ export function readStatus(context: StatusContext, now: Instant): ClientStatus {
     tombstones: cache.tombstoneCount,
     inFlight: context.inFlight,
     followers: context.followers,
+    watchLagMs: context.watchLagMs,
     awaitedEnds: context.awaitedEnds,
     partitions: cache.partitions.map((state, partition) => ({
       partition,

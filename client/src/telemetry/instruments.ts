@@ -72,6 +72,14 @@ export const INSTRUMENTS: readonly Instrument[] = [
     read: ({ silentForMs = Infinity }) => [[silentForMs / 1000]],
   },
   {
+    name: "coatcheck_client_watch_lag_seconds",
+    kind: "gauge",
+    unit: "s",
+    meaning: "Age of the oldest event that a `watch()` loop has not handled, or 0 if there is none",
+    combine: "max",
+    read: ({ watchLagMs = 0 }) => [[watchLagMs / 1000]],
+  },
+  {
     name: "coatcheck_client_staleness_bound_seconds",
     kind: "gauge",
     unit: "s",

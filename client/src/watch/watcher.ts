@@ -1,6 +1,7 @@
 import type { SessionAuthorityError } from "../base/errors.js";
 import type { ReaderSink } from "./log-reader.js";
 import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
+import type { WatchLag } from "./watch-lag.js";
 
 /** The stream is closed once this many events await the consumer. One message can add 800 more. */
 const BUFFERED_MAX = 1_024;
@@ -26,6 +27,7 @@ interface Reader {
 export class Watcher implements AsyncIterableIterator<AnyEvent> {
   readonly #reader: Reader;
   readonly #signals: readonly AbortSignal[];
+  readonly #lag: WatchLag;
   #buffer: AnyEvent[] = [];
   /** The calls of `next` that wait for an event. */
   #waiters: (() => void)[] = [];
@@ -36,7 +38,9 @@ export class Watcher implements AsyncIterableIterator<AnyEvent> {
   constructor(
     createReader: (sink: ReaderSink<AnyEvent>) => Reader,
     signals: readonly AbortSignal[],
+    lag: WatchLag,
   ) {
+    this.#lag = lag;
     this.#signals = signals;
     this.#reader = createReader({
       deliver: (events) => {
@@ -57,7 +61,11 @@ export class Watcher implements AsyncIterableIterator<AnyEvent> {
     if (this.#signals.some(({ aborted }) => aborted)) this.#end();
     while (!this.#isDone) {
       const value = this.#buffer.shift();
-      if (value !== undefined) return { done: false, value };
+      if (value !== undefined) {
+        this.#lag.onBusy(this, () => [value, ...this.#buffer]);
+        return { done: false, value };
+      }
+      this.#lag.onIdle(this);
       if (this.#failure !== undefined) {
         this.#end();
         throw this.#failure;
@@ -96,6 +104,7 @@ export class Watcher implements AsyncIterableIterator<AnyEvent> {
   readonly #end = (): void => {
     this.#isDone = true;
     this.#buffer = [];
+    this.#lag.onIdle(this);
     this.#reader.stop();
     this.#reader.close?.();
     for (const signal of this.#signals) signal.removeEventListener("abort", this.#end);

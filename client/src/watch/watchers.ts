@@ -11,6 +11,7 @@ import { LogCursor } from "./log-cursor.js";
 import { LogReader, type ReaderContext } from "./log-reader.js";
 import { recordValid } from "./session-effect.js";
 import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
+import type { WatchLag } from "./watch-lag.js";
 import { Watcher } from "./watcher.js";
 
 /** The options of {@link SessionClient.watch}. */
@@ -55,12 +56,14 @@ export const ON_REVOKED: Schema<OnRevokedOptions> = { onGap: callback() };
 
 /** Implements `watch` for one client. */
 export class Watchers {
+  readonly lag: WatchLag;
   readonly #context: ReaderContext;
   readonly #cache: ValidationCache;
   readonly #closing = new AbortController();
   #isUsed = false;
 
-  constructor(context: ReaderContext, cache: ValidationCache) {
+  constructor(context: ReaderContext, cache: ValidationCache, lag: WatchLag) {
+    this.lag = lag;
     this.#context = context;
     this.#cache = cache;
     setMaxListeners(Infinity, this.#closing.signal);
@@ -81,7 +84,7 @@ export class Watchers {
     const signals = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
     const cursor = new LogCursor(tenantIds, from, expiries);
     const Reader = expiries ? ExpiryReader : LogReader;
-    return new Watcher((sink) => new Reader(this.#context, cursor, sink), signals);
+    return new Watcher((sink) => new Reader(this.#context, cursor, sink), signals, this.lag);
   }
 
   /** Records a validation for `effectOnSession`. A client that never watches is spared the cost. */

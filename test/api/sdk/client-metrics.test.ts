@@ -138,3 +138,31 @@ describe("a client's metrics", () => {
     );
   });
 });
+
+it("reports the lag of a stuck watch, also for events that wait in the log", async () => {
+  const { provider, read } = createMeters();
+  const service = deployment.sdk(await deployment.startAuthorityProcess(), {
+    meterProvider: provider,
+  });
+  async function lagMs(): Promise<number> {
+    return (metricValue(await read(), "coatcheck_client_watch_lag_seconds") ?? NaN) * 1000;
+  }
+  const watch = service.watch();
+  await watch.next();
+  for (let round = 0; round < 60; round += 1) {
+    await Promise.all(Array.from({ length: 50 }, () => service.revokeSubject("ada")));
+  }
+  const loggedAtMs = Date.now();
+  expect(await lagMs()).toBeGreaterThan(0);
+
+  let revocations = 0;
+  for await (const { kind } of watch) {
+    if (kind === "revoked") revocations += 1;
+    if (revocations < 3000) continue;
+    const waitedMs = Date.now() - loggedAtMs;
+    expect(Math.round(await lagMs())).toBeGreaterThanOrEqual(waitedMs);
+    break;
+  }
+
+  expect([revocations, await lagMs()]).toEqual([3000, 0]);
+});

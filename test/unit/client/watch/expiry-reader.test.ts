@@ -163,3 +163,19 @@ it.each(["abort", "close"])("%s ends the watch and cancels a poll in flight", as
   expect(listExpiries.mock.calls.map(([, { signal }]) => signal?.aborted)).toEqual([true]);
   expect(seen).toEqual(["connected", "ended"]);
 });
+
+it("reports lag while a stuck handler stops the polls, and then the age of the expiries", async () => {
+  const watch = harness.client.watch({ expiries: true });
+  const first = watch.next();
+  await open();
+  await first;
+  await harness.clock.advanceAsync(1_000);
+  const expiries = [{ ...expiry("1"), recordedAtMs: harness.clock.wallMs() }];
+  listExpiries.mockResolvedValue(pages({ expiries, endCursor: "1" }));
+  await harness.clock.advanceAsync(4_000);
+  expect(harness.client.status().watchLagMs).toBe(5_000);
+
+  expect((await watch.next()).value).toMatchObject({ kind: "expired" });
+
+  expect(harness.client.status().watchLagMs).toBe(4_000);
+});

@@ -228,3 +228,85 @@ describe("onRevoked", () => {
     ]);
   });
 });
+
+describe("the lag of a watch", () => {
+  /** Returns a watch whose consumer is handling `connected`. */
+  async function stuck(signal?: AbortSignal): Promise<AsyncIterableIterator<WatchEvent>> {
+    const watch = harness.client.watch({ signal });
+    const first = watch.next();
+    await deliver({
+      kind: "opened",
+      position: allPartitionsAt(0),
+      deploymentId: "d",
+      maxStalenessMs: 600_000,
+    });
+    await first;
+    return watch;
+  }
+
+  function lagMs(): number | undefined {
+    return harness.client.status().watchLagMs;
+  }
+
+  function warnings(): unknown[] {
+    return warn.mock.calls.filter(([message]) => String(message).includes("watch handler"));
+  }
+
+  function aged(sequence: number, ageMs: number): ReturnType<typeof ended> {
+    return { ...ended(sequence), revokedAtMs: harness.clock.wallMs() - ageMs };
+  }
+
+  it("is the age of the oldest event, until the consumer asks for the one after it", async () => {
+    const watch = await stuck();
+    await deliver(batch(0, 3, aged(1, 200), aged(2, 900), aged(3, 100)));
+    const lags: unknown[] = [];
+    for (let step = 0; step < 4; step += 1) {
+      watch.next().catch(warn);
+      lags.push(lagMs());
+    }
+
+    expect(lags).toEqual([900, 900, 100, 0]);
+  });
+
+  it("grows for a stuck handler although the store's clock is ahead", async () => {
+    const watch = await stuck();
+    await deliver(batch(0, 1, aged(1, -60_000)));
+    await watch.next();
+    await harness.clock.advanceAsync(700);
+
+    expect(lagMs()).toBe(700);
+  });
+
+  it("is that of the slowest watch that has not ended", async () => {
+    const controller = new AbortController();
+    await stuck(controller.signal);
+    await harness.clock.advanceAsync(500);
+    await stuck();
+    await harness.clock.advanceAsync(200);
+    expect(lagMs()).toBe(700);
+
+    controller.abort();
+
+    expect(lagMs()).toBe(200);
+  });
+
+  it("causes one warning each time that it reaches 30 s", async () => {
+    for (const count of [0, 1]) {
+      const watch = await stuck();
+      await harness.clock.advanceAsync(29_000);
+      expect(warnings()).toHaveLength(count);
+      await harness.clock.advanceAsync(60_000);
+      watch.next().catch(warn);
+      await harness.clock.advanceAsync(60_000);
+      expect([warnings().length, lagMs()]).toEqual([count + 1, 0]);
+    }
+  });
+
+  it("causes no warning for an old event that is handled at once", async () => {
+    consume();
+    await deliver(opened(), batch(0, 1, aged(1, 300_000)));
+    await harness.clock.advanceAsync(60_000);
+
+    expect(warnings()).toEqual([]);
+  });
+});
