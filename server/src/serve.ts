@@ -1,11 +1,9 @@
 import { setFlagsFromString } from "node:v8";
 
+import type { Authority, InternalOptions } from "./authority/authority.js";
 import { formatBanner, logStartWarnings } from "./authority/banner.js";
-import {
-  type Authority,
-  type AuthorityOptions,
-  createAuthority,
-} from "./authority/create-authority.js";
+import { createAuthority } from "./authority/create-authority.js";
+import { isLoopback } from "./base/address.js";
 import type { Log } from "./base/log.js";
 import { SERVER_VERSION } from "./base/version.js";
 import {
@@ -76,13 +74,14 @@ async function main(): Promise<void> {
   stdout.write(formatBanner(bannerInfo));
 }
 
-function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptions {
+function authorityOptions(config: EnvironmentSettings, log: Log): InternalOptions {
   const { redisUrl, namespace } = config;
   const credentials = redisCredentials(config.redisLogin, log);
   return {
     listen: config.listen,
     maxStalenessMs: config.maxStalenessMs,
-    reflection: config.reflection,
+    reflection: config.reflection ?? isLoopback(config.listen.host),
+    callersEndReflection: config.reflection === undefined,
     metricsListen: config.metricsListen,
     healthListen: config.healthListen,
     otlp: config.otlp,

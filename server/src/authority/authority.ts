@@ -82,6 +82,8 @@ export interface AuthorityOptions {
 export interface InternalOptions extends AuthorityOptions {
   /** Tests set it, so that the same keys share a rate limit in every run. */
   readonly slotSecret?: string;
+  /** Limits `reflection` to the time without callers, which a reload can add. */
+  readonly callersEndReflection?: boolean;
 }
 
 /** A running authority instance. */

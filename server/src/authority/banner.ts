@@ -97,9 +97,8 @@ function startOnRedis({ config, isFromSource }: BannerInfo): string {
 
 function grpcurl({ address, config, isFromSource }: BannerInfo): string {
   const folder = isFromSource ? "proto" : "node_modules/@coatcheck/proto";
-  const schema = config.reflection
-    ? ""
-    : `-import-path ${folder} -proto coatcheck/v1/session_service.proto `;
+  const files = `-import-path ${folder} -proto coatcheck/v1/session_service.proto `;
+  const schema = config.reflection === false ? files : "";
   return [
     `grpcurl -plaintext ${schema}\\`,
     `  -d '{"tenant_id":"acme","subject":"alice"}' \\`,

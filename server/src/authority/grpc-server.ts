@@ -23,14 +23,14 @@ import { createSessionService, sessionServiceDefinition } from "../rpc/session/s
 import { createStreamMethods } from "../rpc/session/stream-methods.js";
 import { catchDecodeErrors } from "../rpc/validation/decode-errors.js";
 import { encryptingStore } from "../store/codec/encrypting-store.js";
-import type { AuthorityOptions } from "./authority.js";
+import type { AuthorityOptions, InternalOptions } from "./authority.js";
 import type { AuthorityContext } from "./context.js";
 import { grpcOptions } from "./grpc-options.js";
 import { readFreshStats } from "./stats.js";
 
 /** Creates the gRPC server and registers all services. The server does not listen yet. */
-export function createGrpcServer(context: AuthorityContext, options: AuthorityOptions): Server {
-  const { connections = {}, tls } = options;
+export function createGrpcServer(context: AuthorityContext, options: InternalOptions): Server {
+  const { connections = {}, tls, callersEndReflection = false } = options;
   // The interceptor is not needed with mutual TLS, where the handshake rejects unauthenticated
   // peers, or without configured callers, where no call needs authentication.
   const acceptsUnauthenticatedPeers =
@@ -42,7 +42,7 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
   addServices(server, context, options);
   context.health.addToServer(server);
   if (options.reflection === true) {
-    addReflection(server);
+    addReflection(server, () => !callersEndReflection || !context.settings.current.callers);
   }
   return server;
 }

@@ -1,21 +1,26 @@
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 
 import { SessionServiceService } from "@coatcheck/proto";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { newServiceKey } from "../../kit/deployment/callers.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
+import { testFolder } from "../../kit/process/test-folder.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 // Debugging features also help an attacker, so they are off by default (S-30).
 
-async function start(env: Record<string, string> = {}): Promise<{ child: Child; client: Client }> {
-  const address = `127.0.0.1:${await freePort()}`;
+async function start(
+  env: Record<string, string> = {},
+  host = "127.0.0.1",
+): Promise<{ child: Child; client: Client }> {
+  const port = await freePort();
+  const address = `127.0.0.1:${port}`;
   const child = deployment.startChild("server/src/main.ts", {
-    env: { COATCHECK_LISTEN: address, ...env },
+    env: { COATCHECK_LISTEN: `${host}:${port}`, ...env },
   });
   await child.waitForLine(/listens on/);
   const client = deployment.use(new Client(address, credentials.createInsecure()));
@@ -63,26 +68,16 @@ function listeningPorts({ pid }: Child): number[] {
 const { listSessions } = SessionServiceService;
 
 describe("an authority process with default settings", () => {
-  it("serves neither reflection nor channelz", async () => {
+  it("does not serve channelz", async () => {
     const { client } = await start();
 
     for (const path of [
-      "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-      "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
       "/grpc.channelz.v1.Channelz/GetServers",
       "/grpc.channelz.v1.Channelz/GetTopChannels",
     ]) {
       expect(await statusOf(client, path)).toBe("UNIMPLEMENTED");
     }
     expect(await statusOf(client, listSessions.path)).toBe("INVALID_ARGUMENT");
-  });
-
-  it("serves reflection if COATCHECK_REFLECTION is set", async () => {
-    const { client } = await start({ COATCHECK_REFLECTION: "1" });
-
-    expect(
-      await statusOf(client, "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"),
-    ).toBe("OK");
   });
 
   it("keeps serving and opens no debugger on SIGUSR1", async () => {
@@ -123,3 +118,56 @@ describe("an authority process with default settings", () => {
 function identity(bytes: Buffer): Buffer {
   return bytes;
 }
+
+describe("the reflection of an authority process", () => {
+  const ON = ["OK", "OK"];
+  const OFF = ["UNIMPLEMENTED", "UNIMPLEMENTED"];
+  const CALLERS = callersSection([
+    { name: "orders", roles: ["validator"], tenants: ["acme"], key: newServiceKey() },
+  ]);
+
+  function writeConfiguration(content: object, path = `${testFolder()}/coatcheck.yaml`): string {
+    writeFileSync(path, JSON.stringify(content));
+    return path;
+  }
+
+  async function reflection(client: Client): Promise<string[]> {
+    return await Promise.all(
+      ["v1", "v1alpha"].map((version) =>
+        statusOf(client, `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`),
+      ),
+    );
+  }
+
+  it("is on for a loopback address, until a reload adds callers", async () => {
+    const path = writeConfiguration({});
+    const { child, client } = await start({ COATCHECK_CONFIG: path });
+    expect(await reflection(client)).toEqual(ON);
+
+    writeConfiguration(CALLERS, path);
+    await eventually(() => (child.stdout + child.stderr).includes("configuration was reloaded"));
+
+    expect(await reflection(client)).toEqual(OFF);
+  });
+
+  it.for([
+    ["off with callers", CALLERS, {}, OFF],
+    ["on with callers, if set to 1", CALLERS, { COATCHECK_REFLECTION: "1" }, ON],
+    ["off without callers, if set to 0", {}, { COATCHECK_REFLECTION: "0" }, OFF],
+  ] as const)("is %s", async ([, content, env, expected]) => {
+    const { client } = await start({ COATCHECK_CONFIG: writeConfiguration(content), ...env });
+
+    expect(await reflection(client)).toEqual(expected);
+  });
+
+  it("is off for any other address", async () => {
+    const env = {
+      COATCHECK_REDIS_URL: (await deployment.startRedis()).url,
+      COATCHECK_DANGEROUS_REDIS: "1",
+      COATCHECK_DANGEROUS_PLAINTEXT: "1",
+    };
+    const { client } = await start(env, "0.0.0.0");
+
+    expect(await reflection(client)).toEqual(OFF);
+  });
+});

@@ -148,7 +148,7 @@ describe("draining an authority", () => {
 });
 
 describe("gRPC server reflection", () => {
-  it("is off by default (S-30)", async () => {
+  it("is off by default in an in-process authority (S-30)", async () => {
     const { address } = await deployment.startAuthority();
 
     await expect(reflect(address, { field: 7, text: "" })).rejects.toMatchObject({

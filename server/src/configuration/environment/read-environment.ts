@@ -30,8 +30,8 @@ export interface EnvironmentSettings {
   readonly redisUrl: string | undefined;
   /** The prefix of every Redis key, so that deployments can share a Redis. */
   readonly namespace: string;
-  /** Enables gRPC reflection. It is off by default, because it also helps an attacker (S-30). */
-  readonly reflection: boolean;
+  /** Turns gRPC reflection on or off. If unset, it is on only for development (S-30). */
+  readonly reflection: boolean | undefined;
   /** The address of the metrics endpoint, or undefined if metrics are not served. */
   readonly metricsListen: ListenAddress | undefined;
   /** The address of the HTTP health endpoints, or undefined if they are not served. */
@@ -101,7 +101,7 @@ const schema = z.strictObject({
     .transform((url) => url.replace(/^[a-z+]+:/i, (scheme) => scheme.toLowerCase()))
     .optional(),
   COATCHECK_NAMESPACE: z.string().regex(NAMESPACE).default(VARIABLES.COATCHECK_NAMESPACE.default),
-  COATCHECK_REFLECTION: flag,
+  COATCHECK_REFLECTION: flag.unwrap().optional(),
   COATCHECK_DANGEROUS_PLAINTEXT: flag,
   COATCHECK_DANGEROUS_REDIS: flag,
   COATCHECK_METRICS_LISTEN: z.string().optional(),

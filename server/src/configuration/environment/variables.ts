@@ -40,8 +40,8 @@ export const VARIABLES = {
     meaning: "The prefix of every Redis key, so that several deployments can share a Redis",
   },
   COATCHECK_REFLECTION: {
-    ...BOOLEAN_VARIABLE,
-    meaning: "Enables gRPC server reflection, for tools such as grpcurl",
+    bound: BOOLEAN_VARIABLE.bound,
+    meaning: "Enables gRPC server reflection. If unset, it is on only on loopback without callers",
   },
   COATCHECK_DANGEROUS_PLAINTEXT: {
     ...BOOLEAN_VARIABLE,

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
 import { BinaryReader } from "@bufbuild/protobuf/wire";
-import type { Server } from "@grpc/grpc-js";
+import { type handleBidiStreamingCall, type Server, status } from "@grpc/grpc-js";
 import { ReflectionService } from "@grpc/reflection";
 
 /**
@@ -41,14 +41,23 @@ const HEALTH_DESCRIPTORS = Buffer.from(
 const FILE_FIELD = 1;
 
 /** Registers reflection for the Coatcheck services and the health service. */
-export function addReflection(server: Server): void {
+export function addReflection(server: Server, isOn: () => boolean): void {
   new ReflectionService({
     files: {
       format: "Protocol Buffer 3 EnumDescriptorProto",
       type: {},
       fileDescriptorProtos: [contractDescriptors(), HEALTH_DESCRIPTORS].flatMap(filesOf),
     },
-  }).addToServer(server);
+  }).addToServer({
+    addService: (service, handlers) => {
+      const serve = handlers["ServerReflectionInfo"] as handleBidiStreamingCall<unknown, unknown>;
+      const guarded: typeof serve = (call) => {
+        if (isOn()) serve(call);
+        else call.emit("error", { code: status.UNIMPLEMENTED, details: "Reflection is off" });
+      };
+      server.addService(service, { ServerReflectionInfo: guarded });
+    },
+  });
 }
 
 function contractDescriptors(): Buffer {

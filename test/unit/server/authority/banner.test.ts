@@ -57,12 +57,12 @@ describe("the banner of the development default", () => {
   });
 
   it("passes the .proto file to grpcurl only if reflection is off", () => {
-    expect(bannerFor({})).toContain("-import-path proto");
-    expect(bannerFor({ COATCHECK_REFLECTION: "1" })).not.toContain("-import-path");
+    expect(bannerFor({ COATCHECK_REFLECTION: "0" })).toContain("-import-path proto");
+    expect(bannerFor({})).not.toContain("-import-path");
   });
 
   it("finds the .proto file in node_modules if the server is an installed package", () => {
-    expect(bannerFor({}, { isFromSource: false })).toContain(
+    expect(bannerFor({ COATCHECK_REFLECTION: "0" }, { isFromSource: false })).toContain(
       "-import-path node_modules/@coatcheck/proto ",
     );
   });

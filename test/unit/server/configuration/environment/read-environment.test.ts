@@ -12,7 +12,7 @@ describe("readEnvironment", () => {
       listen: { host: "127.0.0.1", port: 7443 },
       redisUrl: undefined,
       namespace: "cc:",
-      reflection: false,
+      reflection: undefined,
       auditPath: undefined,
       noAudit: false,
       noWriteStreams: false,
