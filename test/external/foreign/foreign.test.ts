@@ -1,12 +1,14 @@
 import { execFile, spawn } from "node:child_process";
+import { symlinkSync } from "node:fs";
 import { promisify } from "node:util";
 
 import { beforeAll, describe, expect, inject, it } from "vitest";
 
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
 import { ROOT, type Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { pythonWith } from "../../kit/reverse-proxies/programs.js";
+import { testFolder } from "../../kit/process/test-folder.js";
 
 /*
  * Python's grpcio and grpcurl use only the .proto files. Each runs a session's whole lifecycle and
@@ -26,7 +28,6 @@ beforeAll(async () => {
   authority = suite.startChild("server/src/main.ts", {
     env: {
       COATCHECK_LISTEN: address,
-      COATCHECK_REFLECTION: "1",
       COATCHECK_REDIS_URL: inject("redisUrl"),
       COATCHECK_DANGEROUS_REDIS: "1",
     },
@@ -35,18 +36,24 @@ beforeAll(async () => {
 }, TEST_MS);
 
 describe("a Python client", () => {
-  // Installed during collection, so that a slow download does not time the test out.
-  const python = pythonWith("test/external/foreign/requirements.txt");
-
   it(
-    "checks the vectors, lives through the life-cycle and reads the stream",
+    "generates stubs as the manual says, checks the vectors, lives through the life-cycle and reads the stream",
     async () => {
+      const cwd = testFolder();
+      symlinkSync(`${ROOT}proto`, `${cwd}/proto`);
+      const blocks = codeBlocksOf("docs/other-languages.md");
+      const steps = blocks.find(({ marker }) => marker === "python-stubs")?.code ?? "false";
+      const env = {
+        ...process.env,
+        PIP_CONSTRAINT: `${import.meta.dirname}/constraints.txt`,
+        PIP_ONLY_BINARY: ":all:",
+      };
+      await run("sh", ["-ec", steps], { cwd, env });
+
       const { stdout } = await run(
-        python,
-        ["test/external/foreign/client.py", `${ROOT}proto`, address],
-        {
-          cwd: ROOT,
-        },
+        `${cwd}/.venv/bin/python`,
+        [`${import.meta.dirname}/client.py`, "proto", address],
+        { cwd, env: { ...env, PYTHONPATH: cwd } },
       );
 
       expect(stdout.trim().split("\n")).toEqual([

@@ -11,7 +11,7 @@ const FOLDER = join(ROOT, "node_modules/.cache/coatcheck-proxies");
 const INSTALL_TIMEOUT_MS = 600_000;
 
 /** A Python with exactly the packages of a requirements file, given relative to the repository. */
-export function pythonWith(requirements: string): string {
+function pythonWith(requirements: string): string {
   const file = join(ROOT, requirements);
   const digest = createHash("sha256").update(readFileSync(file)).digest("hex");
   // A source build would install unpinned build dependencies.
