@@ -110,10 +110,10 @@ const TABLE = {
     watch: "base tracing transport cache options sync",
     "test-time": "base tracing transport options sync",
     ".": "base transport cache options sync validation follow mutations telemetry watch test-time",
-    web: "base options validation follow mutations .",
+    web: "base tracing options validation follow mutations .",
     "express-session": "base options validation mutations . web",
     oidc: "base options .",
-    adapters: "base options . web express-session oidc",
+    adapters: "base tracing options . web express-session oidc",
   },
 };
 

@@ -11,12 +11,13 @@ import {
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
 import type { SessionClient } from "../session-client.js";
+import { inCallerTrace } from "../tracing/spans.js";
 import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions, Rule } from "../web/gate-options.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
-import { readMethodRules, refusalMetadata } from "../web/rpc-calls.js";
+import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
@@ -79,15 +80,18 @@ export function coatcheck(
 
   return (next) => async (request) => {
     const rule = ruleOf(`/${request.service.typeName}/${request.method.name}`);
-    const visit = await gate.open(describeCall(request)).catch((error: unknown) => {
-      options.logger?.warn("the session check of a Connect call threw an error", {
-        error: errorClassOf(error),
-      });
-      throw error;
-    });
+    const incoming = describeCall(request);
+    const visit = await inCallerTrace(incoming, () => gate.open(incoming)).catch(
+      (error: unknown) => {
+        options.logger?.warn("the session check of a Connect call threw an error", {
+          error: errorClassOf(error),
+        });
+        throw error;
+      },
+    );
     const call: Call = { visit };
     try {
-      const refusal = await refusalOf(visit, rule);
+      const refusal = await inCallerTrace(incoming, () => refusalOf(visit, rule));
       if (refusal !== undefined) throw refusal;
       request.contextValues.set(CALL, call);
       const isFollowed = request.stream && visit.coatcheck.session !== undefined;
@@ -126,9 +130,7 @@ function follow(request: StreamRequest, caller: RequestSession, rule?: Rule): St
   const { signal } = followRequest(caller, request.signal);
   async function* messages(): StreamRequest["message"] {
     yield* abortable(request.message, signal);
-    // The handler starts only now, and a caller can delay that past a revocation.
-    if (request.method.methodKind === "server_streaming")
-      await caller.require(rule ?? { allowAnonymous: true });
+    if (request.method.methodKind === "server_streaming") await requireAgain(caller, rule);
   }
   return { ...request, signal, message: messages() };
 }

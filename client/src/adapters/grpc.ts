@@ -1,3 +1,5 @@
+import { Writable } from "node:stream";
+
 import {
   Metadata,
   ServerInterceptingCall,
@@ -7,21 +9,28 @@ import {
   type StatusObject,
 } from "@grpc/grpc-js";
 
+import type { Added } from "../base/added.js";
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
 import type { SessionClient } from "../session-client.js";
-import { onAbort } from "../web/follow-stream.js";
+import { inCallerTrace } from "../tracing/spans.js";
+import { interruptions, onAbort } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions, Rule } from "../web/gate-options.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
-import { readMethodRules, refusalMetadata } from "../web/rpc-calls.js";
+import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
 
+interface CallPeer {
+  /** Returns grpc-js's auth context. With mutual TLS, `sslPeerCertificate` identifies the caller. */
+  readonly getAuthContext: ServerInterceptingCallInterface["getAuthContext"];
+}
+
 /** An incoming gRPC call, as passed to the interceptor's option callbacks. */
-export interface IncomingCall {
+export interface IncomingCall extends Added<CallPeer> {
   /** The full method path, such as `/shop.v1.Orders/List`. */
   readonly path: string;
   /** The call's request metadata. */
@@ -53,6 +62,19 @@ const MARKER = "coatcheck-call-bin";
 /** The sessions of admitted calls, by their metadata and by their marker. */
 const admitted = new WeakMap<object, RequestSession>();
 
+/** The functions that fail response streams, until `coatcheckOf` has seen the handler's call. */
+const unwatched = new WeakMap<RequestSession, (refusal: SessionRefusal) => void>();
+
+/** Sends the refusal if it destroyed the call, as `pipeline` does. grpc-js would send no status. */
+function watchDestruction(call: Writable & { cancelled?: boolean }, caller: RequestSession): void {
+  const fail = unwatched.get(caller);
+  if (!unwatched.delete(caller)) return;
+  call.once("close", () => {
+    const refusal = interruptions.get(caller);
+    if (refusal !== undefined && !call.writableFinished && call.cancelled !== true) fail?.(refusal);
+  });
+}
+
 function attach(metadata: Metadata, caller: RequestSession): void {
   const marker = Buffer.alloc(0);
   metadata.set(MARKER, marker);
@@ -74,6 +96,7 @@ export function coatcheckOf(call: {
       "This gRPC call has no Coatcheck session. Install the coatcheck() interceptor, " +
         "and check that no later interceptor replaces the call's metadata",
     );
+  if (call instanceof Writable) watchDestruction(call, found);
   return found;
 }
 
@@ -100,7 +123,7 @@ export function coatcheck(
   const gate = new SessionGate(sessions, options);
   const ruleOf = readMethodRules(rules);
 
-  return ({ path, requestStream }, call) => {
+  return ({ path, requestStream, responseStream }, call) => {
     const rule = ruleOf(path);
     const ended = new AbortController();
     let unavailableVisit: Visit | undefined;
@@ -119,13 +142,15 @@ export function coatcheck(
     }
 
     async function admit(metadata: Metadata, next: (metadata: Metadata) => void): Promise<void> {
-      const visit = await gate.open(describeCall({ path, metadata }, call, ended.signal));
+      const incoming = describeCall({ path, metadata }, call, ended.signal);
+      const visit = await inCallerTrace(incoming, () => gate.open(incoming));
       unavailableVisit = visit;
-      const refusal = await refusalOf(visit, rule);
+      const refusal = await inCallerTrace(incoming, () => refusalOf(visit, rule));
       if (refusal !== undefined) fail(refusal);
       else if (!ended.signal.aborted) {
         caller = visit.coatcheck;
         attach(metadata, caller);
+        if (responseStream) unwatched.set(caller, fail);
         next(metadata);
       }
     }
@@ -145,15 +170,9 @@ export function coatcheck(
           onReceiveMetadata: (metadata, next) => {
             admit(metadata, next).catch(fail);
           },
-          // The handler of a single-message call starts only now, and a caller can delay that past
-          // a revocation, so validate again.
           onReceiveHalfClose: (next) => {
             if (requestStream || caller?.session === undefined) next();
-            else
-              caller
-                .require(rule ?? { allowAnonymous: true })
-                .then(next)
-                .catch(fail);
+            else requireAgain(caller, rule).then(next).catch(fail);
           },
           // grpc-js calls this whenever a call ends, not only on cancellation.
           onCancel: () => {
@@ -180,7 +199,7 @@ function describeCall(
 ): GateRequest<IncomingCall> {
   const peer = call.getPeer();
   return {
-    native,
+    native: { ...native, getAuthContext: () => call.getAuthContext() },
     method: "POST",
     ipAddress: peer.includes(":") ? peer.slice(0, peer.lastIndexOf(":")) : undefined,
     header: (name) => (name === "host" ? call.getHost() : native.metadata.get(name)[0]?.toString()),

@@ -1,6 +1,8 @@
 import {
   type Attributes,
+  context,
   isSpanContextValid,
+  propagation,
   ROOT_CONTEXT,
   type Span,
   SpanKind,
@@ -38,13 +40,30 @@ export function activeSpans(): readonly Span[] {
 }
 
 /**
+ * Runs `work` under the span that a request's headers name, unless a span is active. OpenTelemetry
+ * starts a gRPC server's span only after the interceptors. The caller's baggage is left out.
+ */
+export function inCallerTrace<Result>(
+  request: { header(name: string): string | undefined },
+  work: () => Result,
+): Result {
+  if (activeSpans().length > 0) return work();
+  const getter = { get: (_: unknown, name: string) => request.header(name), keys: () => [] };
+  const span = trace.getSpan(propagation.extract(ROOT_CONTEXT, request, getter));
+  return span === undefined ? work() : context.with(trace.setSpan(context.active(), span), work);
+}
+
+/**
  * Runs `validate` in the span of a cache miss, which includes retries and waiting for a shared request.
  */
 export async function traceMiss<Result extends TracedResult>(
   tracer: Tracer,
   validate: () => Promise<Result>,
 ): Promise<Result> {
-  if (trace.getActiveSpan()?.isRecording() !== true) return await validate();
+  const parent = trace.getActiveSpan();
+  // A remote parent never records, so the service's sampler decides.
+  const isTraced = parent?.isRecording() === true || parent?.spanContext().isRemote === true;
+  if (!isTraced) return await validate();
   return await tracer.startActiveSpan("coatcheck.validate", async (span) => {
     try {
       const result = await validate();

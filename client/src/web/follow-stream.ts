@@ -1,9 +1,14 @@
 import { setMaxListeners } from "node:events";
+import { Readable } from "node:stream";
 
 import type { Validation } from "../validation/validation.js";
 import type { GateRequest } from "./gate-context.js";
+import type { SessionRefusal } from "./refusal.js";
 import type { RequestSession } from "./request-session.js";
 import { SessionActions } from "./session-actions.js";
+
+/** The refusal that interrupted a request's followed streams. */
+export const interruptions = new WeakMap<RequestSession, SessionRefusal>();
 
 /**
  * Passes on the items of a stream for as long as the request's session is valid. If the session
@@ -11,7 +16,8 @@ import { SessionActions } from "./session-actions.js";
  * item. It also throws one if the request has no session, and an `AbortError` if the request ends.
  *
  * `source` is an async iterable, or a function that creates one. The function's signal aborts when
- * the iteration ends for any reason, so that a waiting source can release its resources.
+ * the iteration ends for any reason, so that a waiting source can release its resources. A grpc-js
+ * server call stays open, so that the handler can send its status.
  */
 export function followStream<Item>(
   coatcheck: RequestSession,
@@ -20,11 +26,17 @@ export function followStream<Item>(
   const controller = followRequest(coatcheck);
   try {
     const items = typeof source === "function" ? source(controller.signal) : source;
-    return abortable(items, controller.signal, controller);
+    return abortable(keepCallOpen(items), controller.signal, controller);
   } catch (error) {
     controller.abort();
     throw error;
   }
+}
+
+/** A stream's default iterator destroys it, and a destroyed grpc-js call never sends its status. */
+function keepCallOpen<Item>(items: AsyncIterable<Item>): AsyncIterable<Item> {
+  const isServerCall = items instanceof Readable && "sendMetadata" in items;
+  return isServerCall ? items.iterator({ destroyOnReturn: false }) : items;
 }
 
 /**
@@ -35,8 +47,12 @@ export function followStream<Item>(
 export function followRequest(coatcheck: RequestSession, ended?: AbortSignal): AbortController {
   const state = SessionActions.stateOf(coatcheck);
   const controller = new AbortController();
+  function interrupt(refusal: SessionRefusal): void {
+    interruptions.set(coatcheck, refusal);
+    controller.abort(refusal);
+  }
   if (state.session === undefined) {
-    controller.abort(state.refuse());
+    interrupt(state.refuse());
     return controller;
   }
   const follow = state.sessions.follow(state.token);
@@ -44,7 +60,7 @@ export function followRequest(coatcheck: RequestSession, ended?: AbortSignal): A
     controller.abort(ended?.reason);
   });
   onAbort(follow.signal, () => {
-    controller.abort(state.refuse(follow.signal.reason as Validation));
+    interrupt(state.refuse(follow.signal.reason as Validation));
   });
   onAbort(controller.signal, () => {
     follow.close();

@@ -1,8 +1,11 @@
 // The parts that the gRPC and Connect interceptors share.
 
 import { InvalidArgumentError } from "../base/invalid-argument.js";
+import { inCallerTrace } from "../tracing/spans.js";
 import { readRule, type Rule } from "./gate-options.js";
 import type { SessionRefusal } from "./refusal.js";
+import type { RequestSession } from "./request-session.js";
+import { SessionActions } from "./session-actions.js";
 
 /** Validates the `rules` option. The result returns a method's rule, or undefined if it has none. */
 export function readMethodRules(
@@ -19,6 +22,12 @@ export function readMethodRules(
     byPath.set(path, rule === "optional" ? undefined : readRule(rule));
   }
   return (path) => (byPath.has(path) ? byPath.get(path) : {});
+}
+
+/** Validates before the handler of a single-message call, which a caller can delay past a revocation. */
+export async function requireAgain(caller: RequestSession, rule?: Rule): Promise<void> {
+  const { request } = SessionActions.stateOf(caller);
+  await inCallerTrace(request, () => caller.require(rule ?? { allowAnonymous: true }));
 }
 
 /** Returns the metadata that accompanies the status of a refused call. */
