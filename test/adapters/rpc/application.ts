@@ -9,6 +9,7 @@ import * as forNode from "@coatcheck/client/http";
 import { onTestFinished } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { recipe, runModule } from "../web/manual.js";
 
@@ -76,6 +77,12 @@ export async function startApplication(options?: Partial<SessionClientOptions>) 
     cookie: { cookie: `__Host-session=${token.reveal()}` },
     followers: () => sessions.status().followers,
     revoke: () => admin.revoke({ token }),
+    /** Rotates the token periodically, and lets its grace period pass. */
+    retireToken: async () => {
+      await admin.rotate(token, { trigger: "periodic" });
+      clock.shiftMs += 45_000;
+      await eventually(async () => (await sessions.validate(token)).kind === "invalid");
+    },
     /** Stops the authority, and lets the cache's leases run out. */
     outage: async () => {
       await authority.close();

@@ -45,7 +45,7 @@ const SERVERS = Object.entries({
 
 describe.for(SERVERS)("in %s", ([, serve]) => {
   describe.for(["upload", "chat"] as const)("the request stream of %s", (method) => {
-    async function start() {
+    async function start(work?: Promise<void>) {
       const site = await startApplication();
       /** The messages that the handler read, and how its input ended. */
       const seen: string[] = [];
@@ -54,6 +54,7 @@ describe.for(SERVERS)("in %s", ([, serve]) => {
         try {
           for await (const { value } of messages) {
             seen.push(value);
+            await work;
             yield { value };
           }
           end = "complete";
@@ -114,6 +115,27 @@ describe.for(SERVERS)("in %s", ([, serve]) => {
       await eventually(() => seen.length === 2);
       expect([seen, followers()]).toEqual([["a", "interrupted"], 0]);
       expect(await call(bearer)).toBe(Code.Unauthenticated);
+    });
+
+    it("is interrupted by a revocation while the handler is busy", async () => {
+      const { call, bearer, seen, revoke } = await start(new Promise(() => undefined));
+      const result = call(bearer);
+      await eventually(() => seen.length === 1);
+
+      await revoke();
+
+      expect(await result).toBe(Code.Unauthenticated);
+    });
+
+    it("survives a periodic rotation", async () => {
+      const { call, bearer, seen, input, retireToken } = await start();
+      const result = call(bearer);
+      await eventually(() => seen.length === 1);
+
+      await retireToken();
+      input.emit("end");
+
+      expect(await result).toBe("a");
     });
 
     it("releases its follower and its handler if the client leaves", async () => {

@@ -40,7 +40,7 @@ function method<In extends boolean, Out extends boolean>(name: string, input: In
   };
 }
 
-const ACCOUNT = {
+export const ACCOUNT = {
   me: method("Me", false, false),
   feed: method("Feed", false, true),
   upload: method("Upload", true, false),
