@@ -106,7 +106,9 @@ it("takes it for a session token in no method", async () => {
 
   expect((await asOrders.validate(job)).outcome).toBe(MALFORMED);
   expect((await invoke(client.delegateSession.bind(client), again)).outcome).toBe(MALFORMED);
-  expect((await asGateway.rotate(job, RotationTrigger.PRIVILEGE_CHANGE)).outcome).toBe(MALFORMED);
+  expect(
+    (await asGateway.rotate({ token: job, trigger: RotationTrigger.PRIVILEGE_CHANGE })).outcome,
+  ).toBe(MALFORMED);
   await Promise.allSettled([gateway.revoke({ token: job })]);
 
   expect((await check(job)).outcome).toBe(VALID);
