@@ -3210,7 +3210,8 @@ export interface RevocationServiceClient extends grpc.Client {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
    * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
-   * received.
+   * received. If a range ends in a newer generation than the position, apply its events and then
+   * act as for a Reset to its end, even if none is sent: Redis may have lost writes (P-22).
    */
   watchRevocations(request: WatchRevocationsRequest, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   watchRevocations(request: WatchRevocationsRequest, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;

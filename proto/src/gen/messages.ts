@@ -7884,7 +7884,8 @@ export const RevocationServiceService = {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
    * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
-   * received.
+   * received. If a range ends in a newer generation than the position, apply its events and then
+   * act as for a Reset to its end, even if none is sent: Redis may have lost writes (P-22).
    */
   watchRevocations: {
     path: "/coatcheck.v1.RevocationService/WatchRevocations" as const,
@@ -7948,7 +7949,8 @@ export interface RevocationServiceServer extends UntypedServiceImplementation {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
    * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
-   * received.
+   * received. If a range ends in a newer generation than the position, apply its events and then
+   * act as for a Reset to its end, even if none is sent: Redis may have lost writes (P-22).
    */
   watchRevocations: handleServerStreamingCall<WatchRevocationsRequest, WatchRevocationsResponse>;
   /**
@@ -7975,7 +7977,8 @@ export interface RevocationServiceClient extends Client {
   /**
    * Streams events as they are committed, for low latency. Stream messages never prove that a cache
    * is up to date; only a Sync does. Whenever the stream ends, reopen it from the last position
-   * received.
+   * received. If a range ends in a newer generation than the position, apply its events and then
+   * act as for a Reset to its end, even if none is sent: Redis may have lost writes (P-22).
    */
   watchRevocations(
     request: WatchRevocationsRequest,
