@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 
-import { delegated, delegatingConfiguration } from "../kit/deployment/delegation.js";
+import { delegated, delegatingConfiguration, rotated } from "../kit/deployment/delegation.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
@@ -47,9 +47,7 @@ it.each(fleetOf("12c9e9ef"))(
 
     await expect(delegated(current, token)).rejects.toThrow(/token family.*older release/);
 
-    const rotated = await current.rotate(token, { trigger: "privilege-change" });
-    expect((await current.validate(await delegated(current, rotated.token), ACCEPT)).kind).toBe(
-      "valid",
-    );
+    const next = await rotated(current, token, "privilege-change");
+    expect((await current.validate(await delegated(current, next), ACCEPT)).kind).toBe("valid");
   },
 );

@@ -152,7 +152,10 @@ export function planRetry(
     return { attemptsMax: ATTEMPTS_MAX, backoffMs: (FULL_PROXY_STEP_MS + jitterMs) * attempts };
   }
   const wasNotSent = error.reason === "timeout" || displacedCalls.has(error);
-  const isAllowed = isFree || wasNotSent || error.reason === "overloaded" || budget.spend();
+  // Jobs present the tokens of a removed delegation key until they expire.
+  const lacksKey = error.reason === "key-unavailable" && !error.metadata.has("key_id");
+  const isAllowed =
+    isFree || wasNotSent || lacksKey || error.reason === "overloaded" || budget.spend();
   return {
     attemptsMax: isAllowed ? ATTEMPTS_MAX : 0,
     backoffMs: Math.max(jitterMs * attempts, hasMoved ? 0 : retryAfterMsOf(error)),

@@ -1,5 +1,9 @@
 import { BoundedMap } from "../base/bounded-map.js";
-import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import {
+  type FailureReason,
+  SessionAuthorityError,
+  toSessionAuthorityError,
+} from "../base/errors.js";
 import { ageMs, type Instant, instantOf } from "../base/instant.js";
 import { Token } from "../base/token.js";
 import { KEY_TRUST_MS } from "../cache/verification.js";
@@ -8,6 +12,7 @@ import { listOf, name, numberInRange } from "../options/option-validators.js";
 import { readArgument, readOptions, type Schema } from "../options/read-options.js";
 import { unsupported } from "../transport/custom-transport.js";
 import type { DelegateCall, Transport } from "../transport/transport.js";
+import { RetryAfterGate } from "./retry-after-gate.js";
 import { type Conditions, OUTAGE_MAX_MS, VALIDATE } from "./validate-options.js";
 import type { Validation } from "./validation.js";
 import { STALE_ALLOWED_REASONS, type Validator } from "./validator.js";
@@ -18,8 +23,8 @@ export interface DelegationTerms {
   readonly audience: readonly string[];
   /**
    * The token's lifetime in milliseconds, from 1,000 to the authority's `delegation.max_lifetime`.
-   * A reused token has spent up to a minute of it, and at most half. Set it for work that runs later.
-   * Without it, a token lasts five minutes, and is reused until it expires during an outage.
+   * A reused token has spent up to a minute of it, and at most half. Set it for jobs and streams.
+   * Without it, a token has three to five minutes left, or less during an outage.
    */
   readonly lifetimeMs?: number;
 }
@@ -63,10 +68,12 @@ interface IssuedToken {
 export class Delegator {
   readonly #context: DelegatorContext;
   readonly #issued: BoundedMap<string, IssuedToken>;
+  readonly #retryAfterGate: RetryAfterGate;
   readonly #inFlight = new Map<string, Promise<Delegation>>();
 
   constructor(context: DelegatorContext) {
     this.#context = context;
+    this.#retryAfterGate = new RetryAfterGate(context.options.clock);
     this.#issued = new BoundedMap(context.options.cache.entriesMax, () => undefined);
   }
 
@@ -79,16 +86,13 @@ export class Delegator {
     const audience = [...readArgument(names, "audience", DELEGATE.audience)].sort();
     const options = { ...conditions, touch: false, [OUTAGE_MAX_MS]: input[OUTAGE_MAX_MS] ?? 0 };
     const scope = { tenantIds: [tenantId] };
-    const { validation, sourceEntry } = await this.#context.validator.validate(
-      token,
-      options,
-      scope,
-    );
+    const { validator } = this.#context;
+    // An adapter's request with a stale session has already waited for the authority.
+    const { validation, sourceEntry } =
+      validator.validateCached(token, options, scope) ??
+      (await validator.validate(token, options, scope));
     if (validation.kind === "invalid") return validation;
-    if (validation.kind === "unavailable") {
-      const message = `Cannot delegate the session: its token could not be validated (${validation.reason})`;
-      throw new SessionAuthorityError({ ...validation, applied: "no", message });
-    }
+    if (validation.kind === "unavailable") throw cannotDelegate(validation);
     const { sessionId } = validation.session;
     const family = sourceEntry?.snapshot.tokenFamily;
     const key = JSON.stringify([tenantId, sessionId, family, audience, lifetimeMs]);
@@ -100,11 +104,16 @@ export class Delegator {
         reused ?? (this.#inFlight.has(key) ? await this.#inFlight.get(key) : undefined);
       // A shared rejection may concern another token of the same family.
       if (shared?.kind === "delegated") return shared;
+      const delayed = this.#retryAfterGate.find(key);
+      if (delayed !== undefined) throw delayed;
+      if (this.#inFlight.size >= this.#context.options.inFlightMax)
+        throw cannotDelegate({ reason: "too-many-calls" });
       const exchange = this.#exchange(key, call).finally(() => this.#inFlight.delete(key));
       this.#inFlight.set(key, exchange);
       return await exchange;
     } catch (thrown) {
       const error = toSessionAuthorityError(thrown);
+      this.#retryAfterGate.record(key, error);
       const reused = this.#reuse(key, isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason));
       if (reused === undefined) throw error;
       return reused;
@@ -133,9 +142,16 @@ export class Delegator {
     const sentAt = instantOf(options.clock);
     const reply = await transport.delegate(call, { deadlineMs: options.deadlineMs });
     const { outcome, ended, validForMs } = reply;
+    // The token has just been valid, so this response may come from an old primary.
+    if (outcome === "not-found") throw cannotDelegate({ reason: "behind" });
     if (outcome !== "valid") return { kind: "invalid", outcome, ...(ended && { ended }) };
     const token = new Token(reply.token);
     this.#issued.set(key, { token, validForMs, sentAt });
     return { kind: "delegated", token, validForMs };
   }
+}
+
+function cannotDelegate(failure: { readonly reason: FailureReason }): SessionAuthorityError {
+  const message = `Cannot delegate the session: its token could not be checked (${failure.reason})`;
+  return new SessionAuthorityError({ ...failure, applied: "no", message });
 }

@@ -22,7 +22,8 @@ export async function delegationToken(
   if (state.gateRefusal !== undefined) throw state.gateRefusal;
   if (state.session === undefined) throw state.refuse();
   state.expectOwnToken();
-  const options = { ...terms, binding: state.binding, [OUTAGE_MAX_MS]: state.staleMaxMs };
+  const staleMaxMs = state.validation.kind === "stale" ? state.staleMaxMs : 0;
+  const options = { ...terms, binding: state.binding, [OUTAGE_MAX_MS]: staleMaxMs };
   const result = await orUnavailable(
     state.sessions.delegate(state.token, options).catch((cause: unknown) => {
       if (!(cause instanceof SessionAuthorityError)) throw cause;

@@ -3,6 +3,7 @@ import {
   delegationToken,
   forwardingHeaders,
   type GateOptions,
+  type RequestSession,
   SessionGate,
 } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
@@ -60,13 +61,14 @@ describe("a delegation token", () => {
   it("authorizes no change or exchange, but can be passed on", async () => {
     const { browser, service, headers } = await start();
 
-    for (const change of [
+    const changes: ((coatcheck: RequestSession) => unknown)[] = [
       (coatcheck) => coatcheck.update({ set: { role: "admin" } }),
       (coatcheck) => coatcheck.logout(),
       (coatcheck) => coatcheck.login({ subject: "bob" }),
       (coatcheck) => coatcheck.rotate({ trigger: "reauthentication" }),
       (coatcheck) => delegationToken(coatcheck, TERMS),
-    ])
+    ];
+    for (const change of changes)
       expect((await service.post(change, { headers })).is).toBe("403 wrong-client");
 
     let passed;
@@ -101,8 +103,11 @@ describe("a gateway", () => {
     const started = await startDelegating();
     const gate = new SessionGate(started.gateway, { clock: started.clock, ...options });
     async function open(method = "GET", agent = "Firefox") {
-      const headers = { cookie: `__Host-session=${started.token.reveal()}`, "user-agent": agent };
-      const request = { method, header: (name) => headers[name], onEnd: () => undefined };
+      const headers: Record<string, string> = {
+        cookie: `__Host-session=${started.token.reveal()}`,
+        "user-agent": agent,
+      };
+      const request = { method, header: (name: string) => headers[name], onEnd: () => undefined };
       return (await gate.open(request)).coatcheck;
     }
     return { ...started, open, first: await delegationToken(await open(), TERMS) };
@@ -120,11 +125,16 @@ describe("a gateway", () => {
   });
 
   it("rides out an outage with a stale session, but not with an expiring token", async () => {
-    const { authority, clock, open, first } = await startGate({ maxStaleOnErrorMs: 300_000 });
+    const { authority, clock, gateway, open, first } = await startGate({
+      maxStaleOnErrorMs: 300_000,
+    });
     authority.startOutage();
 
     await clock.advance(200_000);
-    expect(await delegationToken(await open(), TERMS)).toBe(first);
+    const request = await open();
+    const { misses } = gateway.status().counters;
+    expect(await delegationToken(request, TERMS)).toBe(first);
+    expect(gateway.status().counters.misses - misses).toBe(0);
     await clock.advance(99_500);
 
     await expect(delegationToken(await open(), TERMS)).rejects.toMatchObject({ status: 503 });

@@ -60,7 +60,9 @@ it("returns the decrypted session to a named caller of its tenant, and to no oth
   const { items } = await asOrders.batch(
     [job, "ccd1_"].map((delegationToken) => ({ delegationToken })),
   );
-  expect(items.map(({ result }) => result.value.outcome)).toEqual([VALID, NOT_FOUND]);
+  expect(items).toMatchObject(
+    [VALID, NOT_FOUND].map((outcome) => ({ result: { value: { outcome } } })),
+  );
   expect((await asGateway.validate("", { delegationToken: job })).outcome).toBe(NOT_FOUND);
   // The response has no revision, because the MAC has failed before the store was read.
   expect(await check(job, { tenantId: "other" })).toMatchObject({
@@ -78,12 +80,7 @@ it("accepts no token with a changed character, even if its checksum is right", a
 
   for (let index = 0; index < job.length - 6; index += 1) {
     const body = job.slice(0, index) + (job[index] === "1" ? "2" : "1") + job.slice(index + 1, -6);
-    results.add(
-      await check(body + checksum(body)).then(
-        ({ outcome }) => outcome,
-        ({ details }) => details,
-      ),
-    );
+    results.add(await check(body + checksum(body)).then(({ outcome }) => outcome, String));
   }
 
   results.delete(ValidationOutcome.EXPIRED_ABSOLUTE);

@@ -2,12 +2,24 @@
 
 import { promisify } from "node:util";
 
+import { RpcError, toServiceError } from "#server/calls/status.js";
 import type { SessionClient, Validation } from "@coatcheck/client";
-import { SessionServiceService } from "@coatcheck/proto";
+import {
+  DelegateSessionResponse,
+  type SessionServiceServer,
+  SessionServiceService,
+  ValidationOutcome,
+} from "@coatcheck/proto";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { ADA, CALLERS, delegated, startDelegating } from "../../kit/deployment/delegation.js";
+import {
+  ADA,
+  CALLERS,
+  delegated,
+  rotated,
+  startDelegating,
+} from "../../kit/deployment/delegation.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -39,14 +51,15 @@ describe("a receiver", () => {
     const { clock, gateway, orders, job, ...user } = await start(HOUR);
     let { token } = user;
     for (let count = 0; count < 6; count += 1) {
-      ({ token } = await gateway.rotate(token, { trigger: "periodic" }));
+      token = await rotated(gateway, token, "periodic");
       await clock.advance(120_000);
     }
     expect(await check(orders, job)).toBe("authority");
 
     await gateway.updateSubject("ada", { set: { role: "guest" } });
     await clock.advance(3_000);
-    expect((await orders.validate(job, ACCEPT)).session.attributes.get("role")).toBe("guest");
+    const result = await orders.validate(job, ACCEPT);
+    expect(result.kind === "valid" && result.session.attributes.get("role")).toBe("guest");
 
     await gateway.revoke({ token });
     await eventually(() => summary(orders.peek(job, ACCEPT)) === "revoked");
@@ -111,9 +124,9 @@ describe("a receiver", () => {
 
   it("refuses a token after another rotation, although the new family has filled the entry", async () => {
     const { gateway, orders, token, job } = await start();
-    const rotated = await gateway.rotate(token, { trigger: "privilege-change" });
+    const next = await rotated(gateway, token, "privilege-change");
 
-    expect(await check(orders, await delegated(gateway, rotated.token))).toBe("authority");
+    expect(await check(orders, await delegated(gateway, next))).toBe("authority");
 
     expect(await check(orders, job)).toBe("rotated");
   });
@@ -201,23 +214,31 @@ it("a removed key is out of use after a minute, and its jobs end at their expiry
   expect(await check(orders, job)).toBe("expired-absolute");
 });
 
-it("an instance that does not know the field makes the token unavailable, not invalid", async () => {
-  const { authority, job } = await start();
-  const upstream = deployment.api(authority, { serviceKey: CALLERS.orders.key });
-  const older = new Server();
-  older.addService(SessionServiceService, {
+/** Returns a client of an instance whose handlers are replaced. It drops `delegation_token`. */
+async function throughRelay(
+  { authority, clock }: Awaited<ReturnType<typeof start>>,
+  delegateSession?: SessionServiceServer["delegateSession"],
+) {
+  const { client } = deployment.api(authority, { serviceKey: CALLERS.orders.key });
+  const relay = new Server();
+  const handlers: Partial<SessionServiceServer> = {
     validateSession: ({ request }, done) =>
-      upstream.client.validateSession({ ...request, delegationToken: "" }, done),
-  });
-  deployment.defer(() => older.forceShutdown());
-  const port = await promisify(older.bindAsync.bind(older))(
+      client.validateSession({ ...request, delegationToken: "" }, done),
+    delegateSession,
+  };
+  relay.addService(SessionServiceService, handlers);
+  deployment.defer(relay.forceShutdown.bind(relay));
+  const port = await promisify(relay.bindAsync.bind(relay))(
     "127.0.0.1:0",
     ServerCredentials.createInsecure(),
   );
+  return deployment.sdk(`127.0.0.1:${port}`, { batching: false, clock });
+}
 
-  expect(await check(deployment.sdk(`127.0.0.1:${port}`, { batching: false }), job)).toBe(
-    "not-implemented",
-  );
+it("an instance that does not know the field makes the token unavailable, not invalid", async () => {
+  const started = await start();
+
+  expect(await check(await throughRelay(started), started.job)).toBe("not-implemented");
 });
 
 describe("follow", () => {
@@ -233,18 +254,18 @@ describe("follow", () => {
     expect([signal.aborted, roles]).toEqual([false, ["admin", "guest"]]);
     await clock.advance(4_000);
 
-    expect(summary(signal.reason)).toBe("expired-absolute");
+    expect(summary(signal.reason as Validation)).toBe("expired-absolute");
   });
 
   it("ends at a logout, and at once for a caller outside the audience", async () => {
     const { gateway, orders, token, job } = await start();
     const [named, unnamed] = [orders.follow(job), gateway.follow(job)];
-    await eventually(() => summary(unnamed.signal.reason) === "not-found");
+    await eventually(() => summary(unnamed.signal.reason as Validation) === "not-found");
     expect(named.signal.aborted).toBe(false);
 
     await gateway.revoke({ token });
 
-    await eventually(() => summary(named.signal.reason) === "revoked");
+    await eventually(() => summary(named.signal.reason as Validation) === "revoked");
   });
 });
 
@@ -252,7 +273,7 @@ describe("an issuer", () => {
   it("reuses a token for half its lifetime, also across a periodic rotation", async () => {
     const terms = { lifetimeMs: 20_000, audience: ["orders", "billing"] };
     const { clock, gateway, job, ...user } = await start(terms);
-    const { token } = await gateway.rotate(user.token, { trigger: "periodic" });
+    const token = await rotated(gateway, user.token, "periodic");
 
     await clock.advance(9_999);
     expect(await delegated(gateway, token, { ...terms, audience: ["billing", "orders"] })).toBe(
@@ -266,6 +287,69 @@ describe("an issuer", () => {
     expect(await delegated(gateway, token, terms)).not.toBe(job);
   });
 
+  it("gets the same token as other gateways within a minute", async () => {
+    const { clock, connect, gateway, token } = await startDelegating();
+    await clock.advance(60_000 - (clock.wallMs() % 60_000));
+    const first = await delegated(gateway, token);
+
+    await clock.advance(59_000);
+
+    expect(await delegated(await connect("gateway"), token)).toBe(first);
+  });
+
+  it("cannot tell if the exchange does not find a valid session", async () => {
+    const started = await start();
+    const gateway = await throughRelay(started, (_call, done) => {
+      done(null, DelegateSessionResponse.create({ outcome: ValidationOutcome.NOT_FOUND }));
+    });
+
+    await expect(delegated(gateway, started.token)).rejects.toMatchObject({ reason: "behind" });
+  });
+
+  it("sends no exchange during a retry delay, and resumes after it", async () => {
+    const started = await start();
+    let exchanges = 0;
+    const gateway = await throughRelay(started, (_call, done) => {
+      exchanges += 1;
+      done(toServiceError(new RpcError("OVERLOADED", "busy", { retryAfterMs: 1_000 })));
+    });
+
+    for (const expected of [1, 1, 2]) {
+      await expect(delegated(gateway, started.token)).rejects.toMatchObject({
+        reason: "overloaded",
+      });
+      expect(exchanges).toBe(expected);
+      await started.clock.advance(600);
+    }
+  });
+
+  it("does not spend the client's retries on a missing key", async () => {
+    const started = await start();
+    let exchanges = 0;
+    const gateway = await throughRelay(started, (_call, done) => {
+      exchanges += 1;
+      done(toServiceError(new RpcError("KEY_UNAVAILABLE", "no key")));
+    });
+
+    for (let count = 0; count < 4; count += 1)
+      await expect(delegated(gateway, started.token)).rejects.toThrow("no key");
+
+    expect(exchanges).toBe(12);
+  });
+
+  it("bounds the exchanges in flight", async () => {
+    const { connect, token } = await startDelegating();
+    const gateway = await connect("gateway", { inFlightMax: 1 });
+
+    const first = delegated(gateway, token);
+    await expect(delegated(gateway, token, HOUR)).rejects.toMatchObject({
+      reason: "too-many-calls",
+    });
+    await first;
+
+    expect(await delegated(gateway, token, HOUR)).toMatch(/^ccd1_/);
+  });
+
   it("makes one exchange for a burst of requests", async () => {
     const { gateway, token } = await startDelegating();
 
@@ -273,7 +357,9 @@ describe("an issuer", () => {
       Array.from({ length: 200 }, () => gateway.delegate(token, { audience: ["orders"] })),
     );
 
-    expect(new Set(results.map((result) => result.token)).size).toBe(1);
+    expect(new Set(results.map((result) => result.kind === "delegated" && result.token)).size).toBe(
+      1,
+    );
     expect(JSON.stringify(results[0])).toContain("[redacted]");
   });
 

@@ -1,5 +1,6 @@
 import type {
   DelegateOptions,
+  RotateOptions,
   SessionClientOptions,
   TenantSessions,
   TokenLike,
@@ -63,4 +64,15 @@ export async function startDelegating() {
   const [gateway, orders] = await Promise.all([connect("gateway"), connect("orders")]);
   const { token, session } = await gateway.create(ADA);
   return { clock, authority, connect, reconfigure, gateway, orders, token, session };
+}
+
+/** Rotates a token, and returns the new one. */
+export async function rotated(
+  gateway: TenantSessions,
+  token: TokenLike,
+  trigger: RotateOptions["trigger"],
+) {
+  const result = await gateway.rotate(token, { trigger });
+  if (result.kind === "invalid") throw new Error(`The token is ${result.outcome}`);
+  return result.token;
 }

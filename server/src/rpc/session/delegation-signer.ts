@@ -69,9 +69,12 @@ export class DelegationSigner {
       throw invalidField("lifetime", bound);
     }
     this.#checkAudience(claims.audience);
-    const expiresAtMs = Math.floor(this.#store.now() + lifetimeMs);
+    const nowMs = Math.floor(this.#store.now());
+    // Rounding gives all gateways the same token, so that a receiver has fewer to verify.
+    const stepMs = requestedMs === undefined ? Math.floor(lifetimeMs / 5) : 1;
+    const expiresAtMs = nowMs - (nowMs % stepMs) + lifetimeMs;
     const token = signDelegation({ ...claims, expiresAtMs }, writeKey.key, tenantId);
-    return { token, lifetimeMs };
+    return { token, lifetimeMs: expiresAtMs - nowMs };
   }
 
   /** Returns the token's remaining lifetime in ms, or its rejection. Throws if its key is unknown. */
