@@ -1,4 +1,5 @@
 import { createSecretKey, type KeyObject } from "node:crypto";
+import { dirname, resolve } from "node:path";
 
 import { z } from "zod";
 
@@ -61,13 +62,32 @@ export function readKeyring(
   return { keys, writeKey: { id, key } };
 }
 
+/**
+ * An unreadable key turns delegation off, unless keys are in use. `init` always names a key, and
+ * deployment scripts that do not know of it neither copy it nor make it readable.
+ */
+export function readDelegationKeys(
+  section: z.output<typeof encryptionSchema> = { keys: [] },
+  previous: Keyring = NO_KEYS,
+  path = ".",
+): Keyring & { readonly notices?: readonly string[] } {
+  const keys = section.keys.map(({ id, file }) => ({ id, file: resolve(dirname(path), file) }));
+  try {
+    return readKeyring({ ...section, keys }, previous, "delegation");
+  } catch (error) {
+    const isUnreadable = error instanceof RangeError && error.cause === "unreadable";
+    if (!isUnreadable || previous.keys.size > 0) throw error;
+    return { ...NO_KEYS, notices: [`delegation tokens are turned off: ${error.message}`] };
+  }
+}
+
 function readKey(field: string, path: string): KeyObject {
   let text: string;
   try {
     text = readSecretFile(path, KEY_FILE_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof UnreadableFileError)) throw error;
-    throw new RangeError(`${field}: it ${error.why}`);
+    throw new RangeError(`${field}: it ${error.why}`, { cause: "unreadable" });
   }
   if (!KEY_IN_BASE64.test(text)) {
     throw new RangeError(

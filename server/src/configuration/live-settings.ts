@@ -33,7 +33,8 @@ export function openSettings(source: SettingsSource): Reloadable<Settings> {
       path,
       build: (text, previousSettings) => {
         const file = parseConfigurationFile(text);
-        const settings = buildSettings(file, previousSettings);
+        const settings = buildSettings(file, previousSettings, path);
+        logWarnings(settings.delegation.notices ?? [], source);
         logWarnings([...noticesOf(file), ...warningsOf(file, text)], source);
         if (
           previousSettings !== undefined &&

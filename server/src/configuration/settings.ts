@@ -2,7 +2,7 @@ import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { compileDeniedNames, type DeniedNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
 import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.js";
-import { DELEGATION_LIFETIME_MAX_MS, readKeyring } from "./encryption.js";
+import { DELEGATION_LIFETIME_MAX_MS, readDelegationKeys, readKeyring } from "./encryption.js";
 import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
 import { type PolicyOverrides, resolvePolicies } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";
@@ -18,7 +18,7 @@ export interface Settings {
   /** The keys that encrypt attributes in the store. */
   readonly keyring: Keyring;
   /** The keys and the longest lifetime of delegation tokens. */
-  readonly delegation: Keyring & { readonly lifetimeMaxMs: number };
+  readonly delegation: ReturnType<typeof readDelegationKeys> & { readonly lifetimeMaxMs: number };
   /** The restrictions by tenant id. A tenant that is not listed has none. */
   readonly tenants: ReadonlyMap<string, TenantRules>;
   /** The configured callers. If undefined, every client is treated as the same local caller. */
@@ -51,7 +51,11 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
  * Builds the settings from a parsed file. A reload cannot remove the `callers` section, because
  * that would give full access to every client that can reach the process.
  */
-export function buildSettings(file: ConfigurationFile, previous: Settings | undefined): Settings {
+export function buildSettings(
+  file: ConfigurationFile,
+  previous: Settings | undefined,
+  path?: string,
+): Settings {
   if (previous?.callers !== undefined && file.callers === undefined) {
     throw new ConfigurationFileError(
       "callers is missing: a reload cannot turn off authentication. Restore the section, or restart the authority to run without callers",
@@ -65,7 +69,7 @@ export function buildSettings(file: ConfigurationFile, previous: Settings | unde
     deniedAttributes: compileDeniedNames(file.denied_attributes),
     keyring: readKeyring(file.encryption, previous?.keyring),
     delegation: {
-      ...readKeyring(file.delegation, previous?.delegation, "delegation"),
+      ...readDelegationKeys(file.delegation, previous?.delegation, path),
       lifetimeMaxMs: file.delegation?.max_lifetime ?? DELEGATION_LIFETIME_MAX_MS,
     },
     tenants: new Map(file.tenants.map((tenant) => [tenant.id, toTenantRules(tenant)])),

@@ -6,14 +6,14 @@ import { printableJson } from "../../base/sanitize.js";
 import { openLiveFile } from "../../configuration/live-file.js";
 import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.js";
 import type { ConfigurationFile } from "../../configuration/schema.js";
-import { buildSettings, limitsOf } from "../../configuration/settings.js";
+import { buildSettings, limitsOf, type Settings } from "../../configuration/settings.js";
 import { noticesOf, warningsOf } from "../../configuration/warnings.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { standardInputLines } from "../common/input.js";
 import type { Printer } from "../common/print.js";
 
 export function checkConfiguration(path: string, isStrict: boolean, print: Printer): void {
-  const { file, text } = readConfiguration(path);
+  const { file, text, settings } = readConfiguration(path);
   const { policies, tenants, callers = [] } = file;
   const warnings = warningsOf(file, text);
   print.one({
@@ -22,7 +22,7 @@ export function checkConfiguration(path: string, isStrict: boolean, print: Print
     tenants: tenants.length,
     callers: callers.length,
     doubts: warnings,
-    notices: noticesOf(file),
+    notices: [...(settings.delegation.notices ?? []), ...noticesOf(file)],
   });
   if (warnings.length > 0 && isStrict) {
     throw new CommandError(
@@ -35,14 +35,16 @@ export function checkConfiguration(path: string, isStrict: boolean, print: Print
 interface ParsedFile {
   readonly file: ConfigurationFile;
   readonly text: string;
+  readonly settings: Settings;
 }
 
 /** Reads a configuration file as the authority does. Throws a `CommandError` if it is invalid. */
 function readConfiguration(path: string): ParsedFile {
   function build(text: string): ParsedFile {
     const file = parseConfigurationFile(text);
-    limitsOf(buildSettings(file, undefined));
-    return { file, text };
+    const settings = buildSettings(file, undefined, path);
+    limitsOf(settings);
+    return { file, text, settings };
   }
   try {
     return openLiveFile({ path, build, log: silentLog }).current;
@@ -53,7 +55,7 @@ function readConfiguration(path: string): ParsedFile {
 }
 
 export async function decrypt(path: string): Promise<void> {
-  const { keyring } = buildSettings(readConfiguration(path).file, undefined);
+  const { keyring } = readConfiguration(path).settings;
   let [lineNumber, failures, firstFailedLine] = [0, 0, 0];
   async function* lines(): AsyncGenerator<string> {
     for await (const line of standardInputLines()) {

@@ -49,6 +49,27 @@ it("warns if a reload changes the limits, which need a restart", () => {
   expect(warnings).toEqual([{ path }]);
 });
 
+it("warns of an unreadable delegation key, but never gives up working keys for it", () => {
+  const path = join(folder, "coatcheck.yaml");
+  function configure(id: string): void {
+    writeFileSync(path, `delegation: { keys: [{ id: ${id}, file: ${id} }], write_key: ${id} }`);
+  }
+  writeFileSync(join(folder, "good"), Buffer.alloc(32).toString("base64"));
+  configure("missing");
+  const settings = openSettings({ path, policies: {}, log });
+  expect(JSON.stringify(warnings)).toContain("turned off: delegation.keys[0].file");
+
+  for (const id of ["good", "missing"]) {
+    configure(id);
+    settings.reload();
+    expect(settings.current.delegation.writeKey?.id).toBe("good");
+  }
+
+  writeFileSync(join(folder, "short"), "abc");
+  configure("short");
+  expect(() => openSettings({ path, policies: {}, log })).toThrow("must contain 32 bytes");
+});
+
 describe("the settings of a file", () => {
   it.each([
     ["", "the file is empty"],
