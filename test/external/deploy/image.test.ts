@@ -111,6 +111,7 @@ it("runs the systemd unit's command on the files of init, with the manual's perm
   await eventually(async () => (await fetch(`http://127.0.0.1:${healthPort}/readyz`)).ok);
   const create = ["sessions", "create", "--env=/etc/coatcheck/login.env", "acme", "ada"];
   expect((await image.run(["coatcheck", ...create], ["--user=0"]).exited).code).toBe(0);
+  expect(authority.stderr).not.toContain("delegation");
   expect(variables).toContain(`JOURNAL_DIR=${String(settings.get("ReadWritePaths")?.slice(1))}\n`);
   await expect(
     outputOf(image.run(["sh", "-c", "read -r line < /etc/coatcheck/secrets/ca.key"])),

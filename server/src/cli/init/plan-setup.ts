@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -28,6 +29,7 @@ interface Shared {
   readonly ca: TrialCa;
   readonly passwords: Passwords;
   readonly config: string;
+  readonly delegationKey: string;
 }
 
 interface Caller {
@@ -82,7 +84,8 @@ export async function planSetup(options: SetupOptions): Promise<readonly Entry[]
   const hasSentinels = options.members[0]?.sentinelPort !== undefined;
   const users = ["coatcheck", "admin", ...(hasSentinels ? ["replication", "sentinel"] : [])];
   const passwords = new Map(users.map((user) => [user, randomBase62(PASSWORD_LENGTH)]));
-  const shared = { ca, passwords, config: configuration(tenant, callers) };
+  const delegationKey = `${randomBytes(32).toString("base64")}\n`;
+  const shared = { ca, passwords, delegationKey, config: configuration(tenant, callers) };
   const entries = [
     ...baseFiles(ca),
     { path: "secrets/ca.key", text: ca.key, isPrivate: true },
@@ -111,6 +114,7 @@ async function hostFiles(options: SetupOptions, folder: string, shared: Shared):
     ...identityFiles("authority", await ca.issue("serverAuth", [...names])),
     { path: "secrets/users.acl", text: redisAcl(passwords), isPrivate: true },
     passwordFile("coatcheck", passwords),
+    { path: "secrets/delegation-1.key", text: shared.delegationKey, isPrivate: true },
     { path: "coatcheck.yaml", text: config },
     ...members
       .filter((member) => member.folder === folder)
@@ -163,6 +167,9 @@ function configuration(tenant: string, callers: readonly Caller[]): string {
     "    absolute_timeout: 400d",
     "    max_sessions_per_subject: 0",
     "    allow_secret_names: true",
+    "delegation:",
+    "  keys: [{ id: key-1, file: secrets/delegation-1.key }]",
+    "  write_key: key-1",
     "callers:",
     ...callers.flatMap(({ name, roles, purpose, hasAllTenants = false }) => [
       `  # ${purpose}.`,
