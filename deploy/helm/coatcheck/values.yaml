@@ -69,7 +69,7 @@ authority:
     requireVotes: false
   # More environment variables, as in a pod. Use valueFrom for secret values.
   env: []
-  # Secrets to mount at /etc/coatcheck/secrets/<name>, such as encryption keys.
+  # Secrets to mount at /etc/coatcheck/secrets/<name>, such as encryption and delegation keys.
   secrets: []
   # An instance uses at most about one core. A CPU limit would only add latency.
   resources:

@@ -3,7 +3,24 @@ import { isMetricsTls } from "#server/transport/exposure.js";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
+import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
 import { CHART, find, manualValues, render, type Resource, runHelm, VOTING } from "./chart.js";
+
+it("mounts the manual's delegation key where the configuration names it", async () => {
+  const { authority } = parse(docsCodeBlock("delegation.md", "# values.yaml")) as {
+    authority: { secrets: string[]; config: { delegation: object } };
+  };
+
+  const resources = await render({
+    "authority.secrets": authority.secrets,
+    "authority.config.delegation": authority.config.delegation,
+  });
+
+  const mountPath = "/etc/coatcheck/secrets/delegation";
+  const { containers } = find(resources, "StatefulSet", "coatcheck").spec.template.spec;
+  expect(containers[0].volumeMounts).toContainEqual(expect.objectContaining({ mountPath }));
+  expect(find(resources, "ConfigMap", "coatcheck").data["config.yaml"]).toContain(`${mountPath}/`);
+});
 
 describe("invalid values", () => {
   it("are all reported at once", async () => {

@@ -19,7 +19,7 @@ because a schema error would print it, with any password in it.
 {{- if not (and $authority.config.callers (kindIs "slice" $authority.config.callers)) -}}
 {{- $errors = append $errors "authority.config.callers must list the services that may call the authority" -}}
 {{- end -}}
-{{- range $key, $_ := omit $authority.config "callers" "policies" "tenants" "limits" "encryption" "denied_attributes" -}}
+{{- range $key, $_ := omit $authority.config "callers" "policies" "tenants" "limits" "encryption" "delegation" "denied_attributes" -}}
 {{- if not (hasPrefix "x-" $key) -}}
 {{- $errors = append $errors (printf "authority.config.%s is not a section of the configuration file" $key) -}}
 {{- end -}}
