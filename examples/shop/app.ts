@@ -12,6 +12,7 @@ import { ownPage, Problem } from "./http.js";
 import { problemPage } from "./layout.js";
 import { loginPage, loginRoutes } from "./login.js";
 import { confirmPage, paymentRoutes } from "./payment.js";
+import { type QueueReminder, reminderRoutes } from "./reminder.js";
 import type { Users } from "./users.js";
 
 const HEADERS = {
@@ -21,10 +22,17 @@ const HEADERS = {
   "x-content-type-options": "nosniff",
 };
 
+interface ShopOptions {
+  readonly users: Users;
+  readonly csrfSecret: string;
+  readonly queueReminder: QueueReminder;
+}
+
 /**
  * Creates one instance of the shop. All instances must share the user database and the CSRF secret.
  */
-export function createShop(sessions: SessionClient, users: Users, csrfSecret: string): Express {
+export function createShop(sessions: SessionClient, options: ShopOptions): Express {
+  const { users, csrfSecret, queueReminder } = options;
   const auth = coatcheck(sessions, {
     csrf: { secrets: [csrfSecret] },
     // A password change then also stops a login that is still checking the old password.
@@ -44,6 +52,7 @@ export function createShop(sessions: SessionClient, users: Users, csrfSecret: st
 
   app.use(loginRoutes(users));
   app.use(cartRoutes(sessions));
+  app.use(reminderRoutes(queueReminder));
   app.use(paymentRoutes(sessions, users));
   app.use(deviceRoutes(sessions));
   app.use(accountRoutes(sessions, users));

@@ -106,7 +106,10 @@ function shopPage(req: Request): string {
         ${form(req, `/cart/${id}`, html`<button aria-label="Add ${name}">Add</button>`)}
       </li>`,
   );
-  const checkOut = html`<a class="button" href="/checkout">Check out</a>`;
+  const reminder =
+    (req.coatcheck.session?.subject ?? "") !== "" &&
+    form(req, "/reminder", html`<button class="quiet">Remind me later</button>`);
+  const checkOut = html`<a class="button" href="/checkout">Check out</a>${reminder}`;
   return page(
     req,
     "Coats",

@@ -5,6 +5,7 @@ import { type Html, html } from "./html.js";
 /** The notices that `?done=` can select. A fixed list stops a link from injecting its own text. */
 const NOTICES = new Map<unknown, string>([
   ["paid", "Thank you for your order."],
+  ["reminder", "We will remind you of your cart in 30 seconds."],
   ["password", "Your password was changed, and your other devices were logged out."],
 ]);
 

@@ -9,6 +9,7 @@ import { createSessionClient } from "@coatcheck/client";
 import { startTestAuthority } from "@coatcheck/server/testing";
 
 import { createShop } from "./app.js";
+import { createReminderQueue } from "./reminder.js";
 import { Users } from "./users.js";
 
 const authority = await startTestAuthority();
@@ -24,7 +25,13 @@ const users = new Users();
 const password = randomBytes(8).toString("hex");
 const authenticator = await users.add("ada", password);
 
-const shop = createShop(sessions, users, randomBytes(32).toString("hex"));
+const shop = createShop(sessions, {
+  users,
+  csrfSecret: randomBytes(32).toString("hex"),
+  queueReminder: createReminderQueue(sessions, (text) =>
+    process.stdout.write(`  Mail      ${text}\n`),
+  ),
+});
 const server = shop.listen(Number(process.env["PORT"] ?? 3000), "127.0.0.1");
 await once(server, "listening");
 

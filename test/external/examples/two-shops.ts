@@ -21,6 +21,8 @@ interface TwoShops {
   readonly network: TcpProxy;
   /** A client that bypasses the proxy, so that outages do not affect it. */
   readonly sessions: SessionClient;
+  /** The tokens of the queued reminders, which no worker runs. */
+  readonly reminders: readonly string[];
 }
 
 /** Starts an authority and two instances, each with its own cache, until the test ends. */
@@ -28,12 +30,17 @@ export async function startTwoShops(users = new Users()): Promise<TwoShops> {
   // An outage shows only after the staleness bound.
   const authority = await deployment.startAuthority(PRODUCTION_TIMING.authority);
   const network = await deployment.startProxy(authority);
-  const secret = randomBytes(32).toString("hex");
+  const reminders: string[] = [];
+  const options = {
+    users,
+    csrfSecret: randomBytes(32).toString("hex"),
+    queueReminder: (token: string) => reminders.push(token),
+  };
 
   async function startShop(): Promise<string> {
     const sessions = connect(network.address);
     await sessions.ready();
-    return `http://localhost:${await serve(createShop(sessions, users, secret))}`;
+    return `http://localhost:${await serve(createShop(sessions, options))}`;
   }
 
   const [one, two, authenticator] = await Promise.all([
@@ -41,7 +48,7 @@ export async function startTwoShops(users = new Users()): Promise<TwoShops> {
     startShop(),
     users.add("ada", PASSWORD),
   ]);
-  return { one, two, authenticator, network, sessions: connect(authority.address) };
+  return { one, two, authenticator, network, reminders, sessions: connect(authority.address) };
 }
 
 /** Serves on a free port until the test ends, and returns the port. */
