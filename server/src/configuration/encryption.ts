@@ -63,8 +63,8 @@ export function readKeyring(
 }
 
 /**
- * An unreadable key turns delegation off, unless keys are in use. `init` always names a key, and
- * deployment scripts that do not know of it neither copy it nor make it readable.
+ * A single unreadable key turns delegation off, unless keys are in use. `init` always names a key,
+ * and deployment scripts that do not know of it neither copy it nor make it readable.
  */
 export function readDelegationKeys(
   section: z.output<typeof encryptionSchema> = { keys: [] },
@@ -76,7 +76,7 @@ export function readDelegationKeys(
     return readKeyring({ ...section, keys }, previous, "delegation");
   } catch (error) {
     const isUnreadable = error instanceof RangeError && error.cause === "unreadable";
-    if (!isUnreadable || previous.keys.size > 0) throw error;
+    if (!isUnreadable || previous.keys.size > 0 || keys.length > 1) throw error;
     return { ...NO_KEYS, notices: [`delegation tokens are turned off: ${error.message}`] };
   }
 }

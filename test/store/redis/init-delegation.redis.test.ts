@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { expect, inject, it } from "vitest";
 
 import { delegated } from "../../kit/deployment/delegation.js";
+import { keysSection } from "../../kit/deployment/encryption-keys.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 
@@ -63,4 +64,13 @@ it("serves sessions and passes the check if a deployment script leaves the key b
   const { token } = await login.create({ subject: "ada" });
 
   await expect(delegated(login, token)).rejects.toMatchObject({ reason: "key-unavailable" });
+});
+
+it("does not start with an unreadable second key, so that a rollout stops", async () => {
+  const { keys } = keysSection(deployment, { ids: ["one"] }) as { keys: object[] };
+  const configuration = { delegation: { keys: [...keys, { id: "two", file: "missing.key" }] } };
+
+  await expect(deployment.startAuthority({ configuration })).rejects.toThrow(
+    "delegation.keys[1].file",
+  );
 });
