@@ -19,7 +19,11 @@ import {
 } from "#server/revocations/stream/stream-state.js";
 import { buildSyncResult } from "#server/revocations/sync/sync-result.js";
 import { encodeSyncResponse, eventCodec } from "#server/rpc/wire/event-codec.js";
-import { encodeValidateReply, validationAfterUpdate } from "#server/rpc/wire/validate-reply.js";
+import {
+  encodeRejection,
+  encodeValidateReply,
+  validationAfterUpdate,
+} from "#server/rpc/wire/validate-reply.js";
 import type { RevocationEvent } from "#server/session/event.js";
 import type { Revision } from "#server/session/revision.js";
 import { sessionOf } from "#server/store/codec/session-codec.js";
@@ -38,6 +42,7 @@ import { L_MS, PARTITIONS } from "./constants.js";
 import type { Primary } from "./primary.js";
 import { validate } from "./store-operations.js";
 import { createClock, type SimulatedTime } from "./time.js";
+import type { TokenTruth } from "./tokens.js";
 
 /** Shared, because creating an error is expensive. */
 const UNREACHABLE = new StoreUnavailableError("Cannot read the log: it is unreachable", "no");
@@ -107,9 +112,17 @@ export class AuthorityInstance {
     return result;
   }
 
-  validate(partition: number, sessionId: string, tenantId: string): ValidationReply {
-    const response = validate(this.primary(partition).data, sessionId, tenantId);
-    const bytes = encodeValidateReply(response, { maxStalenessMs: L_MS, cacheable: true });
+  /** Returns undefined if the call fails because the token's key was removed (P-148). */
+  validate(partition: number, token: TokenTruth, tenantId: string): ValidationReply | undefined {
+    const leftMs = token.expiresAtMs - this.#clock.wallMs();
+    if (leftMs > 0 && token.keyRemovedAtMs < Infinity) return undefined;
+    const response = validate(this.primary(partition).data, token, tenantId);
+    const delegationValidForMs = token.tokenFamily && leftMs;
+    const caching = { maxStalenessMs: L_MS, cacheable: true, delegationValidForMs };
+    const bytes =
+      leftMs > 0
+        ? encodeValidateReply(response, caching)
+        : encodeRejection("expired-absolute", L_MS);
     return fromValidateResponse(ValidateSessionResponse.decode(bytes), { followed: undefined });
   }
 

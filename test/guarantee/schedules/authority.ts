@@ -1,13 +1,15 @@
+import type { RotationTrigger } from "#server/session/outcome.js";
 import { createSession } from "#server/store/memory/create-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 
 import { AuthorityInstance } from "./authority-instance.js";
 import type { CachingClient } from "./caching-client.js";
-import { PARTITIONS, SESSION_LIFETIME_MS, TENANTS } from "./constants.js";
+import { LONG_LIFETIME_MS, PARTITIONS, SESSION_LIFETIME_MS, TENANTS } from "./constants.js";
 import type { PartitionTruth, SessionTruth } from "./invariants.js";
 import { Primary } from "./primary.js";
-import { createCommand } from "./store-operations.js";
+import { createCommand, rotate } from "./store-operations.js";
 import type { SimulatedTime } from "./time.js";
+import { endOf, issueTokens } from "./tokens.js";
 
 const SESSIONS_MAX = 8;
 
@@ -51,10 +53,33 @@ export class Authority {
       subject: `s${selector >> 3}`,
       partition,
     };
-    const creation = createCommand(session);
-    this.#truthOf(partition).primary.change((data) => createSession(data, creation));
-    const deadlineMs = this.#time.nowMs + SESSION_LIFETIME_MS;
-    this.sessions.push({ ...session, deadlineMs, endedAtMs: undefined, hasEnded: false });
+    const lifetimeMs = this.sessions.length % 2 === 0 ? LONG_LIFETIME_MS : SESSION_LIFETIME_MS;
+    const creation = createCommand(session, lifetimeMs);
+    const { primary } = this.#truthOf(partition);
+    primary.change((data) => createSession(data, creation));
+    const deadlineMs = this.#time.nowMs + lifetimeMs;
+    const tokens = issueTokens(primary.data.records.get(session.sessionId), this.#time.nowMs);
+    this.sessions.push({ ...session, tokens, deadlineMs, endedAtMs: undefined, hasEnded: false });
+  }
+
+  /** Rotates a session's token, and exchanges the new one for delegation tokens. */
+  rotate(instance: AuthorityInstance, session: SessionTruth, trigger: RotationTrigger): void {
+    const { sessionId, partition, tokens } = session;
+    const command = { sessionId, trigger, eventId: this.newEvent() };
+    const revision = instance.change(partition, (data) => rotate(data, command));
+    if (revision === undefined) return;
+    for (const { rotations } of tokens) rotations.push(revision);
+    const record = instance.primary(partition).data.records.get(sessionId);
+    tokens.push(...issueTokens(record, this.#time.nowMs));
+    this.#updateGroundTruth(partition);
+  }
+
+  /** Removes the key of all existing delegation tokens. Later ones have a new key. */
+  removeKey(): void {
+    for (const token of this.sessions.flatMap(({ tokens }) => tokens)) {
+      if (token.tokenFamily)
+        token.keyRemovedAtMs = Math.min(token.keyRemovedAtMs, this.#time.nowMs);
+    }
   }
 
   /** The last time that a replaced primary served the session's partition. */
@@ -139,6 +164,8 @@ export class Authority {
       const hasEnded = primary.hasEnded(session.sessionId);
       session.hasEnded ||= hasEnded;
       if (!isCurrent) continue;
+      const record = primary.data.records.get(session.sessionId);
+      for (const token of session.tokens) token.endsAtMs = endOf(token, record, this.#time.nowMs);
       if (session.endedAtMs !== undefined && !hasEnded) this.counts.lost += 1;
       session.endedAtMs = hasEnded ? (session.endedAtMs ?? this.#time.nowMs) : undefined;
     }

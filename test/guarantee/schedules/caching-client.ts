@@ -18,6 +18,8 @@ export interface ClientOptions {
   /** A suspension stops the monotonic clock, and a step moves the wall clock. */
   readonly clockFault: "suspend" | "step";
   readonly tenants: readonly string[];
+  /** If true, stale results follow the rules for web adapters. */
+  readonly ridesOutage: boolean;
 }
 
 /** The session version and revision that resulted from a client's own update. */
@@ -65,6 +67,7 @@ export class CachingClient {
       ownMutationsMax: limit,
       maxStalenessMs: L_MS,
     });
+    if (options.ridesOutage) this.cache.prepareForOutages();
   }
 
   get isRunning(): boolean {

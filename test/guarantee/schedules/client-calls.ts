@@ -8,7 +8,7 @@ import type { StreamState } from "#server/revocations/stream/stream-state.js";
 import { type AuthorityInstance, carriedValidationOf } from "./authority-instance.js";
 import type { Authority } from "./authority.js";
 import type { CachingClient } from "./caching-client.js";
-import { CAUSE, PARTITIONS } from "./constants.js";
+import { CAUSE, L_MS, PARTITIONS } from "./constants.js";
 import type { Feature } from "./features.js";
 import {
   checkAccepted,
@@ -16,11 +16,13 @@ import {
   checkOwnChange,
   checkRefused,
   checkTenantIsolation,
+  isAfterRotation,
   type SessionTruth,
 } from "./invariants.js";
 import type { Network } from "./network.js";
 import type { Call, Step } from "./steps.js";
 import { change, revoke, revokeGroup } from "./store-operations.js";
+import type { TokenTruth } from "./tokens.js";
 
 const END: SessionEnd = { ...CAUSE, atMs: undefined };
 const REVOKE_OPTIONS = { ...CAUSE, propagation: "committed", requestId: "" } as const;
@@ -80,25 +82,47 @@ export class ClientCalls {
     }
   }
 
-  /** Looks up every session in the cache, and checks the invariants. */
+  /** Looks up every token in the cache, and checks the invariants. */
   check(): void {
     if (!this.client.isRunning) return;
-    const { authority, seen } = this.#environment;
-    const now = this.client.now();
+    const { authority } = this.#environment;
     for (const session of authority.sessions) {
-      const { sessionId } = session;
-      const hit = this.client.cache.lookup({ sessionId, digest: sessionId }, now);
-      if (hit.kind === "denied") {
-        seen.add("a cached refusal");
-        checkRefused(session);
-      } else if (hit.kind === "hit") {
-        seen.add("a cache hit");
-        const { snapshot } = hit.entry;
-        checkAccepted(this.client, session, { snapshot, staleAtMs: authority.staleAtMs(session) });
-        checkOwnChange(this.client, snapshot);
-      }
+      for (const token of session.tokens) this.#lookUp(session, token);
     }
     checkCache(this.client, authority.partitions);
+  }
+
+  #lookUp(session: SessionTruth, token: TokenTruth): void {
+    const { authority, seen } = this.#environment;
+    const { cache, options } = this.client;
+    const { sessionId, tokenDigest: digest } = token;
+    const [now, staleAtMs, staleMaxMs] = [
+      this.client.now(),
+      authority.staleAtMs(session),
+      2 * L_MS,
+    ];
+    const input = { sessionId, digest, staleMaxMs, ridesOutage: options.ridesOutage };
+    const hit = cache.lookup(input, now);
+    if (hit.kind === "denied") {
+      seen.add("a cached refusal");
+      checkRefused(session);
+    } else if (hit.kind === "hit") {
+      seen.add("a cache hit");
+      const { snapshot } = hit.entry;
+      checkAccepted(this.client, session, { token, snapshot, staleAtMs });
+      checkOwnChange(this.client, snapshot);
+      if (token.tokenFamily === undefined) return;
+      if (hit.entry.digest !== undefined)
+        seen.add("a delegation token on its session token's entry");
+      if (isAfterRotation(token, snapshot))
+        seen.add("a delegation token accepted after a periodic rotation");
+      if (token.keyRemovedAtMs < Infinity) seen.add("a delegation token of a removed key accepted");
+    } else {
+      const snapshot = cache.lookupStale(input, now)?.entry.snapshot;
+      if (snapshot === undefined) return;
+      seen.add("a stale result");
+      checkAccepted(this.client, session, { token, snapshot, staleAtMs, staleMaxMs });
+    }
   }
 
   /** Sends an instance's new events on this client's streams from it. */
@@ -143,7 +167,10 @@ export class ClientCalls {
   #call(session: SessionTruth, step: Extract<Step, { client: number; selector: number }>): void {
     switch (step.kind) {
       case "validate":
-        this.#validate(session, step);
+        for (const age of step.tokens) {
+          const token = session.tokens.at(-1 - (age % session.tokens.length));
+          if (token !== undefined) this.#validate(session, token, step);
+        }
         return;
       case "revoke":
         this.#revoke(session, step);
@@ -156,7 +183,7 @@ export class ClientCalls {
     }
   }
 
-  #validate(session: SessionTruth, call: Call): void {
+  #validate(session: SessionTruth, token: TokenTruth, call: Call): void {
     const { authority, seen } = this.#environment;
     const { sessionId, partition } = session;
     const tenantId = this.#tenantFor(session);
@@ -168,18 +195,23 @@ export class ClientCalls {
       call,
       (instance) => {
         authority.recordServed(instance, partition);
-        return instance.validate(partition, sessionId, tenantId);
+        return instance.validate(partition, token, tenantId);
       },
       (reply) => {
         if (reply === undefined) return;
         const now = this.client.now();
         const verdict = cache.checkResponse(request, reply, now);
-        cache.cacheResponse(request, { digest: sessionId, reply }, now);
+        cache.cacheResponse(request, { digest: token.tokenDigest, reply }, now);
+        if (verdict.kind === "deny" && token.tokenFamily) seen.add("a delegation token rejected");
         if (verdict.kind === "deny" && reply.outcome === "valid") checkRefused(session);
         if (verdict.kind !== "accept") return;
         seen.add("an accepted response");
         const { snapshot } = verdict;
-        checkAccepted(this.client, session, { snapshot, staleAtMs: authority.staleAtMs(session) });
+        checkAccepted(this.client, session, {
+          token,
+          snapshot,
+          staleAtMs: authority.staleAtMs(session),
+        });
         if (known !== undefined && compareRevisions(snapshot.asOf, known) < 0) {
           throw new Error("I10: an accepted response is older than the applied revision");
         }
@@ -227,12 +259,13 @@ export class ClientCalls {
       },
       (changed) => {
         if (changed === undefined) {
-          this.#applyOwnMutations([{ kind: "uncertain", sessionId }]);
+          this.#applyOwnMutations([{ kind: "uncertain", sessionId, keepsAccess: true }]);
           return;
         }
         const { revision, record } = changed;
         const reply = carriedValidationOf(changed);
-        if (reply) cache.cacheResponse(request, { digest: sessionId, reply }, this.client.now());
+        if (reply && tokenDigest !== undefined)
+          cache.cacheResponse(request, { digest: tokenDigest, reply }, this.client.now());
         const validatedBy = request.sendSequence;
         this.#applyOwnMutations([{ kind: "changed", sessionId, revision, validatedBy }]);
         this.client.changed(sessionId, { revision, version: record.version });

@@ -7,6 +7,10 @@ export const L_MS = 3_000;
 export const PARTITIONS = [0, 1] as const;
 
 export const SESSION_LIFETIME_MS = 20_000;
+/** The lifetime of the sessions and delegation tokens that outlast the trust in a key. */
+export const LONG_LIFETIME_MS = 600_000;
+/** How long a client may rely on a removed delegation key (P-150). */
+export const KEY_BOUND_MS = 60_000;
 
 export const CAUSE: RevocationCause = {
   reason: "admin",

@@ -1,16 +1,19 @@
 import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/event.js";
-import { compareRevisions } from "#client/base/revision.js";
+import { compareRevisions, isSameRevision } from "#client/base/revision.js";
 import type { SessionSnapshot } from "#client/cache/entry-table.js";
 
 import type { CachingClient, TracedInstant } from "./caching-client.js";
-import { L_MS, PARTITIONS } from "./constants.js";
+import { KEY_BOUND_MS, L_MS, PARTITIONS } from "./constants.js";
 import type { Primary } from "./primary.js";
 import type { SessionIdentity } from "./store-operations.js";
+import type { TokenTruth } from "./tokens.js";
 
 // Checks for the invariants in docs/internals/invariants.md. Each throws on a violation.
 
 export interface SessionTruth extends SessionIdentity {
   readonly deadlineMs: number;
+  /** The last one is the newest session token. */
+  readonly tokens: TokenTruth[];
   /** When it ended on the surviving timeline. Undefined while it is live there. */
   endedAtMs: number | undefined;
   /** True if it has ended on any timeline. */
@@ -23,20 +26,30 @@ export interface PartitionTruth {
   staleAtMs: number;
 }
 
+interface Acceptance extends Pick<PartitionTruth, "staleAtMs"> {
+  readonly token: TokenTruth;
+  readonly snapshot: SessionSnapshot;
+  /** The caller's limit, if this is a stale result. */
+  readonly staleMaxMs?: number;
+}
+
 /** Checks I1, I2 and I12 for an accepted session, whether cached or not. */
 export function checkAccepted(
   client: CachingClient,
   session: SessionTruth,
-  { snapshot, staleAtMs }: { readonly snapshot: SessionSnapshot; readonly staleAtMs: number },
+  acceptance: Acceptance,
 ): void {
-  const { sessionId, endedAtMs, deadlineMs, tenantId } = session;
+  const { token, snapshot, staleAtMs, staleMaxMs = L_MS } = acceptance;
+  const { sessionId, endedAtMs = Infinity, deadlineMs, tenantId } = session;
   const { trueMs } = client.now();
-  const lateMs = endedAtMs === undefined ? 0 : trueMs - Math.max(endedAtMs, staleAtMs);
-  if (lateMs > L_MS) throw new Error(`I1: ${sessionId} accepted ${lateMs} ms after its end`);
+  const lateMs = trueMs - Math.max(Math.min(endedAtMs, token.endsAtMs), staleAtMs);
+  if (lateMs > staleMaxMs)
+    throw new Error(`I1: ${token.tokenDigest} accepted ${lateMs} ms after its end`);
   if (trueMs >= deadlineMs) throw new Error(`I12: ${sessionId} accepted after its deadline`);
   if (!client.options.tenants.includes(tenantId)) {
     throw new Error(`S-28: ${sessionId} of another tenant accepted`);
   }
+  checkToken(acceptance, trueMs);
   if (client.options.isTiny) return;
   if (client.applied.some((event) => endsSession(event, snapshot))) {
     throw new Error(`I2: ${sessionId} accepted after its end was applied`);
@@ -44,6 +57,26 @@ export function checkAccepted(
   if (client.ended.has(sessionId)) {
     throw new Error(`I2: ${sessionId} accepted after this client ended it`);
   }
+}
+
+/** Checks P-150 and P-151: a token gains nothing from the responses for other tokens. */
+function checkToken({ token, snapshot, staleMaxMs = 0 }: Acceptance, trueMs: number): void {
+  const { tokenDigest, tokenFamily } = token;
+  if (trueMs >= token.expiresAtMs)
+    throw new Error(`P-150: ${tokenDigest} accepted after its expiry`);
+  if (trueMs - token.keyRemovedAtMs >= KEY_BOUND_MS + staleMaxMs)
+    throw new Error(`P-150: ${tokenDigest} accepted long after its key was removed`);
+  if (tokenFamily && !isSameRevision(tokenFamily, snapshot.tokenFamily))
+    throw new Error(`P-150: ${tokenDigest} accepted for another token family`);
+  if (!tokenFamily && !snapshot.superseded && isAfterRotation(token, snapshot))
+    throw new Error(`P-151: ${tokenDigest} shown as current after its rotation`);
+}
+
+/** True if the snapshot certainly reflects a rotation that came after the token was issued. */
+export function isAfterRotation({ rotations }: TokenTruth, { asOf }: SessionSnapshot): boolean {
+  return rotations.some(
+    ({ generation, sequence }) => generation === asOf.generation && sequence <= asOf.sequence,
+  );
 }
 
 /** Checks that a cache hit reflects the client's own updates (P-73). */

@@ -60,6 +60,15 @@ export class Simulation {
       case "create":
         authority.create(step.selector);
         return;
+      case "rotate": {
+        const session = authority.pick(step.selector);
+        if (session) authority.rotate(authority.instance(step.instance), session, step.trigger);
+        return;
+      }
+      case "remove-key":
+        authority.removeKey();
+        await this.#network.advance(step.waitMs);
+        return;
       case "revoke-tenant": {
         const scope = this.#scopeOf(step);
         const eventId = authority.newEvent();

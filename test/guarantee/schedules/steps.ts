@@ -1,7 +1,7 @@
 import fc from "fast-check";
 
 import type { ClientOptions } from "./caching-client.js";
-import { PARTITIONS, TENANTS } from "./constants.js";
+import { KEY_BOUND_MS, PARTITIONS, TENANTS } from "./constants.js";
 
 /** A call from one of the two clients to one of the two authority instances. */
 export interface Call {
@@ -18,7 +18,19 @@ export type Step =
   | { readonly kind: "suspend"; readonly client: number; readonly ms: number }
   | { readonly kind: "step-wall"; readonly client: number; readonly ms: number }
   | { readonly kind: "create"; readonly selector: number }
-  | ({ readonly kind: "validate"; readonly selector: number } & Call)
+  | {
+      readonly kind: "rotate";
+      readonly selector: number;
+      readonly instance: number;
+      readonly trigger: "periodic" | "login";
+    }
+  | { readonly kind: "remove-key"; readonly waitMs: number }
+  | ({
+      readonly kind: "validate";
+      readonly selector: number;
+      /** Picks tokens of the session, counted from the newest. */
+      readonly tokens: readonly number[];
+    } & Call)
   | ({ readonly kind: "revoke"; readonly selector: number } & Call)
   | ({ readonly kind: "change"; readonly selector: number; readonly isQuiet: boolean } & Call)
   | ({
@@ -74,6 +86,9 @@ const delayMs = fc.oneof(
   { weight: 1, arbitrary: fc.integer({ min: 1_500, max: 6_000 }) },
 );
 
+const tokens = fc.array(fc.oneof(zeroOrOne, selector), { minLength: 1, maxLength: 2 });
+const trigger = fc.constantFrom("periodic", "periodic", "login");
+
 const rarely = fc.oneof({ weight: 9, arbitrary: fc.constant(false) }, fc.constant(true));
 
 const call: { [K in keyof Call]: fc.Arbitrary<Call[K]> } = {
@@ -111,9 +126,14 @@ export const SCHEDULE = fc.array(
       }),
     },
     { weight: 3, arbitrary: step("create", { selector }) },
-    { weight: 14, arbitrary: step("validate", { selector, ...call }) },
+    { weight: 14, arbitrary: step("validate", { selector, tokens, ...call }) },
+    { weight: 3, arbitrary: step("rotate", { selector, instance: zeroOrOne, trigger }) },
+    {
+      weight: 1,
+      arbitrary: step("remove-key", { waitMs: fc.constantFrom(0, KEY_BOUND_MS - 1_000) }),
+    },
     { weight: 4, arbitrary: step("revoke", { selector, ...call }) },
-    { weight: 3, arbitrary: step("change", { selector, isQuiet: fc.boolean(), ...call }) },
+    { weight: 5, arbitrary: step("change", { selector, isQuiet: fc.boolean(), ...call }) },
     {
       weight: 2,
       arbitrary: step("revoke-subject", { selector, isExcepted: fc.boolean(), ...call }),
@@ -167,5 +187,6 @@ function client(tenants: readonly (readonly string[])[]): fc.Arbitrary<ClientOpt
     isTiny: fc.oneof({ weight: 2, arbitrary: fc.constant(false) }, fc.constant(true)),
     clockFault: fc.constantFrom("suspend" as const, "step" as const),
     tenants: fc.constantFrom(...tenants),
+    ridesOutage: fc.boolean(),
   });
 }

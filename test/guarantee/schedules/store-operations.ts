@@ -4,10 +4,12 @@ import type { Revision } from "#server/session/revision.js";
 import { encodeSessionData } from "#server/store/codec/session-codec.js";
 import type { CreateCommand } from "#server/store/commands/create-session.js";
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
+import type { RotateCommand } from "#server/store/commands/rotate-session.js";
 import type { UpdateResult } from "#server/store/commands/update-session.js";
-import type { ValidateReply } from "#server/store/commands/validate-session.js";
+import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
+import { rotateSession } from "#server/store/memory/rotate-session.js";
 import { updateSession } from "#server/store/memory/update-session.js";
 import { validateSession } from "#server/store/memory/validate-session.js";
 import { Session } from "@coatcheck/proto";
@@ -29,7 +31,7 @@ const REPLY = { achieved: "committed", effectiveWithinMs: 0 } as const;
 const POLICY = {
   ...DEFAULT_POLICY,
   idleTimeoutMs: 0,
-  absoluteTimeoutMs: SESSION_LIFETIME_MS,
+  rotationGraceMs: 2_000,
   maxSessionsPerSubject: 0,
 };
 const NO_DEVICE = { id: "", ipAddress: "", userAgent: "" };
@@ -39,8 +41,11 @@ const NO_DEVICE = { id: "", ipAddress: "", userAgent: "" };
  */
 const SESSION_DATA = new Map<string, Buffer>();
 
-/** The session's id also serves as its token digest. */
-export function createCommand({ sessionId, tenantId, subject }: SessionIdentity): CreateCommand {
+/** The session's id also serves as its first token's digest. */
+export function createCommand(
+  { sessionId, tenantId, subject }: SessionIdentity,
+  absoluteTimeoutMs = SESSION_LIFETIME_MS,
+): CreateCommand {
   const name = `${sessionId} ${tenantId} ${subject}`;
   const encoded =
     SESSION_DATA.get(name) ?? encodeSessionData(Session.create({ sessionId, tenantId, subject }));
@@ -51,7 +56,7 @@ export function createCommand({ sessionId, tenantId, subject }: SessionIdentity)
     subject,
     clientId: "",
     device: NO_DEVICE,
-    policy: POLICY,
+    policy: { ...POLICY, absoluteTimeoutMs },
     authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
     data: encoded,
     tokenDigest: sessionId,
@@ -62,15 +67,19 @@ export function createCommand({ sessionId, tenantId, subject }: SessionIdentity)
   };
 }
 
-/** Validates a session's token, whose digest is its id. */
 export function validate(
   data: MemoryPartition,
-  sessionId: string,
+  {
+    sessionId,
+    tokenDigest,
+    tokenFamily,
+  }: Pick<ValidateCommand, "sessionId" | "tokenDigest" | "tokenFamily">,
   tenantId: string,
 ): ValidateReply {
   return validateSession(data, {
     sessionId,
-    tokenDigest: sessionId,
+    tokenDigest,
+    tokenFamily,
     tenantId,
     touch: false,
     audienceClientIds: [],
@@ -78,6 +87,23 @@ export function validate(
     requirements: undefined,
     minRevision: undefined,
   });
+}
+
+/** Rotates the current token to one whose digest is `eventId`. Returns undefined if refused. */
+export function rotate(
+  data: MemoryPartition,
+  command: Pick<RotateCommand, "sessionId" | "trigger" | "eventId">,
+): Revision | undefined {
+  const result = rotateSession(data, {
+    ...command,
+    presentedDigest: data.records.get(command.sessionId)?.tokens.current ?? "",
+    successorDigest: command.eventId,
+    nonce: "",
+    recoveryDigest: undefined,
+    dataUpdate: undefined,
+    request: undefined,
+  });
+  return result.kind === "rotated" ? result.revision : undefined;
 }
 
 export function revoke(

@@ -168,7 +168,7 @@ export class FailoverStore implements RevocationLog {
   }
 
   validate({ id, partition }: ModelSession): ValidateReply {
-    return validate(this.#at(partition).primary.data, id, TENANT);
+    return validate(this.#at(partition).primary.data, { sessionId: id, tokenDigest: id }, TENANT);
   }
 
   statusOf(session: ModelSession): SessionStatus {

@@ -9,7 +9,7 @@ const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? repetitions(
 const SHARE_MIN = 0.02;
 
 describe("the staleness guarantee", () => {
-  // I1, I2, I3, I4, I10, I11, I12, and S-28 for the events that a client receives.
+  // I1, I2, I3, I4, I10, I11, I12, P-150, P-151, and S-28 for the events that a client receives.
   it("holds under every schedule", { timeout: 900_000 }, async () => {
     const { violation, tally } = await runBatch({ seed: SEED, schedules: SCHEDULES });
 
