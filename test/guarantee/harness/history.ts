@@ -22,6 +22,8 @@ export interface TokenRef {
   readonly issued: Revision | undefined;
   /** The session's absolute timeout; null for a long-lived session. */
   readonly lifeMs: number | null;
+  /** The requested lifetime of a delegation token. It is absent for a session token. */
+  readonly delegatedForMs?: number;
 }
 
 /** The calls that a service makes besides validations. */
@@ -32,6 +34,7 @@ export const OPERATIONS = [
   "revoke-subject",
   "log-in",
   "rotate",
+  "delegate",
   "update",
   "get",
   "list",
@@ -72,7 +75,7 @@ export interface CallReturned {
    */
   readonly outcome: "done" | "declined" | "not-applied" | "unknown";
   readonly reason?: string;
-  /** The token that a creation, login or rotation issued. */
+  /** The token that a creation, login, rotation or delegation issued. */
   readonly ticket?: TokenRef;
   /** The sessions that the call returned. */
   readonly sessions?: readonly SessionSnapshot[];

@@ -76,6 +76,22 @@ export function totalTransportCounts(
   };
 }
 
+/** Counts the delegation tokens that a cache accepted, and those checked again after their end. */
+export function countDelegations({ history, lifetimes, boundMs, mayBeLost }: Evidence) {
+  const [accepted, checked] = [new Set<string>(), new Set<string>()];
+  for (const record of history) {
+    if (record.kind !== "validated" || record.answer === "unavailable") continue;
+    const { ticket, source, lastMs } = record;
+    const expiry = lifetimes.delegationExpiryOf(ticket);
+    if (expiry === undefined) continue;
+    if (source === "cache") accepted.add(ticket);
+    const endedMs = lifetimes.endOf(ticket);
+    const isTrial = lastMs > endedMs + boundMs && lastMs < expiry.earliestMs && !mayBeLost(endedMs);
+    if (isTrial && accepted.has(ticket)) checked.add(ticket);
+  }
+  return { accepted: accepted.size, checked: checked.size };
+}
+
 /** Formats "count of trials". A zero gets its 95 % upper bound, 3/n by the rule of three. */
 export function outOf(count: number, trials: number): string {
   if (count === 0 && trials === 0) return "none counted";

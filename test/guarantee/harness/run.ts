@@ -15,7 +15,14 @@ import { faultFamilies, faultFamiliesWithVotes, filterFaults } from "./faults/fa
 import { PAIR_PREFIX } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
 import { NO_FAULT, injectFaults } from "./inject-faults.js";
-import { countKinds, outOf, formatReach, formatTable, totalTransportCounts } from "./report.js";
+import {
+  countDelegations,
+  countKinds,
+  outOf,
+  formatReach,
+  formatTable,
+  totalTransportCounts,
+} from "./report.js";
 import type { Plan } from "./schedule.js";
 
 /*
@@ -86,6 +93,10 @@ async function main(plan: Run): Promise<void> {
   print(`\n${formatTable(evidence, violations)}\n`);
   print(formatReach(plan.families, episodes));
   print(formatCases(results));
+  const { accepted, checked } = countDelegations(evidence);
+  print(
+    `Delegation tokens: ${accepted} accepted from a cache, ${checked} of them checked more than L after their invalidation`,
+  );
   const unstreamed = (["validations", "writes", "syncs"] as const).filter((kind) => {
     const { streamed, late, cut, unary } = totalTransportCounts(records, kind);
     print(
@@ -101,7 +112,8 @@ async function main(plan: Run): Promise<void> {
     for (const kind of unstreamed) print(`NOT TESTED: streams of ${kind}`);
     const isIncomplete = seconds === undefined && episodes.length < countKinds(plan.families);
     if (isIncomplete) print("NOT TESTED: the skipped kinds of faults");
-    if (evidence.trials.length === 0 || unstreamed.length > 0 || isIncomplete) {
+    if (checked === 0) print("NOT TESTED: delegation tokens");
+    if (checked === 0 || unstreamed.length > 0 || isIncomplete) {
       process.exitCode = EXIT.inconclusive;
     }
     return;

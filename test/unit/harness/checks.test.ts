@@ -14,6 +14,7 @@ import type {
   TokenRef,
   ValidationRun,
 } from "../../guarantee/harness/history.js";
+import { countDelegations } from "../../guarantee/harness/report.js";
 
 const SESSION_ID = "00aaaaaaaaaaaaaaaaaaaaaa";
 const OTHER_ID = "00bbbbbbbbbbbbbbbbbbbbbb";
@@ -335,5 +336,38 @@ describe("the checks of writes", () => {
     expect(violations([...CREATED, ...call("list", 200, { result: { sessions } })])).toEqual([
       "R5 (twice)",
     ]);
+  });
+});
+
+describe("a delegation token", () => {
+  const result = { ticket: { ...ticket("d1"), delegatedForMs: 10_000 } };
+  const cached = [
+    ...CREATED,
+    ...call("delegate", 20, { result }),
+    validated("d1", "valid from memory", 30),
+  ];
+  const rotation = { ticket: ticket("t1"), result: { ticket: ticket("t2") } };
+
+  it.each([
+    ["valid", 1_200, "a revocation", ["I1", "R1"], revoked(100)],
+    ["valid", 1_200, "a login", ["I1", "R1"], call("log-in", 100, rotation)],
+    ["rotated", 200, "a login", [], call("log-in", 100, rotation)],
+    ["rotated", 200, "a periodic rotation", ["F-29"], call("rotate", 100, rotation)],
+    ["valid", 11_000, "no call", ["I12"], []],
+    ["expired-absolute", 11_000, "no call", [], []],
+    ["expired-absolute", 200, "no call", ["F-29"], []],
+  ])("that is %s at %i ms after %s violates %j", (...[answer, atMs, , labels, records]) => {
+    expect(violations([...cached, ...records, validated("d1", answer, atMs)])).toEqual(labels);
+  });
+
+  it.each([
+    [200, 0],
+    [1_200, 1],
+    [11_000, 0],
+  ])("counts as checked only between the bound and its expiry: %i ms", (atMs, checked) => {
+    const history = [...cached, ...revoked(100), validated("d1", "revoked", atMs)];
+    const evidence = gatherEvidence(history, QUIET, { maxStalenessMs: 1_000, maxLagMs: 3_000 });
+
+    expect(countDelegations(evidence)).toEqual({ accepted: 1, checked });
   });
 });

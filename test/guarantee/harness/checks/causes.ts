@@ -58,6 +58,8 @@ class Causes {
   readonly #ended = new Set<string>();
   /** Sessions for which a rotation was sent. Reuse of the old token revokes them. */
   readonly #rotated = new Set<string>();
+  /** Sessions for which a login was sent. No other rotation here ends a delegation token. */
+  readonly #loggedIn = new Set<string>();
   readonly #subjects: CallSent[] = [];
 
   constructor(evidence: Evidence) {
@@ -76,6 +78,7 @@ class Causes {
       this.#ended.add(sessionId);
     }
     if (sent.operation === "log-in" || sent.operation === "rotate") this.#rotated.add(sessionId);
+    if (sent.operation === "log-in") this.#loggedIn.add(sessionId);
     if (sent.operation === "revoke-subject") this.#subjects.push(sent);
   }
 
@@ -89,6 +92,9 @@ class Causes {
     const { sessionId, begunMs, createdMs, lifeMs } = session;
     // Any rejection of an expired session is justified.
     if (lifeMs !== null && atMs > begunMs + lifeMs) return true;
+    const expiry = this.#evidence.lifetimes.delegationExpiryOf(ticket);
+    if (answer === "expired-absolute" && expiry && atMs > expiry.earliestMs) return true;
+    const isRotated = (expiry ? this.#loggedIn : this.#rotated).has(sessionId);
     const past = this.#evidence.episodes.filter(
       ({ beganMs, wellMs }) => beganMs <= atMs && createdMs <= wellMs,
     );
@@ -101,12 +107,11 @@ class Causes {
           this.#subjects.some((sent) => isCovered(session, sent) && this.#untilMs(sent) > begunMs)
         );
       case "rotated":
-        return this.#rotated.has(sessionId);
+        return isRotated;
       case "not-found":
         // A session remembers only its most recent rotated tokens.
         return (
-          this.#rotated.has(sessionId) ||
-          past.some(({ fault }) => fault.loses !== undefined || fault.expires === true)
+          isRotated || past.some(({ fault }) => fault.loses !== undefined || fault.expires === true)
         );
       case "expired-idle":
       case "expired-absolute":

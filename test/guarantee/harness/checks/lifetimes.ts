@@ -3,6 +3,9 @@ import type { Revision } from "@coatcheck/client";
 
 import type { EventReceived, HistoryRecord, CallReturned, CallSent, TokenRef } from "../history.js";
 
+/** Each instance estimates the store's clock from its responses, so their estimates differ. */
+const CLOCK_ESTIMATE_ERROR_MS = 500;
+
 interface SessionLifetime {
   readonly sessionId: string;
   readonly subject: string;
@@ -25,6 +28,8 @@ interface TokenLifetime {
   readonly session: SessionLifetime;
   /** When the call that issued the token returned. */
   readonly sinceMs: number;
+  /** The interval in which a delegation token expires. It is undefined for a session token. */
+  readonly expiry: { readonly earliestMs: number; readonly latestMs: number } | undefined;
   endedMs: number;
 }
 
@@ -61,12 +66,15 @@ export class Lifetimes {
     return token === undefined ? Infinity : Math.min(token.endedMs, token.session.endedMs);
   }
 
-  /** When the token's session expires; Infinity for a long-lived session. */
+  /** When the token or its session has expired; Infinity if neither does. */
   deadlineOf(ticket: string): number {
     const session = this.sessionOf(ticket);
-    return session === undefined || session.lifeMs === null
-      ? Infinity
-      : session.createdMs + session.lifeMs;
+    const sessionMs = (session?.createdMs ?? 0) + (session?.lifeMs ?? Infinity);
+    return Math.min(sessionMs, this.delegationExpiryOf(ticket)?.latestMs ?? Infinity);
+  }
+
+  delegationExpiryOf(ticket: string): TokenLifetime["expiry"] {
+    return this.#tokens.get(ticket)?.expiry;
   }
 
   barrierOf(ticket: string): number {
@@ -104,7 +112,16 @@ export class Lifetimes {
       barrierMs: Infinity,
       isReplicated: false,
     };
-    const token = { session, sinceMs: atMs, endedMs: Infinity };
+    const { delegatedForMs } = ticket;
+    const expiry =
+      delegatedForMs === undefined
+        ? undefined
+        : {
+            // A reused token has spent up to half of its lifetime (P-153).
+            earliestMs: sent.atMs + delegatedForMs / 2 - CLOCK_ESTIMATE_ERROR_MS,
+            latestMs: atMs + delegatedForMs + CLOCK_ESTIMATE_ERROR_MS,
+          };
+    const token = { session, sinceMs: atMs, expiry, endedMs: Infinity };
     session.tokens.push(token);
     this.#sessions.set(ticket.sessionId, session);
     this.#tokens.set(ticket.id, token);

@@ -1,6 +1,6 @@
 import type { Deployment } from "../../../kit/deployment/deployment.js";
+import { keysSection } from "../../../kit/deployment/encryption-keys.js";
 import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { ROOT } from "../../../kit/process/child.js";
 import { freePort } from "../../../kit/process/free-port.js";
 import { parseSeries } from "../../../kit/telemetry/prometheus.js";
 import type { WallClock } from "../../../kit/time/wall-clock.js";
@@ -17,6 +17,13 @@ interface AuthorityOptions {
 }
 
 const METRICS_TIMEOUT_MS = 5_000;
+const SHARED_KEY = { ids: ["shared"], write: "shared" };
+const POLICY = { max_sessions_per_subject: 0, touch_interval: "1s" };
+const POLICIES = {
+  default: POLICY,
+  // Near an idle deadline the SDK calls the authority, so expiry in the cache would go untested.
+  brief: { ...POLICY, absolute_timeout: "4s", idle_timeout: "0s" },
+};
 
 export class AuthorityInstance extends RestartableProcess {
   readonly port: number;
@@ -56,11 +63,11 @@ export class AuthorityInstance extends RestartableProcess {
     const { child } = await owner.startAuthorityProcess({
       redisUrl: `redis://${this.redisLink.address}`,
       port: this.port,
+      configuration: { policies: POLICIES, delegation: keysSection(owner, SHARED_KEY) },
       env: {
         ...this.clock.env,
         COATCHECK_METRICS_LISTEN: String(this.#metricsPort),
         COATCHECK_MAX_STALENESS: String(maxStalenessMs),
-        COATCHECK_CONFIG: `${ROOT}test/guarantee/harness/deployment/authority.yaml`,
         ...(voter !== undefined && {
           COATCHECK_VOTER: String(voter.number),
           COATCHECK_JOURNAL_DIR: voter.journal,

@@ -52,6 +52,7 @@ export class Caller {
     const candidates = prober.liveTokens.filter(
       ({ sinceMs, isWarm, ticket }) =>
         isWarm &&
+        (ticket.delegatedForMs === undefined || operation === "follow") &&
         machineNowMs() - sinceMs > MIN_AGE_MS &&
         (ticket.subject !== "" || !SUBJECT_OPERATIONS.has(operation)),
     );
@@ -73,7 +74,9 @@ export class Caller {
   }
 
   #next(): Operation {
-    const liveTokens = this.#context.prober.liveTokens.length;
+    const liveTokens = this.#context.prober.liveTokens.filter(
+      ({ ticket }) => ticket.delegatedForMs === undefined,
+    ).length;
     if (liveTokens < LIVE_TOKENS_MIN) return "create";
     this.#queue = this.#queue.length > 0 ? this.#queue : shuffled(this.#context.random, OPERATIONS);
     if (liveTokens > LIVE_TOKENS_MAX)
@@ -125,7 +128,8 @@ export class Caller {
     const result = await this.#record(operation, about, send);
     // The other services then validate with this revision as `minRevision`.
     if (about.ticket !== undefined && result?.achieved !== undefined && result.revision) {
-      onRevoked({ ticket: ticket.id, revision: result.revision, revokedMs: machineNowMs() });
+      const { sessionId } = ticket;
+      onRevoked({ sessionId, revision: result.revision, revokedMs: machineNowMs() });
     }
   }
 

@@ -25,7 +25,7 @@ export interface IssuedToken {
 
 /** An acknowledged revocation. */
 export interface RevokedToken {
-  readonly ticket: string;
+  readonly sessionId: string;
   readonly revision: Revision;
   readonly revokedMs: number;
 }

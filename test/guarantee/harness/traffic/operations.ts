@@ -22,6 +22,9 @@ interface PlanContext {
 
 type Plan = (issued: IssuedToken, context: PlanContext) => PlannedCall;
 
+/** Some delegation tokens expire before their session ends. */
+const DELEGATION_LIFETIMES_MS = [3_000, 300_000];
+
 /** The calls on an existing session. A call with several variants picks one at random. */
 export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Plan>> = {
   revoke: ({ ticket, token }, { client, random }) => ({
@@ -70,6 +73,16 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
       const rotation = await client.rotate(token, { trigger: "periodic", requestId });
       if (rotation.kind === "invalid") return { outcome: "declined" };
       return issue({ ticket: { ...ticket, id: requestId }, token: rotation.token.reveal() });
+    },
+  }),
+  delegate: ({ ticket, token }, { client, random, issue }) => ({
+    about: { ticket },
+    send: async (id) => {
+      const lifetimeMs = pick(random, DELEGATION_LIFETIMES_MS);
+      const result = await client.delegate(token, { audience: ["services"], lifetimeMs });
+      if (result.kind === "invalid") return { outcome: "declined" };
+      const delegated = { ...ticket, id, delegatedForMs: lifetimeMs };
+      return issue({ ticket: delegated, token: result.token.reveal() });
     },
   }),
   update: ({ ticket }, { client }) => ({

@@ -15,7 +15,8 @@ const RETENTION_MS = 20_000;
 const RECORD_MS = 1_000;
 /** The fraction of validations that are repeated with a requirement that no session meets. */
 const UNMET_FRACTION = 0.002;
-const UNMET_REQUIREMENT = { requirements: { minAal: 3 } };
+const ANY_TOKEN = { acceptDelegation: true };
+const UNMET_REQUIREMENT = { ...ANY_TOKEN, requirements: { minAal: 3 } };
 
 /** A token that this service validates continuously. */
 export interface ProbedToken extends IssuedToken {
@@ -61,16 +62,17 @@ export class Prober {
     return [...this.#tokens.values()].filter(({ endedMs }) => endedMs === undefined);
   }
 
-  /** Validates once with a revocation's revision, which no older cache entry can satisfy. */
-  probeMinRevision({ ticket, revision, revokedMs }: RevokedToken): void {
-    const probed = this.#tokens.get(ticket);
-    if (probed === undefined) return;
+  /** Validates a session's tokens with its revocation's revision, which no older entry satisfies. */
+  probeMinRevision({ sessionId, revision, revokedMs }: RevokedToken): void {
     const { client, history } = this.#context;
-    const atMs = machineNowMs();
-    runInBackground(async () => {
-      const answer = await client.validate(probed.token, { minRevision: revision });
-      history.write({ kind: "asked-since", ticket, revokedMs, atMs, answer: outcomeOf(answer) });
-    });
+    for (const [ticket, probed] of this.#tokens) {
+      if (probed.ticket.sessionId !== sessionId) continue;
+      const atMs = machineNowMs();
+      runInBackground(async () => {
+        const answer = await client.validate(probed.token, { ...ANY_TOKEN, minRevision: revision });
+        history.write({ kind: "asked-since", ticket, revokedMs, atMs, answer: outcomeOf(answer) });
+      });
+    }
   }
 
   probeDueTokens(): void {
@@ -106,8 +108,8 @@ export class Prober {
     probed.isInFlight = true;
     const startedMs = machineNowMs();
     // On a cache miss, two callers share one request.
-    const other = probed.isWarm ? undefined : client.validate(probed.token);
-    const answer = await client.validate(probed.token);
+    const other = probed.isWarm ? undefined : client.validate(probed.token, ANY_TOKEN);
+    const answer = await client.validate(probed.token, ANY_TOKEN);
     if (other !== undefined) {
       this.#record(probed, await other, { startedMs, answeredMs: machineNowMs() });
     }
