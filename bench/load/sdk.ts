@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { setImmediate as nextTurn } from "node:timers/promises";
 
 import type { SessionClient, SessionClientOptions, Validation } from "@coatcheck/client";
 
@@ -36,4 +37,25 @@ export async function fillCache(
   );
   const missing = sessions.filter((session) => !accepts(sdk.peek(session.token), session));
   assert(missing.length === 0, `${missing.length} of ${sessions.length} sessions were not cached`);
+}
+
+/** Repeats a pass for `ms`, yielding in between for background work. Throws after a cache miss. */
+export async function repeatCached(
+  sdk: SessionClient,
+  pass: () => Promise<void> | void,
+  ms: number,
+): Promise<{ readonly passes: number; readonly seconds: number }> {
+  const { misses } = sdk.status().counters;
+  const startMs = performance.now();
+  let passes = 0;
+  for (; performance.now() - startMs < ms; passes += 1) {
+    await pass();
+    await nextTurn();
+  }
+  const seconds = (performance.now() - startMs) / 1000;
+  assert(
+    sdk.status().counters.misses === misses,
+    "The SDK had a cache miss, but every lookup should be a hit",
+  );
+  return { passes, seconds };
 }
