@@ -66,10 +66,10 @@ it("the manual's TypeScript fragments compile", () => {
 
 describe("the manual's configuration files", () => {
   const files = blocksIn("yaml")
-    // These are for Kubernetes, Envoy and Prometheus.
+    // These are for Kubernetes, Compose, Envoy and Prometheus.
     .filter(
       ({ code }) =>
-        !/^(?:command:|- alert:|- record:|# (?:Ingress|Istio|Envoy|Helm|values|certificates))/.test(
+        !/^(?:command:|- alert:|- record:|# (?:Ingress|Istio|Envoy|Helm|values|docker-compose|certificates))/.test(
           code,
         ),
     )

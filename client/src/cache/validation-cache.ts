@@ -327,11 +327,9 @@ export class ValidationCache {
     // An old primary may not know the session, but its other rejections are true.
     const isRejection = reply.outcome !== "valid" && reply.outcome !== "not-found";
     const isDenied = isRejection || verdict.kind === "deny";
-    // The end of a session concerns all its tokens, but a delegation token can also end alone.
-    const isAboutEntry =
-      (isDenied && this.#verifications.delete(digest) && reply.asOf !== undefined) ||
-      entry?.digest === digest;
-    if (isRejection && this.#leaseHistory && entry && isAboutEntry) entry.isContradicted = true;
+    const isAboutEntry = entry !== undefined && this.#concerns(entry, digest, reply);
+    if (isDenied) this.#verifications.delete(digest);
+    if (isRejection && this.#leaseHistory && isAboutEntry) entry.isContradicted = true;
     if (verdict.kind === "deny") {
       if (isAboutEntry) this.drop(request.sessionId);
       this.#deniedTokens.record(digest, reply.asOf, request.sendSequence);
@@ -455,6 +453,14 @@ export class ValidationCache {
     if (verification === undefined) return 0;
     if (!isSameRevision(verification.tokenFamily, entry.snapshot.tokenFamily)) return 0;
     return verifiedForMs(verification, now, staleMaxMs);
+  }
+
+  /** True if the rejection of a token also applies to an entry that other tokens may share. */
+  #concerns(entry: CacheEntry, digest: string, { asOf, ended }: ValidationReply): boolean {
+    if (entry.digest === digest || ended !== undefined) return true;
+    // Without a revision, only the delegation token itself has ended.
+    const family = asOf && this.#verifications.get(digest)?.tokenFamily;
+    return family !== undefined && isSameRevision(family, entry.snapshot.tokenFamily);
   }
 
   /** Returns an entry's digest if its token is known to be the current one at `asOf` (P-151). */

@@ -44,7 +44,7 @@ export type Delegation =
     }
   | Extract<Validation, { kind: "invalid" }>;
 
-const DELEGATE: Schema<DelegateOptions> = {
+export const DELEGATE: Schema<DelegateOptions> = {
   audience: listOf(name, 1, 16),
   lifetimeMs: numberInRange(1_000, Number.MAX_SAFE_INTEGER, "ms"),
   audienceClientIds: VALIDATE.audienceClientIds,

@@ -152,7 +152,13 @@ it("says that the feature is off without a key", async () => {
 });
 
 it("bounds the lifetime and the audience, and warns once of an unknown caller", async () => {
-  const { gateway, authority, warnings, token } = await start();
+  const {
+    asGateway: { client },
+    gateway,
+    authority,
+    warnings,
+    token,
+  } = await start();
   const orders = deployment.sdk(authority, { serviceKey: CALLERS.orders.key });
 
   await expect(delegated(gateway, token, { lifetimeMs: 3_600_001 })).rejects.toThrow(
@@ -165,6 +171,10 @@ it("bounds the lifetime and the audience, and warns once of an unknown caller", 
     "caller names",
   );
   const audience = ["orders", ...Array.from({ length: 15 }, () => "x".repeat(64))];
+  for (const wrong of [[], [...audience, "orders"]]) {
+    const request = { tenantId: "acme", token: token.reveal(), audience: wrong };
+    await expect(invoke(client.delegateSession.bind(client), request)).rejects.toThrow("1 to 16");
+  }
   const longest = await delegated(gateway, token, { audience });
 
   expect((await orders.validate(longest, { acceptDelegation: true })).kind).toBe("valid");

@@ -7,7 +7,7 @@ import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
 import { CHART, find, manualValues, render, type Resource, runHelm, VOTING } from "./chart.js";
 
 it("mounts the manual's delegation key where the configuration names it", async () => {
-  const { authority } = parse(docsCodeBlock("delegation.md", "# values.yaml")) as {
+  const { authority } = parse(docsCodeBlock("delegation.md", "# Helm values")) as {
     authority: { secrets: string[]; config: { delegation: object } };
   };
 

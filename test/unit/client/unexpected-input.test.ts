@@ -21,6 +21,7 @@ import {
 } from "#client/mutations/mutation-schemas.js";
 import { CLIENT } from "#client/options/client-options.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import { DELEGATE } from "#client/validation/delegator.js";
 import { VALIDATE } from "#client/validation/validate-options.js";
 import { ON_REVOKED, WATCH } from "#client/watch/watchers.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -226,6 +227,10 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
     ...callsFor(REVOKE_IMPORTED, (client, options) =>
       client.revokeImported("old", untyped(options)),
     ),
+  },
+  delegate: {
+    token: (client, value) => client.delegate(untyped(value), { audience: ["orders"] }),
+    ...callsFor(DELEGATE, (client, options) => client.delegate("", untyped(options))),
   },
   recover: {
     token: (client, value) => client.recover(untyped(value)),

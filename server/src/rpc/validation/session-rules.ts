@@ -170,12 +170,13 @@ export const DELEGATE_RULES = rulesOf<DelegateSessionRequest>({
   tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
   token: [],
   audience: [
-    itemCount("audience", (req) => req.audience, 16),
     mustBe(
       "audience",
-      "one or more caller names of 1 to 64 characters from A-Z a-z 0-9 _ . -",
+      "1 to 16 caller names of 1 to 64 characters from A-Z a-z 0-9 _ . -",
       ({ audience }) =>
-        audience.length > 0 && audience.every((name) => /^[\w.-]{1,64}$/.test(name)),
+        audience.length > 0 &&
+        audience.length <= 16 &&
+        audience.every((name) => /^[\w.-]{1,64}$/.test(name)),
     ),
   ],
   lifetime: [duration("lifetime", (req) => req.lifetime)],

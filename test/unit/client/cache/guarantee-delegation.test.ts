@@ -134,6 +134,22 @@ describe("a delegation token (P-150)", () => {
     },
   );
 
+  it("ends if a response for any other token says that the session has ended", () => {
+    const cache = sharedCache();
+    const ended = { reason: "user-logout", initiatingEntity: "user", atMs: 0 } as const;
+    respond(cache, { outcome: "revoked", ended }, { digest: "other" });
+
+    expect([hit(cache, at(0), DELEGATED), hasStale(cache, 0)]).toEqual(["miss", false]);
+  });
+
+  it("leaves the entry of a newer family if it is rejected", () => {
+    const cache = sharedCache();
+    respond(cache, { asOf: rev(1), tokenFamily: rev(1) }, { digest: "successor" });
+    respond(cache, { outcome: "rotated", asOf: rev(1) });
+
+    expect(hit(cache, at(0), "successor")).toBe("hit");
+  });
+
   it("survives the rejection of a token that was never verified", () => {
     const cache = sharedCache();
     respond(cache, { outcome: "not-found" }, { digest: "other" });
