@@ -822,7 +822,7 @@ export interface DelegateSessionRequest {
   audience: string[];
   /**
    * From 1 s to the configured `delegation.max_lifetime`. Defaults to 5 minutes, or to that limit if
-   * it is shorter.
+   * it is shorter. The default is cut by up to a fifth, so that repeated calls get the same token.
    */
   lifetime: Duration | undefined;
 }
