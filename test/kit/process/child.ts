@@ -157,7 +157,8 @@ export class Child {
 
   /** Sends an IPC message. Does nothing if the process has ended. */
   send(message: object): void {
-    if (this.#process.connected) this.#process.send(message);
+    // Without a callback, a write to a process that was just killed would count as a failed start.
+    if (this.#process.connected) this.#process.send(message, () => undefined);
   }
 
   /** Sends a signal, and waits until the process has exited. */
