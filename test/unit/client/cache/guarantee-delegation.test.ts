@@ -119,6 +119,7 @@ describe("a delegation token (P-150)", () => {
 
   it.each([
     { outcome: "expired-absolute", asOf: undefined, atMs: 0, left: [DIGEST] },
+    { outcome: "expired-absolute", asOf: undefined, atMs: LATE_MS, left: [DIGEST] },
     { outcome: "not-found", asOf: undefined, atMs: 0, left: [DIGEST] },
     { outcome: "not-found", asOf: rev(0), atMs: 0, left: [] },
     { outcome: "revoked", asOf: rev(1), atMs: 0, left: [] },
