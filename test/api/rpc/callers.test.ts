@@ -341,7 +341,7 @@ describe("the configuration file of a running authority", () => {
     expect(await child.exited).toMatchObject({ code: 2 });
     expect(child.stderr).toBe(
       `Cannot use ${configuration.path}: unknown key limit (line 1). ` +
-        "Valid keys: policies, denied_attributes, encryption, tenants, callers, limits\n",
+        "Valid keys: policies, denied_attributes, encryption, delegation, tenants, callers, limits\n",
     );
   });
 
