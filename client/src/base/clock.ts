@@ -30,11 +30,7 @@ export const systemClock: Clock = {
   setTimer: (delayMs, run, keepsAlive) => {
     const handle = setTimeout(run, delayMs);
     if (keepsAlive === undefined) handle.unref();
-    return {
-      cancel: () => {
-        clearTimeout(handle);
-      },
-    };
+    return toTimer(handle);
   },
 };
 
@@ -52,9 +48,15 @@ function setRealTimer(delayMs: number, run: () => void, keepsAlive?: "keeps-aliv
   const { _setTimeout: set = setTimeout, _clearTimeout: clear = clearTimeout } = clock ?? {};
   const handle = set(run, delayMs);
   if (keepsAlive === undefined) handle.unref();
+  return toTimer(handle, clear);
+}
+
+function toTimer(handle: NodeJS.Timeout, clear?: typeof clearTimeout): Timer {
   return {
     cancel: () => {
-      clear(handle);
+      // Node has a list for each delay. If its last timer is cleared while unreferenced, the empty
+      // list stays in memory until the delay has passed.
+      (clear ?? clearTimeout)(handle.ref());
     },
   };
 }

@@ -25,11 +25,7 @@ export const systemClock: Clock = {
   setTimer: (delayMs, run) => {
     const handle = setTimeout(run, delayMs > 0 ? delayMs : 0);
     handle.unref();
-    return {
-      cancel: () => {
-        clearTimeout(handle);
-      },
-    };
+    return toTimer(handle);
   },
 };
 
@@ -45,9 +41,15 @@ export function setRealTimer(delayMs: number, run: () => void, keepsAlive?: "kee
   const { _setTimeout: set = setTimeout, _clearTimeout: clear = clearTimeout } = clock ?? {};
   const handle = set(run, delayMs > 0 ? delayMs : 0);
   if (keepsAlive === undefined) handle.unref();
+  return toTimer(handle, clear);
+}
+
+function toTimer(handle: NodeJS.Timeout, clear?: typeof clearTimeout): Timer {
   return {
     cancel: () => {
-      clear(handle);
+      // Node has a list for each delay. If its last timer is cleared while unreferenced, the empty
+      // list stays in memory until the delay has passed.
+      (clear ?? clearTimeout)(handle.ref());
     },
   };
 }

@@ -1,6 +1,8 @@
-import { type Clock, systemClock } from "#client/base/clock.js";
+import { type Clock, realClock, systemClock } from "#client/base/clock.js";
 import { resolveOptions } from "#client/options/client-options.js";
 import { describe, expect, it, vi } from "vitest";
+
+import { bytesPerCancelledTimer } from "../../../kit/time/cancelled-timers.js";
 
 describe("the clock option", () => {
   it("never receives a delay that is negative or NaN", () => {
@@ -16,5 +18,14 @@ describe("the clock option", () => {
     for (const delayMs of [-5, NaN, 0, 2.5]) clock.setTimer(delayMs, vi.fn());
 
     expect(setTimer.mock.calls.map(([delayMs]) => delayMs)).toEqual([0, 0, 0, 2.5]);
+  });
+});
+
+describe.each([
+  ["systemClock", systemClock],
+  ["realClock", realClock],
+])("%s", (_name, clock) => {
+  it("retains nothing for a cancelled timer", async () => {
+    expect(await bytesPerCancelledTimer(clock)).toBeLessThan(40);
   });
 });

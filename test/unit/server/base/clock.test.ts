@@ -1,6 +1,8 @@
 import { setRealTimer, systemClock } from "#server/base/clock.js";
 import { describe, expect, it, vi } from "vitest";
 
+import { bytesPerCancelledTimer } from "../../../kit/time/cancelled-timers.js";
+
 describe.each([
   ["systemClock", systemClock],
   ["setRealTimer", { setTimer: setRealTimer }],
@@ -13,5 +15,9 @@ describe.each([
     const delays = spy.mock.calls.map(([, delayMs]) => delayMs);
     spy.mockRestore();
     expect(delays).toEqual([0, 0, 0, 2.5]);
+  });
+
+  it("retains nothing for a cancelled timer", async () => {
+    expect(await bytesPerCancelledTimer(clock)).toBeLessThan(40);
   });
 });

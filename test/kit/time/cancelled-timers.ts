@@ -1,0 +1,17 @@
+import type { Clock } from "#server/base/clock.js";
+
+import { heapBytes } from "../process/heap-bytes.js";
+
+const TIMERS = 50_000;
+/** No delay is used twice, because Node would reuse what it has retained for it. */
+let delayMs = 3_600_000;
+
+/** Returns the heap growth per cancelled timer. An empty timer list of Node has over 100 bytes. */
+export async function bytesPerCancelledTimer(clock: Pick<Clock, "setTimer">): Promise<number> {
+  const before = await heapBytes();
+  for (let timer = 0; timer < TIMERS; timer += 1) {
+    delayMs += 1;
+    clock.setTimer(delayMs, () => undefined).cancel();
+  }
+  return ((await heapBytes()) - before) / TIMERS;
+}
