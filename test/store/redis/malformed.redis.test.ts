@@ -11,10 +11,10 @@ import {
   ValidationOutcome,
 } from "@coatcheck/proto";
 import type { Redis } from "ioredis";
-import { beforeAll, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import type { SessionApi } from "../../kit/clients/session-api.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { SEED } from "../../kit/random/seed.js";
 import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
@@ -65,14 +65,14 @@ const METHODS: readonly Method[] = [
 ];
 
 describe("10,000 random byte strings for a token", () => {
-  const suite = suiteDeployment();
   let observer: Redis;
   let api: SessionApi;
 
-  beforeAll(async () => {
-    const { url, admin } = await suite.startRedis();
+  // Each test has its own instance, because one probes for Redis replicas after a real minute.
+  beforeEach(async () => {
+    const { url, admin } = await deployment.startRedis();
     observer = admin;
-    ({ api } = await suite.startAuthority({
+    ({ api } = await deployment.startAuthority({
       // The manual clock keeps the store from checking Redis again after a minute.
       redis: { url, clock: new ManualClock(), reapIntervalMs: 0, pubSub: false },
       // The log tail would poll Redis ten times a second, and hide the cost of the calls.

@@ -1,5 +1,7 @@
 // What applications and operators see on a small Redis, with default limits.
 
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { systemClock } from "#server/base/clock.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import type { SessionClient } from "@coatcheck/client";
@@ -95,16 +97,20 @@ it.each(["2048", "64"])(
     expect(Math.abs((Number(reported) * MIB) / actual - 1)).toBeLessThan(0.2);
 
     let fitted = 0;
-    const refusal = await times(100_000, async (index) => {
-      await sessions.create({ subject: `more-${index}`, attributes });
-      fitted += 1;
-    }).catch((error: unknown) => error);
+    // A login waits only 250 ms for history to be evicted, so the first refusal can come early.
+    for (const burst of ["first", "second"]) {
+      const filling = times(100_000, async (index) => {
+        await sessions.create({ subject: `${burst}-${index}`, attributes });
+        fitted += 1;
+      });
+      await expect(filling).rejects.toMatchObject({
+        reason: "store-full",
+        message: expect.stringContaining("sessions or other keys fill it") as string,
+      });
+      await sleep(2_000);
+    }
 
     expect(Math.abs(Number(predicted) / fitted - 1)).toBeLessThan(0.15);
-    expect(refusal).toMatchObject({
-      reason: "store-full",
-      message: expect.stringContaining("sessions or other keys fill it") as string,
-    });
     expect((await doctor())["capacity"]).toMatch(
       /^warn: .* Raise maxmemory.*EVICT_UNUSED_SESSIONS/,
     );
