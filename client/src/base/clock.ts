@@ -56,7 +56,10 @@ function toTimer(handle: NodeJS.Timeout, clear?: typeof clearTimeout): Timer {
     cancel: () => {
       // Node has a list for each delay. If its last timer is cleared while unreferenced, the empty
       // list stays in memory until the delay has passed.
-      (clear ?? clearTimeout)(handle.ref());
+      handle.ref();
+      (clear ?? clearTimeout)(handle);
+      // A fake `clearTimeout`, such as that of node:test, ignores a real timer.
+      handle.unref();
     },
   };
 }

@@ -15,3 +15,18 @@ export async function bytesPerCancelledTimer(clock: Pick<Clock, "setTimer">): Pr
   }
   return ((await heapBytes()) - before) / TIMERS;
 }
+
+/** Cancels a real timer through a `clearTimeout` that has no effect. */
+export function isReferencedAfterFakeClear(clock: Pick<Clock, "setTimer">): boolean | undefined {
+  const original = clearTimeout;
+  let handle: NodeJS.Timeout | undefined;
+  globalThis.clearTimeout = (timer): void => {
+    handle = timer as NodeJS.Timeout;
+  };
+  try {
+    clock.setTimer(1, () => undefined).cancel();
+    return handle?.hasRef();
+  } finally {
+    globalThis.clearTimeout = original;
+  }
+}

@@ -68,7 +68,7 @@ describe("10,000 random byte strings for a token", () => {
   let observer: Redis;
   let api: SessionApi;
 
-  // Each test has its own instance, because one probes for Redis replicas after a real minute.
+  // An instance probes for Redis replicas after a real minute, so each test starts its own.
   beforeEach(async () => {
     const { url, admin } = await deployment.startRedis();
     observer = admin;

@@ -35,11 +35,11 @@ it("lets visitors log in again, and keeps a returning visitor's session", async 
     const pages = await Promise.all(Array.from({ length: 50 }, () => openForm()));
     if (!pages.includes(true)) refused += 1;
   }
-  // Redis's client buffers shrink after a burst, which can make room for a few more sessions.
-  async function useLastRoom(): Promise<void> {
+  // Redis's client buffers shrink after a burst, which can free memory for a few more sessions.
+  async function fillFreedMemory(): Promise<void> {
     for (let count = 0; count < 200; count += 1) await sessions.create();
   }
-  await expect(useLastRoom()).rejects.toThrow("COATCHECK_EVICT_UNUSED_SESSIONS_AFTER");
+  await expect(fillFreedMemory()).rejects.toThrow("COATCHECK_EVICT_UNUSED_SESSIONS_AFTER");
   async function evicted(): Promise<boolean> {
     const heads = await admin.keys("*}:head");
     return (await Promise.all(heads.map((key) => admin.hget(key, "evicted")))).every(Boolean);

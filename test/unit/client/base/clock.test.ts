@@ -2,7 +2,10 @@ import { type Clock, realClock, systemClock } from "#client/base/clock.js";
 import { resolveOptions } from "#client/options/client-options.js";
 import { describe, expect, it, vi } from "vitest";
 
-import { bytesPerCancelledTimer } from "../../../kit/time/cancelled-timers.js";
+import {
+  bytesPerCancelledTimer,
+  isReferencedAfterFakeClear,
+} from "../../../kit/time/cancelled-timers.js";
 
 describe("the clock option", () => {
   it("never receives a delay that is negative or NaN", () => {
@@ -27,5 +30,9 @@ describe.each([
 ])("%s", (_name, clock) => {
   it("retains nothing for a cancelled timer", async () => {
     expect(await bytesPerCancelledTimer(clock)).toBeLessThan(40);
+  });
+
+  it("does not keep the process alive if a fake clearTimeout ignores the timer", () => {
+    expect(isReferencedAfterFakeClear(clock)).toBe(false);
   });
 });

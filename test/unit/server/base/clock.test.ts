@@ -1,7 +1,10 @@
 import { setRealTimer, systemClock } from "#server/base/clock.js";
 import { describe, expect, it, vi } from "vitest";
 
-import { bytesPerCancelledTimer } from "../../../kit/time/cancelled-timers.js";
+import {
+  bytesPerCancelledTimer,
+  isReferencedAfterFakeClear,
+} from "../../../kit/time/cancelled-timers.js";
 
 describe.each([
   ["systemClock", systemClock],
@@ -19,5 +22,9 @@ describe.each([
 
   it("retains nothing for a cancelled timer", async () => {
     expect(await bytesPerCancelledTimer(clock)).toBeLessThan(40);
+  });
+
+  it("does not keep the process alive if a fake clearTimeout ignores the timer", () => {
+    expect(isReferencedAfterFakeClear(clock)).toBe(false);
   });
 });
