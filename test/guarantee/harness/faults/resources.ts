@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Child } from "../../../kit/process/child.js";
 import { pick } from "../../../kit/random/seeded-random.js";
+import { L_MS } from "../deployment/deployment.js";
 import { type ActiveFault, type Fault, missingProgram } from "./fault.js";
 
 /** A starved process alternates between running and being paused. */
@@ -72,11 +73,18 @@ export const RESOURCE_FAULTS = [
         .linksTo(authority)
         .reduce((sum, { connectionCount }) => sum + connectionCount, 0);
       // All connections are reset below, and the limit lets only half of them reconnect.
-      const maxFiles = openFiles(child).length - Math.ceil(connections / 2);
+      let maxFiles = openFiles(child).length - Math.ceil(connections / 2);
       limitFiles(child, maxFiles);
       let isFull = false;
+      const reconnectedMs = performance.now() + L_MS;
       const pollTimer = setInterval(() => {
-        isFull ||= openFiles(child).filter((file) => file < maxFiles).length === maxFiles;
+        if (isFull) return;
+        const used = openFiles(child).filter((file) => file < maxFiles).length;
+        isFull = used === maxFiles;
+        if (isFull || performance.now() < reconnectedMs) return;
+        // Clients can reconnect to another instance, which leaves this one below its limit.
+        maxFiles = used;
+        limitFiles(child, maxFiles);
       }, POLL_MS);
       for (const link of system.callerLinks) link.resetAll();
       return {
