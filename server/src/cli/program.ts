@@ -46,7 +46,10 @@ const LOCAL_COMMANDS = new Set(["init", "serve", "doctor", "restore", "config", 
 /** Runs one command line and returns its exit code. Expected errors are printed on stderr. */
 export async function runCommandLine(args: readonly string[]): Promise<ExitCode> {
   try {
-    await (await createProgram(args)).parseAsync(args, { from: "user" });
+    const program = await createProgram(args);
+    // Commander's help command ignores every name after the first.
+    if (args[0] === "help") childOf(childOf(program, args[1]), args[2])?.help();
+    await program.parseAsync(args, { from: "user" });
     return EXIT.ok;
   } catch (error) {
     if (error instanceof CommanderError) {
@@ -58,6 +61,10 @@ export async function runCommandLine(args: readonly string[]): Promise<ExitCode>
     }
     throw error;
   }
+}
+
+function childOf(parent: Command | undefined, name: string | undefined): Command | undefined {
+  return parent?.commands.find((command) => command.name() === name);
 }
 
 /**

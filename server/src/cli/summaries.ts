@@ -34,7 +34,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   init: "write a working setup with callers, secrets, trial certificates and Redis settings; overwrites nothing",
   serve: "run an authority instance, configured by environment variables",
   edge: "run the edge, which checks sessions for a reverse proxy such as nginx, Caddy or Envoy",
-  sessions: "list, search, revoke and re-encrypt sessions",
+  sessions: "create, list, search, revoke and re-encrypt sessions",
   subjects: "export or erase the data that is stored about a subject (user)",
   import: "import sessions from another session store's Redis; no session is imported twice",
   watch: "print revocations and session changes as they happen, until interrupted",

@@ -194,3 +194,15 @@ describe("Unicode bidirectional control characters", () => {
     expect(stderr).toContain("'1\u00b7\u00b7[2J' is invalid");
   });
 });
+
+it.each([
+  ["sessions revoke-subject", "sessions revoke-subject"],
+  ["sessions create acme ada", "sessions create"],
+  ["config check", "config check"],
+  ["sessions unknown", "sessions"],
+])("help %s prints the help of %s", async (words, command) => {
+  const { stdout } = await runCli([...command.split(" "), "--help"], {});
+
+  expect(stdout).toContain(`Usage: coatcheck ${command} `);
+  expect(await runCli(["help", ...words.split(" ")], {})).toMatchObject({ code: 0, stdout });
+});

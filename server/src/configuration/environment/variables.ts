@@ -32,7 +32,7 @@ export const VARIABLES = {
   COATCHECK_REDIS_URL: {
     bound: "`redis[s]://…`, `redis[s]+sentinel://h1,h2/name` or `redis[s]+cluster://h1,h2`",
     meaning:
-      "The Redis that stores the sessions. If unset, sessions are stored in memory and are lost when the process stops",
+      "The Redis that stores the sessions. If unset, an instance stores them in its memory and loses them when it stops",
   },
   COATCHECK_NAMESPACE: {
     default: "cc:",
