@@ -69,9 +69,8 @@ export const RESOURCE_FAULTS = [
     begin: (system, random) => {
       const authority = pick(random, system.authorities);
       const { name, child } = authority;
-      const connections = system
-        .linksTo(authority)
-        .reduce((sum, { connectionCount }) => sum + connectionCount, 0);
+      const links = system.linksTo(authority);
+      const connections = links.reduce((sum, { connectionCount }) => sum + connectionCount, 0);
       // All connections are reset below, and the limit lets only half of them reconnect.
       let maxFiles = openFiles(child).length - Math.ceil(connections / 2);
       limitFiles(child, maxFiles);
@@ -82,9 +81,10 @@ export const RESOURCE_FAULTS = [
         const used = openFiles(child).filter((file) => file < maxFiles).length;
         isFull = used === maxFiles;
         if (isFull || performance.now() < reconnectedMs) return;
-        // Clients can reconnect to another instance, which leaves this one below its limit.
+        // Clients may have moved to another instance. Leave no file free, and make them dial again.
         maxFiles = used;
         limitFiles(child, maxFiles);
+        for (const link of system.callerLinks) if (!links.includes(link)) link.resetAll();
       }, POLL_MS);
       for (const link of system.callerLinks) link.resetAll();
       return {
