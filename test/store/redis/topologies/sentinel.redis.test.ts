@@ -1,7 +1,9 @@
 // Following the Sentinels to a new primary.
 
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { Sentinels } from "#server/store/redis/connection/sentinels.js";
 import type { Store } from "#server/store/store.js";
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 
 import { deployment } from "../../../kit/deployment/vitest.js";
 import {
@@ -184,5 +186,31 @@ describe("with the only Sentinel in the URL frozen", () => {
     await primary.admin.call("CLIENT", "KILL", "USER", "coatcheck");
 
     await expect(untilAllAt(primary)).resolves.toBeUndefined();
+  });
+
+  it("a lookup uses the others even if all connections closed just after it named them", async () => {
+    const primary = await redis.startNode();
+    await redis.startReplica(primary);
+    const [only] = await startSentinels(primary);
+    const { follow } = new Sentinels(parseRedisUrl(accessVia([only]).url), {
+      credentials: () => ({}),
+      isWorking: () => Promise.resolve(true),
+      warn: vi.fn(),
+      onCorrection: vi.fn(),
+    });
+    const [first, second] = [new AbortController(), new AbortController()];
+    deployment.defer(() => {
+      for (const attempt of [first, second]) attempt.abort();
+    });
+    await follow({ signal: first.signal, reconnect: vi.fn() });
+    await eventually(async () => String(await connectionsTo(only.admin)).includes("|sentinels"));
+    // After another round trip, this process has read that reply.
+    await only.admin.ping();
+
+    first.abort();
+    only.server.pause();
+
+    const address = await follow({ signal: second.signal, reconnect: vi.fn() });
+    expect(address.port).toBe(primary.port);
   });
 });

@@ -162,7 +162,7 @@ export class Sentinels {
         if (hasMoved) attempt.reconnect(new SentinelError("FAILOVER"));
         if (watch.outcome !== undefined) resolve(watch.outcome);
       }
-      this.#learn(polled);
+      for (const sentinel of this.#agreeing(polled)) this.#learn(sentinel, polled).catch(ignore);
     }
   }
 
@@ -210,15 +210,19 @@ export class Sentinels {
     this.#warning = warning;
   }
 
-  /** Ignores an outdated Sentinel, because its list of the others may be outdated too. */
-  #learn(polled: readonly SentinelConnection[]): void {
+  /** Learns as soon as the reply arrives, because the polling may stop before its next round. */
+  async #learn(sentinel: SentinelConnection, polled: readonly SentinelConnection[]): Promise<void> {
+    await sentinel.pollPeers();
+    this.#members.learn(this.#agreeing(polled));
+  }
+
+  /** Omits an outdated Sentinel, because its list of the others may be outdated too. */
+  #agreeing(polled: readonly SentinelConnection[]): readonly SentinelConnection[] {
     const primary = this.#primary;
-    const agreeing = polled.filter(
+    return polled.filter(
       ({ reportedPrimary: named }) =>
         named !== undefined && isSameNode(named, primary) && !(named.epoch < (primary?.epoch ?? 0)),
     );
-    this.#members.learn(agreeing);
-    for (const sentinel of agreeing) sentinel.pollPeers().catch(ignore);
   }
 
   #connect(address: Address): SentinelConnection {
