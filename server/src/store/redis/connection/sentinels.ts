@@ -162,7 +162,7 @@ export class Sentinels {
         if (hasMoved) attempt.reconnect(new SentinelError("FAILOVER"));
         if (watch.outcome !== undefined) resolve(watch.outcome);
       }
-      for (const sentinel of this.#agreeing(polled)) this.#learn(sentinel, polled).catch(ignore);
+      this.#learn(polled, signal);
     }
   }
 
@@ -210,10 +210,14 @@ export class Sentinels {
     this.#warning = warning;
   }
 
-  /** Learns as soon as the reply arrives, because the polling may stop before its next round. */
-  async #learn(sentinel: SentinelConnection, polled: readonly SentinelConnection[]): Promise<void> {
-    await sentinel.pollPeers();
-    this.#members.learn(this.#agreeing(polled));
+  /** Learns as soon as a reply arrives, because the polling may stop before its next round. */
+  #learn(polled: readonly SentinelConnection[], signal: AbortSignal): void {
+    for (const sentinel of this.#agreeing(polled)) {
+      sentinel.pollPeers().then(() => {
+        // A stop fails the pending requests, which says nothing about the other Sentinels.
+        if (!signal.aborted) this.#members.learn(this.#agreeing(polled));
+      }, ignore);
+    }
   }
 
   /** Omits an outdated Sentinel, because its list of the others may be outdated too. */
