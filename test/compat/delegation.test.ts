@@ -5,15 +5,19 @@ import { expect, it } from "vitest";
 import { delegated, delegatingConfiguration, rotated } from "../kit/deployment/delegation.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
-import { Build } from "./support/build.js";
-import { fleetOf, fleetsSince } from "./support/fleets.js";
+import { Build, PATIENT } from "./support/build.js";
+import { fleetOf, fleetsBefore, fleetsSince } from "./support/fleets.js";
+import { isSince } from "./support/releases.js";
 
 const ACCEPT = { acceptDelegation: true };
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
 async function startBoth(release: string) {
-  const configuration = { delegation: delegatingConfiguration().delegation };
-  const older = deployment.sdk(await new Build(release).serveRedis(deployment, url));
+  const configuration = { delegation: delegatingConfiguration().delegation, limits: PATIENT };
+  const env = isSince(release, "89ad1710")
+    ? { COATCHECK_CONFIG: deployment.configurationFile(configuration).path }
+    : {};
+  const older = deployment.sdk(await new Build(release).serveRedis(deployment, url, env));
   const current = deployment.sdk(
     await deployment.startAuthority({ redis: { url }, configuration }),
   );
@@ -21,7 +25,7 @@ async function startBoth(release: string) {
   return { older, current };
 }
 
-it.each(fleetsSince("12c9e9ef"))(
+it.each(fleetsBefore("89ad1710"))(
   "an instance of release $name cannot tell, and its revocation ends the token",
   async ({ name }) => {
     const { older, current } = await startBoth(name);
@@ -36,6 +40,30 @@ it.each(fleetsSince("12c9e9ef"))(
     await older.revoke({ token });
 
     expect(await current.validate(job, ACCEPT)).toMatchObject({ outcome: "revoked" });
+  },
+);
+
+it.each(fleetsSince("89ad1710"))(
+  "an instance of release $name and a current one verify and end each other's tokens",
+  async ({ name }) => {
+    const { older, current } = await startBoth(name);
+
+    for (const [issuer, receiver] of [
+      [older, current],
+      [current, older],
+    ] as const) {
+      const { token } = await issuer.create({ subject: "ada" });
+      const job = await delegated(issuer, token);
+      const periodic = await rotated(receiver, token, "periodic");
+      expect(await receiver.validate(job, ACCEPT)).toMatchObject({ session: { subject: "ada" } });
+
+      const raised = await rotated(receiver, periodic, "privilege-change");
+      expect(await issuer.validate(job, ACCEPT)).toMatchObject({ outcome: "rotated" });
+
+      const later = await delegated(issuer, raised);
+      await receiver.revoke({ token: raised });
+      expect(await issuer.validate(later, ACCEPT)).toMatchObject({ outcome: "revoked" });
+    }
   },
 );
 

@@ -13,7 +13,8 @@ import { createTemporaryFolder } from "../kit/process/compile.js";
 import { backUp } from "../kit/redis/snapshots.js";
 import type { RedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT, outputOf } from "./support/build.js";
+import { idOf } from "./releases/12c9e9ef/data.js";
+import { Build, CURRENT, outputOf, PATIENT } from "./support/build.js";
 import { isSince, releasesSince } from "./support/releases.js";
 
 const OLD_ID = "an-id-from-the-old-store";
@@ -159,6 +160,25 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     });
   }
 
+  if (isSince(name, "89ad1710")) {
+    it("revokes a session whose logout found no record", async () => {
+      const env = await goBack();
+      const { child, address } = await release.serve(deployment, env);
+      const writer = deployment.sdk(address);
+      await writer.ready();
+      const token = tokens.get("untouched") ?? "";
+      await server.admin.del(await server.admin.keys(`*}:s:${idOf(token)}`));
+      expect(await writer.revoke({ token })).toMatchObject({ found: false });
+      await child.kill("SIGTERM");
+      await restoreBackup();
+
+      const client = deployment.sdk(await CURRENT.serve(deployment, env));
+      await client.ready();
+
+      expect(await client.validate(token)).toMatchObject({ outcome: "revoked" });
+    });
+  }
+
   it.each(["lost", "overflow"])(
     "is refused if it has a recent marker of the kind %s",
     async (kind) => {
@@ -175,6 +195,8 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
 
 it.each([
   { writer: "current", restorer: "current", count: 200, kind: "valid" },
+  { writer: "current", restorer: "89ad1710", count: 2, kind: "valid" },
+  { writer: "89ad1710", restorer: "current", count: 2, kind: "valid" },
   { writer: "current", restorer: "483b531e", count: 2, kind: "invalid" },
   { writer: "483b531e", restorer: "current", count: 2, kind: "invalid" },
 ])(
@@ -183,7 +205,7 @@ it.each([
     const server = await deployment.startRedis();
     const { path } = deployment.configurationFile({
       ...keyedConfiguration(deployment, { ids: ["a"], write: "a" }),
-      limits: { store_wait_max: "10s", event_loop_delay_max: "0s" },
+      limits: PATIENT,
     });
     const env = {
       COATCHECK_REDIS_URL: server.url,

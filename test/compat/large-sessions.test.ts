@@ -11,8 +11,8 @@ import { failure } from "../kit/clients/session-api.js";
 import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
-import { Build, outputOf } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { Build, outputOf, PATIENT } from "./support/build.js";
+import { RELEASES, releasesSince } from "./support/releases.js";
 
 const attributes = new Map([["k", "v".repeat(65_535)]]);
 const policies = { default: { max_attribute_bytes: 65_536, max_sessions_per_subject: 0 } };
@@ -69,8 +69,7 @@ it.for(["88e20c3d", "e436f6c3", "483b531e"])(
     await expect(outputOf(deployment.adopt(build.start(["serve"], raised)))).rejects.toThrow(
       /max_attribute_bytes.*24576/,
     );
-    const limits = { store_wait_max: "10s", event_loop_delay_max: "0s" };
-    const env = { COATCHECK_CONFIG: suite.configurationFile({ encryption, limits }).path };
+    const env = { COATCHECK_CONFIG: suite.configurationFile({ encryption, limits: PATIENT }).path };
     const { api } = await build.serveRedis(suite, url, env);
     await eventually(() => api.list({ subject: name }));
     const created = await current.api.create({ subject: name, attributes });
@@ -86,5 +85,26 @@ it.for(["88e20c3d", "e436f6c3", "483b531e"])(
     expect((await api.revoke({ target: { $case: "sessionId", value: sessionId } })).found).toBe(
       true,
     );
+  },
+);
+
+it.for(releasesSince("89ad1710"))(
+  "an instance of $name and a current one serve and grow each other's sessions",
+  async ({ name }) => {
+    const { path } = suite.configurationFile({ policies, encryption, limits: PATIENT });
+    const older = await new Build(name).serveRedis(suite, url, { COATCHECK_CONFIG: path });
+    await eventually(() => older.api.list({ subject: name }));
+
+    for (const [{ api: creator }, { api: other }] of [
+      [older, current],
+      [current, older],
+    ] as const) {
+      const smaller = new Map([["k", "w".repeat(60_000)]]);
+      const { token, session } = await creator.create({ subject: name, attributes: smaller });
+      expect((await other.validate(token)).session?.attributes).toEqual(smaller);
+
+      await other.update({ sessionId: session?.sessionId ?? "", set: attributes });
+      expect((await creator.validate(token)).session?.attributes).toEqual(attributes);
+    }
   },
 );

@@ -6,6 +6,7 @@ import { describe, expect, it } from "vitest";
 import { deployment } from "../kit/deployment/vitest.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
 import { fleetOf, fleetsSince } from "./support/fleets.js";
+import { isSince } from "./support/releases.js";
 import { startVoters } from "./support/voters.js";
 
 const { VALID, REVOKED } = ValidationOutcome;
@@ -43,7 +44,10 @@ describe.each(fleetsSince("483b531e"))(
       }
     });
 
-    it("ignore a journaled logout that found no record, whose token they would not check", async () => {
+    // Release 483b531e would not check the token of such a logout.
+    const replaysUnmatched = isSince(name, "89ad1710");
+
+    it(`${replaysUnmatched ? "replay" : "ignore"} a journaled logout that found no record`, async () => {
       const { old, next, voters, promote } = await startVoters([CURRENT, CURRENT, CURRENT]);
       const [voter] = voters;
       const ended = await voter.logIn();
@@ -59,7 +63,9 @@ describe.each(fleetsSince("483b531e"))(
       await client.ready();
 
       expect(await client.validate(ended)).toMatchObject({ outcome: "revoked" });
-      expect(await client.validate(lost)).toMatchObject({ kind: "valid" });
+      expect(await client.validate(lost)).toMatchObject(
+        replaysUnmatched ? { outcome: "revoked" } : { kind: "valid" },
+      );
     });
 
     it("elect a new primary with a current voter, and replay the logouts that it lacks", async () => {

@@ -9,6 +9,9 @@ import { ROOT, startProcess, type Child } from "../../kit/process/child.js";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
+/** The `limits` with which an instance sheds no load because the machine is busy. */
+export const PATIENT = { store_wait_max: "10s", event_loop_delay_max: "0s" };
+
 /** The compiled packages of a release, or of the working tree. */
 export class Build {
   readonly name: string;

@@ -1,5 +1,5 @@
 import { generateKeyPairSync, randomBytes } from "node:crypto";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { SessionClient } from "@coatcheck/client";
@@ -51,7 +51,7 @@ export async function deploy(owner: Deployment, release: Build, fixture: Fixture
   const { cert, key, certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1,DNS:localhost" });
   const serviceKey = newServiceKey();
   const password = randomBytes(16).toString("hex");
-  writeFiles(fixture.filesOf ?? release.name, folder, { serviceKey, password });
+  writeFiles([fixture.filesOf ?? release.name, release.name], folder, { serviceKey, password });
 
   const tlsPort = await freePort();
   const server = await owner.startRedis({
@@ -144,20 +144,22 @@ function withLongRedisTimeout(path: string): string {
 }
 
 function writeFiles(
-  release: string,
+  releases: readonly string[],
   folder: string,
   { serviceKey, password }: Record<"serviceKey" | "password", string>,
 ): void {
-  const templates = join(fixtureFolder(release), "files");
-  for (const name of readdirSync(templates)) {
-    const text = readFileSync(join(templates, name), "utf8")
-      .replaceAll("$FOLDER", folder)
-      .replaceAll("$KEY_HASH", hashOfKey(serviceKey));
-    writeFileSync(join(folder, name), text);
+  for (const templates of releases.map((release) => join(fixtureFolder(release), "files"))) {
+    for (const name of existsSync(templates) ? readdirSync(templates) : []) {
+      const text = readFileSync(join(templates, name), "utf8")
+        .replaceAll("$FOLDER", folder)
+        .replaceAll("$KEY_HASH", hashOfKey(serviceKey));
+      writeFileSync(join(folder, name), text);
+    }
   }
   const { privateKey } = generateKeyPairSync("ed25519");
   writeFileSync(join(folder, "signing-key"), privateKey.export({ type: "pkcs8", format: "pem" }));
-  writeFileSync(join(folder, "secret"), `${randomBytes(32).toString("base64")}\n`);
+  for (const name of ["secret", "delegation-key"])
+    writeFileSync(join(folder, name), `${randomBytes(32).toString("base64")}\n`);
   writeFileSync(join(folder, "service-key"), `${serviceKey}\n`);
   writeFileSync(join(folder, "redis-password"), `${password}\n`);
 }

@@ -7,18 +7,15 @@ import { eventually } from "../../kit/time/eventually.js";
 import type { Build } from "./build.js";
 
 const POLL = { intervalMs: 50 };
+export const DURABLE = { appendonly: "yes", appendfsync: "no" };
+
+export type Builds = readonly [Build, Build, Build];
 
 /** Starts a Redis primary, its replica and three voters that require votes. */
-export async function startVoters(builds: readonly [Build, Build, Build]) {
-  const config = { appendonly: "yes", appendfsync: "no" };
-  const old = await deployment.startRedis({ config });
-  const next = await deployment.startRedis({ config, replicaOf: old });
-  const voters = await Promise.all([
-    startVoter(builds[0], 0, old),
-    startVoter(builds[1], 1, old),
-    startVoter(builds[2], 2, old),
-  ]);
-  for (const voter of voters) await voter.untilVoting();
+export async function startVoters(builds: Builds) {
+  const old = await deployment.startRedis({ config: DURABLE });
+  const next = await deployment.startRedis({ config: DURABLE, replicaOf: old });
+  const voters = await startQuorum(builds, old);
 
   /** Promotes the replica once it has all the data. The old primary stays writable. */
   async function promote(): Promise<void> {
@@ -29,10 +26,25 @@ export async function startVoters(builds: readonly [Build, Build, Build]) {
   return { old, next, voters, promote };
 }
 
+/** Starts three voters on a primary. With `sentinelUrl`, they do not use their `endpoint`. */
+export async function startQuorum(builds: Builds, redis: RedisServer, sentinelUrl?: string) {
+  const voters = await Promise.all([
+    startVoter(builds[0], 0, { redis, sentinelUrl }),
+    startVoter(builds[1], 1, { redis, sentinelUrl }),
+    startVoter(builds[2], 2, { redis, sentinelUrl }),
+  ]);
+  for (const voter of voters) await voter.untilVoting();
+  return voters;
+}
+
 /** Starts a voter that keeps its journal and its Redis endpoint through a change of build. */
-async function startVoter(first: Build, name: number, redis: RedisServer) {
+async function startVoter(
+  first: Build,
+  name: number,
+  { redis, sentinelUrl }: { redis: RedisServer; sentinelUrl: string | undefined },
+) {
   const endpoint = await deployment.startProxy(redis);
-  const url = `redis://${endpoint.address}`;
+  const url = sentinelUrl ?? `redis://${endpoint.address}`;
   const env = {
     COATCHECK_VOTER: String(name),
     COATCHECK_REQUIRE_VOTES: "1",

@@ -1,0 +1,3 @@
+# The setting that this release added.
+tenant: acme
+rules: { poll: { passive: true } }
