@@ -1,3 +1,5 @@
+// The rules that need no types. .oxlintrc.jsonc has the others, and finds import cycles.
+
 import vitest from "@vitest/eslint-plugin";
 import { importX } from "eslint-plugin-import-x";
 import { createNodeResolver } from "eslint-plugin-import-x";
@@ -185,10 +187,7 @@ export default defineConfig(
   },
   {
     files: TYPESCRIPT,
-    extends: [tseslint.configs.strictTypeChecked, tseslint.configs.stylisticTypeChecked],
-    languageOptions: {
-      parserOptions: { projectService: true, tsconfigRootDir: import.meta.dirname },
-    },
+    extends: [tseslint.configs.strict, tseslint.configs.stylistic],
     plugins: { "import-x": importX },
     settings: {
       "import-x/resolver-next": [
@@ -201,29 +200,12 @@ export default defineConfig(
       "import-x/parsers": { "@typescript-eslint/parser": [".ts", ".tsx"] },
     },
     rules: {
-      // A forgotten promise here is a lost revocation.
-      "@typescript-eslint/no-floating-promises": ["error", { ignoreVoid: false }],
-      "@typescript-eslint/return-await": ["error", "always"],
-      "@typescript-eslint/switch-exhaustiveness-check": [
-        "error",
-        { considerDefaultExhaustiveForUnions: false, requireDefaultForNonUnion: true },
-      ],
-      "@typescript-eslint/strict-boolean-expressions": [
-        "error",
-        { allowString: false, allowNumber: false },
-      ],
       "@typescript-eslint/explicit-module-boundary-types": "error",
       "@typescript-eslint/consistent-type-imports": "error",
-      // Numbers print the same everywhere; the rule's aim is objects.
-      "@typescript-eslint/restrict-template-expressions": [
-        "error",
-        { allowNumber: true, allowBoolean: true },
-      ],
       eqeqeq: "error",
       "func-style": ["error", "declaration", { allowTypeAnnotation: true }],
       "max-params": ["error", 3],
       "no-console": "error",
-      "import-x/no-cycle": ["error", { ignoreExternal: true }],
       "import-x/no-duplicates": ["error", { "prefer-inline": true }],
       "import-x/no-useless-path-segments": "error",
       "import-x/order": [
@@ -235,12 +217,6 @@ export default defineConfig(
         },
       ],
       "import-x/no-default-export": "error",
-    },
-  },
-  {
-    files: ["examples/**/*.ts"],
-    languageOptions: {
-      parserOptions: { projectService: false, project: "examples/tsconfig.eslint.json" },
     },
   },
   ...Object.entries(PACKAGE_DIRS).map(([files, packageDir]) => ({
@@ -300,11 +276,6 @@ export default defineConfig(
       "vitest/no-focused-tests": "error",
       "vitest/no-disabled-tests": "error",
     },
-  },
-  {
-    // These programs were written against earlier releases.
-    files: ["test/compat/releases/*/consumer/*.ts"],
-    rules: { "@typescript-eslint/no-deprecated": "off" },
   },
   {
     // Vitest reads its configuration and a reporter from the default export.

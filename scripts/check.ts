@@ -19,11 +19,11 @@ interface Step {
 
 const TYPES = tool("types", "tsc", "--build");
 const PRETTIER = tool("prettier", "prettier", "--check", "--log-level=warn", ".");
-/** The longest steps come first. One ESLint process for all files nearly fills Node's heap, and is slow. */
+/** The longest steps come first. */
 const OTHERS: readonly Step[] = [
-  tool("eslint on the tests", "eslint", "--max-warnings=0", "test"),
-  tool("eslint on the rest", "eslint", "--max-warnings=0", "--ignore-pattern=test/", "."),
   tool("code for tests alone", "knip", "--production", "--config", "scripts/knip-product.jsonc"),
+  tool("eslint", "eslint", "--max-warnings=0", "."),
+  tool("oxlint", "oxlint"),
   tool("dead code", "knip", "--config", "scripts/knip.jsonc"),
   { name: "generated code is current", run: () => isCurrent(GENERATED, generateInto) },
   { name: "API reports are current", run: () => isCurrent([API_REPORTS], writeApiReports) },
@@ -45,19 +45,18 @@ async function main(): Promise<void> {
   const { values } = parseArgs({ options: { report: { type: "string" } } });
   const failures: string[] = [];
   let passed = 0;
-  async function runTwoAtATime(steps: readonly Step[]): Promise<void> {
-    const waiting = steps.values();
-    async function work(): Promise<void> {
-      for (const step of waiting) {
-        if (await report(step)) passed += 1;
-        else failures.push(step.name);
-      }
+  async function run(steps: Iterable<Step>): Promise<void> {
+    for (const step of steps) {
+      if (await report(step)) passed += 1;
+      else failures.push(step.name);
     }
-    await Promise.all([work(), work()]);
   }
-  // The compiler writes files that the other steps read.
-  await runTwoAtATime([TYPES, PRETTIER]);
-  await runTwoAtATime(OTHERS);
+  // Two steps run at a time. The compiler writes files that the others read, except Prettier.
+  const [built, waiting] = [run([TYPES]), OTHERS.values()];
+  await Promise.all([
+    built.then(() => run(waiting)),
+    Promise.all([built, run([PRETTIER])]).then(() => run(waiting)),
+  ]);
   const failed = failures.length;
   console.log(`\n${passed} passed, ${failed} failed`);
   if (values.report !== undefined) {

@@ -23,7 +23,7 @@ const DATASOURCE = { type: "prometheus", uid: "${datasource}" };
 
 /** Returns the dashboard as the JSON that Grafana imports. */
 export async function renderDashboard(): Promise<string> {
-  // eslint-disable-next-line @typescript-eslint/no-deprecated -- older Grafanas cannot read the newer schema
+  // oxlint-disable-next-line typescript/no-deprecated -- older Grafanas cannot read the newer schema
   const dashboard = new DashboardBuilder("Coatcheck")
     .uid("coatcheck")
     .refresh("30s")

@@ -121,7 +121,7 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
     options?: ValidateOptions,
   ): Promise<IsCall extends true ? CompleteValidation : Validation>;
   /** The signature that a fake implements. */
-  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters, @typescript-eslint/no-unused-vars -- See the comment on overloads above
+  /* oxlint-disable-next-line typescript/no-unnecessary-type-parameters */ // eslint-disable-next-line @typescript-eslint/no-unused-vars -- See the comment on overloads above
   validate<_IsCall = true>(
     token: TokenLike | null | undefined,
     options?: ValidateOptions,
@@ -323,10 +323,10 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    */
   tenant(tenantId: string): TenantSessions;
   /** Returns a snapshot of this client's state and counters. */
-  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- See the comment on overloads above
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- See the comment on overloads above
   status<IsCall = true>(): IsCall extends true ? CompleteStatus : ClientStatus;
   /** The signature that a fake implements. */
-  // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters, @typescript-eslint/no-unused-vars -- See the comment on overloads above
+  /* oxlint-disable-next-line typescript/no-unnecessary-type-parameters */ // eslint-disable-next-line @typescript-eslint/no-unused-vars -- See the comment on overloads above
   status<_IsCall = true>(): ClientStatus;
   /**
    * Reports pending session activity, closes the connections and clears the cache. Afterwards,

@@ -139,7 +139,7 @@ function skip(reader: BinaryReader, tag: number): void {
 }
 
 function wireTypeOf(tag: number): WireType {
-  // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- `skip` rejects an unknown type
+  // oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- `skip` rejects an unknown type
   return tag & 7;
 }
 

@@ -15,7 +15,7 @@ import { checkGrpcInternals, type Connector } from "./grpc-internals.js";
  */
 export function omitIpServerName(credentials: ChannelCredentials): ChannelCredentials {
   checkGrpcInternals(credentials);
-  // eslint-disable-next-line @typescript-eslint/unbound-method -- called with its receiver below
+  // oxlint-disable-next-line typescript/unbound-method -- called with its receiver below
   const createConnector = credentials._createSecureConnector;
   credentials._createSecureConnector = function (this: ChannelCredentials, ...args) {
     const connector = createConnector.apply(this, args);

@@ -174,6 +174,7 @@ export class ValidationCache {
     const denial = this.#tombstoneDenialOf(token.sessionId);
     if (denial !== undefined) return denial;
     const entry = this.#entryOf(token.sessionId, now);
+    // oxlint-disable-next-line typescript/prefer-optional-chain -- it would hide the two cases
     if (entry === undefined || entry.isInDoubt) return { kind: "miss" };
     const matchesForMs = this.#matchesForMs(entry, token.digest, { now });
     if (matchesForMs <= 0) return { kind: "miss" };

@@ -237,7 +237,7 @@ export function refuseLate(output: "write" | "end", args: unknown[], onError: Ca
 
 function createSurrogate(method: string | undefined): ServerResponse {
   const request = { method, httpVersionMajor: 1, httpVersionMinor: 1 };
-  // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- Node reads only these fields
+  // oxlint-disable-next-line typescript/no-unsafe-class-instance-assignment -- Node reads only these fields
   return new ServerResponse(request as IncomingMessage);
 }
 

@@ -50,7 +50,7 @@ export async function callStore<Result>(
   return await new Promise((resolve, reject) => {
     const returned = method((error, result) => {
       const isFailure = Boolean(error);
-      // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- The store's own error
+      // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- The store's own error
       if (isFailure) reject(error);
       else resolve(result);
     });

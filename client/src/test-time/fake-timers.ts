@@ -25,7 +25,7 @@ let hasWarned = false;
 export function failIfFrozen<Result>(work: Promise<Result>, clock?: Clock): Promise<Result> {
   const isFaked =
     "clock" in setImmediate ||
-    // eslint-disable-next-line @typescript-eslint/unbound-method -- it is not called
+    // oxlint-disable-next-line typescript/unbound-method -- it is not called
     "clock" in process.nextTick ||
     // eslint-disable-next-line no-restricted-globals -- it is not called
     (clock !== undefined && "clock" in setTimeout);

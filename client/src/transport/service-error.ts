@@ -142,7 +142,7 @@ export function fromItemStatus(
 ): SessionAuthorityError {
   return fromFailure(
     method,
-    // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- the wire has gRPC's codes, and an unknown one reads as `internal`
+    // oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- the wire has gRPC's codes, and an unknown one reads as `internal`
     { code, details: message },
     detailsOf(() => details),
   );

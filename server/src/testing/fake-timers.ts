@@ -12,7 +12,7 @@ const WAIT_MS = 250;
  * `setImmediate` and `process.nextTick`. client/src/test-time has the same check for calls.
  */
 export async function failIfFrozen(starting: Promise<Authority>): Promise<Authority> {
-  // eslint-disable-next-line @typescript-eslint/unbound-method -- it is not called
+  // oxlint-disable-next-line typescript/unbound-method -- it is not called
   if (![setImmediate, process.nextTick].some((timer) => "clock" in timer)) return await starting;
   return await new Promise((resolve, reject) => {
     let watchdog = setRealTimer(WAIT_MS, waitAgain, "keeps-alive");

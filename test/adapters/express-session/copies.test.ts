@@ -1,6 +1,6 @@
 // Applications copy `req.session` across `regenerate`, usually together with its `cookie`.
 
-/* eslint-disable @typescript-eslint/no-misused-spread, @typescript-eslint/unbound-method, @typescript-eslint/no-deprecated, @typescript-eslint/no-unsafe-class-instance-assignment -- These habits are the subject */
+/* oxlint-disable typescript/no-misused-spread, typescript/unbound-method, typescript/no-deprecated, typescript/no-unsafe-class-instance-assignment -- These habits are the subject */
 
 import { promisify } from "node:util";
 

@@ -13,7 +13,7 @@ import { type Routes, startApplication } from "./application.js";
 import { call, openShop } from "./shop.js";
 import { Visitor } from "./visitor.js";
 
-/* eslint-disable @typescript-eslint/no-unsafe-member-access, @typescript-eslint/no-unsafe-call, @typescript-eslint/no-unsafe-assignment, @typescript-eslint/no-unsafe-return -- Handlers use the session without types */
+/* oxlint-disable typescript/no-unsafe-member-access, typescript/no-unsafe-call, typescript/no-unsafe-assignment, typescript/no-unsafe-return -- Handlers use the session without types */
 
 type Handler = (session: SessionValues, request: Request) => unknown;
 

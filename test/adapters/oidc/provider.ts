@@ -88,7 +88,7 @@ export async function startProvider(
 /** Returns the openid-client configuration for `OIDC_CLIENT` at a test provider. */
 export async function discover(issuer: string): Promise<openid.Configuration> {
   return await openid.discovery(new URL(issuer), OIDC_CLIENT.id, OIDC_CLIENT.secret, undefined, {
-    // eslint-disable-next-line @typescript-eslint/no-deprecated -- the provider is on loopback
+    // oxlint-disable-next-line typescript/no-deprecated -- the provider is on loopback
     execute: [openid.allowInsecureRequests],
   });
 }

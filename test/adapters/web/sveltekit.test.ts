@@ -20,7 +20,7 @@ class Redirect {
 }
 
 function redirect(status: number, location: string): never {
-  // eslint-disable-next-line @typescript-eslint/only-throw-error -- As SvelteKit does
+  // oxlint-disable-next-line typescript/only-throw-error -- As SvelteKit does
   throw new Redirect(status, location);
 }
 

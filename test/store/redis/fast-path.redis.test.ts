@@ -141,6 +141,7 @@ describe("the fast path of a validation", () => {
   it("returns and writes the same as the general path, on random records", async () => {
     const numRuns = repetitions(12_000, 600);
     let taken = 0;
+    // oxlint-disable-next-line typescript/no-deprecated -- `sample` runs no plugins
     for (const drawn of fc.sample(cases, { numRuns, unbiased: true })) {
       const [fast, slow, { reply }] = await Promise.all([
         run(fullScript, drawn),

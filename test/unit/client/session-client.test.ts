@@ -84,7 +84,7 @@ describe("an application's logger or listener", () => {
     }
     await using harness = await createHarness({ logger: { info: broken, warn: broken } });
     const { client, transport, clock } = harness;
-    // eslint-disable-next-line @typescript-eslint/no-misused-promises -- what JavaScript can pass
+    // oxlint-disable-next-line typescript/no-misused-promises -- what JavaScript can pass
     client.onRevoked(async () => {
       await Promise.resolve();
       throw new Error("mine");

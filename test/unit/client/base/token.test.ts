@@ -26,7 +26,7 @@ describe("a token", () => {
 
     expect(sessionIdOf(token)).toBeDefined();
 
-    // eslint-disable-next-line @typescript-eslint/no-deprecated -- nothing else shows what the engine keeps
+    // oxlint-disable-next-line typescript/no-deprecated -- nothing else shows what the engine keeps
     expect(RegExp.input).toBe("before");
   });
 

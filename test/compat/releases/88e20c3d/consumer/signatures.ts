@@ -23,7 +23,7 @@ function kindOf(event: WatchEvent): string {
 }
 
 async function watchWithUntypedOptions(client: SessionClient): Promise<void> {
-  /* eslint-disable @typescript-eslint/no-unsafe-argument -- Parsed options have the type `any` */
+  /* oxlint-disable typescript/no-unsafe-argument -- Parsed options have the type `any` */
   for await (const event of client.watch(JSON.parse("{}"))) {
     assert.equal(kindOf(event), "connected");
     break;
@@ -32,7 +32,7 @@ async function watchWithUntypedOptions(client: SessionClient): Promise<void> {
     client.watch(JSON.parse("{}")),
     client.watch({ ...JSON.parse("{}"), checkpoint: undefined }),
   ];
-  /* eslint-enable @typescript-eslint/no-unsafe-argument */
+  /* oxlint-enable typescript/no-unsafe-argument */
   for (const watch of watches) assert.equal((await watch.return?.())?.done, true);
 }
 

@@ -44,7 +44,7 @@ function isWatchEvent(event: WatchEvent | ExpiredEvent): event is WatchEvent {
 }
 
 async function watchWithUntypedOptions(client: SessionClient): Promise<void> {
-  // eslint-disable-next-line @typescript-eslint/no-unsafe-argument -- Parsed options have the type `any`
+  // oxlint-disable-next-line typescript/no-unsafe-argument -- Parsed options have the type `any`
   let events = client.watch(JSON.parse('{ "expiries": true }'));
   for await (const event of events) {
     if (!isWatchEvent(event)) assert.fail(event.reason);
