@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import type { SessionClient } from "@coatcheck/client";
 import { coatcheck } from "@coatcheck/client/express";
 import express, { type ErrorRequestHandler } from "express";
@@ -18,6 +19,13 @@ export const BOUND_MS = 3_003 + WINDOW_MS;
 
 /** The keys of the traffic's counts if no request has failed. */
 export const ONLY_SUCCESSES = ["login 200", "logout 200", "page 200"];
+
+/** A subject of each partition. */
+const SUBJECTS = Array.from({ length: PARTITION_COUNT }, (_, partition) => {
+  let number = 0;
+  while (subjectPartition("acme", `probe-${number}`) !== partition) number += 1;
+  return `probe-${number}`;
+});
 
 export type Variables = Readonly<Record<string, string>>;
 
@@ -49,7 +57,12 @@ export async function startInstance(redisUrl: string, variables: Variables) {
       eventually(async () => (await fetch(`http://127.0.0.1:${healthPort}/readyz`)).ok, {
         intervalMs: 50,
       }),
-    untilServing: () => eventually(() => running.api.create(), { intervalMs: 50 }),
+    /** Each partition has its own election, so one can serve before the others. */
+    async untilServing() {
+      for (const subject of SUBJECTS) {
+        await eventually(() => running.api.create({ subject }), { intervalMs: 50 });
+      }
+    },
     async restart(env = variables) {
       await running.child.kill("SIGTERM");
       running = await start(env);
