@@ -17,13 +17,14 @@ import { freePort } from "../../kit/process/free-port.js";
 const MAIN = "server/src/main.ts";
 
 function start(env: Record<string, string>): Child {
-  return deployment.startChild(MAIN, { env, fromSource: true });
+  return deployment.startChild(MAIN, { env });
 }
 
 describe("npm start", () => {
   it("warns that sessions are lost at exit, and prints examples to paste", async () => {
     const address = `127.0.0.1:${await freePort()}`;
-    const child = start({ COATCHECK_LISTEN: address });
+    const env = { COATCHECK_LISTEN: address };
+    const child = deployment.startChild(MAIN, { env, fromSource: true });
     await child.waitForLine(/COATCHECK_REDIS_URL=/);
 
     expect(child.stdout).toContain("MEMORY STORE: all sessions are lost when this process stops");

@@ -60,6 +60,8 @@ describe("a grpc-js whose private TLS members have changed", () => {
     const child = deployment.startChild("server/src/cli/coatcheck.ts", {
       args: ["--target", target, "--ca", ca.path, "sessions", "list", "acme", "ada"],
       nodeArgs: [PRELOAD],
+      // A bundle has its own copy of grpc-js.
+      fromSource: true,
       env: { GRPC_CHANGE: JSON.stringify(RENAMED_FACTORY) },
     });
 

@@ -29,9 +29,9 @@ export async function setup(project: TestProject): Promise<void> {
   if (!ok) throw new Error(`Cannot build the workspaces:\n${output}`);
   const current = createRoot(join(folder, "current"));
   for (const name of WORKSPACES) symlinkSync(ROOT + name, join(current, name));
-  // The tests run each build's command hundreds of times, and a bundle starts in half the time.
   for (const name of readdirSync(folder)) {
-    await bundle(join(folder, name), ["cli/coatcheck.js"], join(folder, name, "bundled"));
+    const root = join(folder, name);
+    await bundle(join(root, "server/dist/cli/coatcheck.js"), join(root, "bundled/coatcheck.js"));
   }
   project.provide("buildsFolder", folder);
 }

@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { expect } from "vitest";
 
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
@@ -7,6 +9,8 @@ const BUDGET = { burst: 10, intervalMs: 4_000 };
 const CHANNELS = 3;
 /** Longer than the ejector's longest pause, so that every channel has noticed the outage. */
 const BURST_MS = 6_000;
+/** An SDK that dialled for each call would exceed the budget 200 times. */
+const CALL_INTERVAL_MS = 20;
 
 /**
  * Repeats a call while no instance has Redis, and checks how often one SDK dials through `paths`.
@@ -22,7 +26,9 @@ export async function expectBoundedDials(
   }
   async function dialsAboveRate(durationMs: number): Promise<number> {
     const [before, sinceMs] = [accepted(), performance.now()];
-    while (performance.now() < sinceMs + durationMs) await failingCall();
+    while (performance.now() < sinceMs + durationMs) {
+      await Promise.all([failingCall(), sleep(CALL_INTERVAL_MS)]);
+    }
     return accepted() - before - Math.ceil((performance.now() - sinceMs) / BUDGET.intervalMs);
   }
 

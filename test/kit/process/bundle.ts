@@ -1,57 +1,89 @@
-import { readFileSync, realpathSync } from "node:fs";
-import { join } from "node:path";
+// The tests start the server's programs more than a thousand times, and most of a start is spent
+// loading and compiling modules. So each program becomes one script with a V8 code cache, which Node 20
+// offers only for scripts. The package and deployment tests run the shipped layout.
+
+import { mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
+import { isBuiltin } from "node:module";
+import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { setFlagsFromString } from "node:v8";
+import { Script } from "node:vm";
 
 import { build, type Plugin } from "esbuild";
 
-const ENTRIES = ["main.js", "cli/coatcheck.js", "cli/probe/instance.js"];
-
-/** These read their own files, are patched by tests, or share classes with one that is. */
-const EXTERNAL = ["@grpc/*", "grpc-health-check", "@opentelemetry/*", "pino", "esbuild"];
-
-/**
- * Replaces the programs of a compiled tree with bundles, which start in half the time because they
- * load fewer files. The package and deployment tests run the shipped layout.
- */
+/** Replaces the programs of a compiled tree with bundles. */
 export async function bundlePrograms(root: string): Promise<void> {
-  await bundle(root, ENTRIES, join(root, "server/dist"));
+  for (const entry of ["main.js", "cli/coatcheck.js", "cli/probe/instance.js"]) {
+    const path = join(root, "server/dist", entry);
+    await bundle(path, path);
+  }
 }
 
-/** Bundles programs of `root`'s `server/dist` into `outdir`. */
-export async function bundle(
-  root: string,
-  entries: readonly string[],
-  outdir: string,
-): Promise<void> {
-  const compiled = realpathSync(join(root, "server/dist"));
-  await build({
-    entryPoints: entries.map((entry) => join(compiled, entry)),
-    outdir,
-    allowOverwrite: true,
+/** Writes a program to `outfile` that does what the compiled module `entry` does. */
+export async function bundle(entry: string, outfile: string): Promise<void> {
+  const { outputFiles } = await build({
+    entryPoints: [realpathSync(entry)],
     bundle: true,
-    // Modules that the server imports on demand still load on demand.
-    splitting: true,
+    write: false,
+    // Only this format allows a top-level await. With the plugins, the output imports nothing.
     format: "esm",
     platform: "node",
-    external: EXTERNAL,
-    // Bundled CommonJS packages require Node's modules.
-    banner: {
-      js: 'const require = process.getBuiltinModule("module").createRequire(import.meta.url);',
-    },
-    plugins: [keepModuleUrls(compiled)],
+    supported: { "dynamic-import": false },
+    plugins: [requireExternals, keepModulePaths],
   });
+  // Node reads ASCII much faster. esbuild leaves other characters in comments and regular expressions.
+  const body = (outputFiles[0]?.text ?? "").replaceAll(
+    /[^\0-\x7f]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+  const code = `(async function (require) {"use strict";\n${body}})`;
+  const [filename, cache] = [`${outfile}.script`, `${outfile}.cache`];
+  mkdirSync(dirname(outfile), { recursive: true });
+  writeFileSync(filename, code);
+  writeFileSync(cache, compileEagerly(code, filename));
+  writeFileSync(
+    outfile,
+    `const { readFileSync } = process.getBuiltinModule("fs");
+const { Script } = process.getBuiltinModule("vm");
+const [filename, cache] = ${JSON.stringify([filename, cache])};
+const script = new Script(readFileSync(filename, "latin1"), { filename, cachedData: readFileSync(cache) });
+await script.runInThisContext()(process.getBuiltinModule("module").createRequire(filename));
+`,
+  );
 }
 
-/** Keeps each module's `import.meta.url`, by which it finds files such as the Lua scripts. */
-function keepModuleUrls(compiled: string): Plugin {
-  return {
-    name: "keep-module-urls",
-    setup(bundler) {
-      bundler.onLoad({ filter: /\/server\/dist\/.*\.js$/ }, ({ path }) => {
-        if (!path.startsWith(compiled)) return undefined;
-        const url = JSON.stringify(pathToFileURL(path).href);
-        return { contents: readFileSync(path, "utf8").replaceAll("import.meta.url", url) };
-      });
-    },
-  };
+/** Returns the bytecode of all functions. A process with other V8 flags ignores it. */
+function compileEagerly(code: string, filename: string): Buffer {
+  setFlagsFromString("--no-lazy");
+  const script = new Script(code, { filename });
+  setFlagsFromString("--lazy");
+  return script.createCachedData();
 }
+
+/** Turns the imports of Node's modules, and of esbuild with its binary, into calls of `require`. */
+const requireExternals: Plugin = {
+  name: "require-externals",
+  setup(bundler) {
+    bundler.onResolve({ filter: /^[a-z]/ }, ({ path, kind }) => {
+      if (!isBuiltin(path) && path !== "esbuild") return undefined;
+      return kind === "require-call" ? { path, external: true } : { path, namespace: "external" };
+    });
+    bundler.onLoad({ filter: /./, namespace: "external" }, ({ path }) => ({
+      contents: `module.exports = require(${JSON.stringify(path)});`,
+    }));
+  },
+};
+
+/** Keeps each module's own path, by which it finds files such as the Lua scripts. */
+const keepModulePaths: Plugin = {
+  name: "keep-module-paths",
+  setup(bundler) {
+    bundler.onLoad({ filter: /\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8")
+        .replace(/^#!.*/, "")
+        .replaceAll("import.meta.url", JSON.stringify(pathToFileURL(path).href))
+        .replaceAll("import.meta.filename", JSON.stringify(path))
+        .replaceAll(/\b__dirname\b/g, JSON.stringify(dirname(path))),
+    }));
+  },
+};

@@ -2,7 +2,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import type { Stream } from "node:stream";
 import { fileURLToPath } from "node:url";
 
-import { compiledEntry, compileTree } from "./compile.js";
+import { compiledEntry, compileTree, isCompiled } from "./compile.js";
 import { onExit } from "./on-exit.js";
 
 /** The repository's root folder, ending in a slash. */
@@ -20,7 +20,7 @@ export interface ChildOptions {
   readonly input?: string | undefined;
   /** The destination of stdout and stderr. @default collected in `Child` */
   readonly output?: number | Stream | undefined;
-  /** Runs it through tsx, as `npm start` does. @default true, except for the server's entries */
+  /** Runs it through tsx, as `npm start` does. @default true, unless `isCompiled` */
   readonly fromSource?: boolean;
 }
 
@@ -34,11 +34,11 @@ let compiledRoot = process.env["COATCHECK_TEST_BUILD"];
 
 /**
  * Starts a TypeScript entry, given by its path from the repository's root. There is no wrapper
- * process, so signals reach the entry. The server runs compiled, because tsx more than doubles its
- * start-up time.
+ * process, so signals reach the entry. The server and the tests' own programs run compiled, because
+ * tsx more than doubles their start-up time.
  */
 export function startChild(entry: string, options: ChildOptions = {}): Child {
-  const { args = [], nodeArgs = [], fromSource = !entry.startsWith("server/src/") } = options;
+  const { args = [], nodeArgs = [], fromSource = !isCompiled(entry) } = options;
   const program = fromSource
     ? ["--conditions=@coatcheck/source", "--import=tsx", ...nodeArgs, entry]
     : [...nodeArgs, compiledEntry((compiledRoot ??= compileTree()), entry)];

@@ -16,10 +16,12 @@ import { onExit } from "./on-exit.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 export const WORKSPACES = ["proto", "client", "server"];
+/** The directories with other programs that tests start. */
+const PROGRAMS = ["test", "examples/gateway"];
 
 /**
- * Compiles the workspaces, file by file, into a copy of the repository's layout, and
- * returns its root. The copy is removed when this process exits.
+ * Compiles the workspaces and the tests' programs, file by file, into a copy of the repository's
+ * layout, and returns its root. The copy is removed when this process exits.
  */
 export function compileTree(): string {
   const root = createRoot(createTemporaryFolder("built"));
@@ -29,6 +31,7 @@ export function compileTree(): string {
     // A workspace's own versions of packages, if it has any.
     symlinkSync(`${ROOT}${name}/node_modules`, join(root, name, "node_modules"));
   }
+  for (const path of PROGRAMS) compile(ROOT + path, join(root, path));
   for (const path of ["server/lua", "server/edge", "server/redis", "proto/descriptors.binpb"]) {
     cpSync(ROOT + path, join(root, path), { recursive: true });
   }
@@ -56,12 +59,17 @@ export function createRoot(root: string): string {
   return root;
 }
 
+/** True if `compileTree` compiles this entry, given by its path from the repository's root. */
+export function isCompiled(entry: string): boolean {
+  return ["server/src", ...PROGRAMS].some((directory) => entry.startsWith(`${directory}/`));
+}
+
 /** The path of a TypeScript entry in a compiled tree. */
 export function compiledEntry(root: string, entry: string): string {
   return join(root, entry.replace("/src/", "/dist/").replace(/\.ts$/, ".js"));
 }
 
-/** Compiles each TypeScript file under `outbase` to the same path under `outdir`. */
+/** Compiles each TypeScript file under `outbase`, except tests, to the same path under `outdir`. */
 export function compile(outbase: string, outdir: string): void {
   buildSync({
     entryPoints: sourcesIn(outbase),
@@ -75,7 +83,7 @@ export function compile(outbase: string, outdir: string): void {
 function sourcesIn(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name);
-    if (!entry.isDirectory()) return /\.tsx?$/.test(path) ? [path] : [];
+    if (!entry.isDirectory()) return /(?<!\.test)\.tsx?$/.test(path) ? [path] : [];
     return ["dist", "node_modules"].includes(entry.name) ? [] : sourcesIn(path);
   });
 }

@@ -17,6 +17,8 @@ export async function bytesOfKeys(redis: Redis, ...patterns: string[]): Promise<
  * and would otherwise vary by a megabyte or two.
  */
 export async function steadyLuaMemory(redis: Redis): Promise<void> {
+  // The collection makes every script slower, and Debian's Redis 7.0 does not need it.
+  if (/^redis_version:7\.0\./m.test(await redis.info("server"))) return;
   const script =
     "collectgarbage('setpause', 100) collectgarbage('setstepmul', 1000) collectgarbage()";
   await redis.eval(script, 0);

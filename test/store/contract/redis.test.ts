@@ -2,8 +2,11 @@ import { beforeAll, inject } from "vitest";
 
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
 import { createRedisHarness } from "../../kit/redis/harness.js";
+import { loadScriptsOnce } from "../../kit/redis/load-scripts-once.js";
 import type { CreateHarness } from "../../kit/store/store-harness.js";
 import { describeRevocationLog, describeSessionStore } from "./store.contract.js";
+
+loadScriptsOnce();
 
 // Run as a Redis user with exactly the documented permissions, to prove that they are sufficient.
 let url: string;

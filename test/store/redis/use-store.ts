@@ -3,6 +3,7 @@ import { afterAll, describe, inject } from "vitest";
 
 import { freshNamespace } from "../../kit/deployment/deployment.js";
 import { ROOT } from "../../kit/process/child.js";
+import { loadScriptsOnce } from "../../kit/redis/load-scripts-once.js";
 import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 /**
@@ -10,6 +11,7 @@ import { storeUnderTest } from "../../kit/store/wrapped-store.js";
  * Each authority gets its own namespace, unless `overrides` has one.
  */
 export function useRedisStore(overrides: Partial<RedisStoreOptions> = {}): void {
+  loadScriptsOnce();
   const original = storeUnderTest.create;
   storeUnderTest.create = (options) =>
     createRedisStore({
