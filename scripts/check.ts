@@ -21,9 +21,9 @@ const TYPES = tool("types", "tsc", "--build");
 const PRETTIER = tool("prettier", "prettier", "--check", "--log-level=warn", ".");
 /** The longest steps come first. */
 const OTHERS: readonly Step[] = [
-  tool("code for tests alone", "knip", "--production", "--config", "scripts/knip-product.jsonc"),
   tool("eslint", "eslint", "--max-warnings=0", "."),
   tool("oxlint", "oxlint"),
+  tool("code for tests alone", "knip", "--production", "--config", "scripts/knip-product.jsonc"),
   tool("dead code", "knip", "--config", "scripts/knip.jsonc"),
   { name: "generated code is current", run: () => isCurrent(GENERATED, generateInto) },
   { name: "API reports are current", run: () => isCurrent([API_REPORTS], writeApiReports) },

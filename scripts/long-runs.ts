@@ -12,8 +12,8 @@ import { ROOT } from "./run-tool.js";
 /** The shell command of each part, in the order of a full run. */
 const PARTS: ReadonlyMap<string, string> = new Map([
   ["seeds", "npm test && npm run suite -- slow"],
-  ["node22", ".ci/with-node 22 npm test"],
-  ["node24", ".ci/with-node 24 npm test"],
+  ["node22", ".ci/with-node 22 npm run suite -- main"],
+  ["node24", ".ci/with-node 24 npm run suite -- main"],
   ["node26", ".ci/with-node 26 npm run suite -- slow"],
   ["servers/valkey-9", "npm run suite -- servers valkey-9"],
   ["servers/redis-8", "npm run suite -- servers redis-8"],

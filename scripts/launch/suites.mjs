@@ -5,8 +5,12 @@ const VITEST = "--bin vitest run --config test/vitest.config.ts";
 /** The launcher's arguments for each suite. */
 const SUITES = new Map([
   ["quick", `${VITEST} --mode=quick`],
+  ["main", `--redis ${VITEST} --mode=main`],
   ["slow", `--redis ${VITEST} --mode=slow`],
-  ["coverage", `--redis ${VITEST} --coverage`],
+  ["gate", `--redis ${VITEST} --mode=gate`],
+  ["heavy", `--redis ${VITEST} --mode=heavy`],
+  ["runtime", `--redis ${VITEST} --mode=runtime`],
+  ["coverage", `--redis ${VITEST} --mode=main --coverage`],
   ["long", "--redis scripts/long-runs.ts"],
   ["stores", `--redis ${VITEST} --mode=stores`],
   ["topologies", `--redis ${VITEST} --mode=topologies`],

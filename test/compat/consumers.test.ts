@@ -11,13 +11,19 @@ import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { startProcess } from "../kit/process/child.js";
 import { compile } from "../kit/process/compile.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
+import { runsPart } from "./support/fleets.js";
 import { fixtureFolder, RELEASES } from "./support/releases.js";
 import { createProgram, typeErrors } from "./support/type-check.js";
 
 describe.each(RELEASES)("a program written against release $name", ({ name }) => {
-  const builds = [new Build(name), CURRENT];
+  const builds = runsPart("ends") ? [new Build(name), CURRENT] : [new Build(name)];
   const suite = suiteDeployment();
   const authorities = new Map<Build, AuthorityProcess>();
+
+  /** A check without the current build only shows that the fixture is right, so the gate omits it. */
+  function isSelected(...used: Build[]): boolean {
+    return runsPart(used.includes(CURRENT) ? "ends" : "middle");
+  }
 
   beforeAll(async () => {
     for (const build of builds) {
@@ -33,17 +39,22 @@ describe.each(RELEASES)("a program written against release $name", ({ name }) =>
       compile(folder, folder);
     });
 
-    it("compiles under strict TypeScript", () => {
-      const sources = readdirSync(folder).filter((file) => file.endsWith(".ts"));
-      const files = sources.map((file) => join(folder, file));
+    if (isSelected(packages)) {
+      it("compiles under strict TypeScript", () => {
+        const sources = readdirSync(folder).filter((file) => file.endsWith(".ts"));
+        const files = sources.map((file) => join(folder, file));
 
-      expect(typeErrors(createProgram(packages, files))).toBe("");
-    });
+        expect(typeErrors(createProgram(packages, files))).toBe("");
+      });
+    }
 
-    it.each(builds)("runs against the authority of $name", async (authority) => {
-      const args = [join(folder, "main.js"), authorities.get(authority)?.address ?? ""];
+    it.each(builds.filter((each) => isSelected(packages, each)))(
+      "runs against the authority of $name",
+      async (authority) => {
+        const args = [join(folder, "main.js"), authorities.get(authority)?.address ?? ""];
 
-      expect(await outputOf(startProcess(process.execPath, args))).toBe("done\n");
-    });
+        expect(await outputOf(startProcess(process.execPath, args))).toBe("done\n");
+      },
+    );
   });
 });

@@ -15,11 +15,12 @@ import type { RedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { idOf } from "./releases/12c9e9ef/data.js";
 import { Build, CURRENT, outputOf, PATIENT } from "./support/build.js";
-import { isSince, releasesSince } from "./support/releases.js";
+import { fleetsSince, runsPart } from "./support/fleets.js";
+import { isSince } from "./support/releases.js";
 
 const OLD_ID = "an-id-from-the-old-store";
 
-describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name }) => {
+describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }) => {
   const suite = suiteDeployment();
   const release = new Build(name);
   const recordsImports = isSince(name, "e436f6c3");
@@ -193,13 +194,15 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   );
 });
 
-it.each([
-  { writer: "current", restorer: "current", count: 200, kind: "valid" },
-  { writer: "current", restorer: "89ad1710", count: 2, kind: "valid" },
-  { writer: "89ad1710", restorer: "current", count: 2, kind: "valid" },
-  { writer: "current", restorer: "483b531e", count: 2, kind: "invalid" },
-  { writer: "483b531e", restorer: "current", count: 2, kind: "invalid" },
-])(
+it.each(
+  [
+    { writer: "current", restorer: "current", count: 200, kind: "valid" },
+    { writer: "current", restorer: "89ad1710", count: 2, kind: "valid" },
+    { writer: "89ad1710", restorer: "current", count: 2, kind: "valid" },
+    { writer: "current", restorer: "483b531e", count: 2, kind: "invalid" },
+    { writer: "483b531e", restorer: "current", count: 2, kind: "invalid" },
+  ].filter(() => runsPart("ends")),
+)(
   "leaves sessions $kind if $writer journals an unchanged role and $restorer restores",
   async ({ writer, restorer, count, kind }) => {
     const server = await deployment.startRedis();

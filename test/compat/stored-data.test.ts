@@ -12,7 +12,7 @@ import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
 import { deploy, type Installation, type Instance } from "./support/deployment.js";
 import { loadFixture, type Fixture, type Steps } from "./support/fixture.js";
-import { RELEASES } from "./support/releases.js";
+import { FLEETS } from "./support/fleets.js";
 
 /** The Redis database that holds an untouched copy of the release's data. */
 const COPY = 1;
@@ -21,7 +21,7 @@ const PARTITION_PREFIX = /^shop:\{\w+\}:/;
 /** Fields that background work writes, so that a run may or may not contain them. */
 const INCIDENTAL = /^head (?:asked|witnessed|waited|scan|claim|exported|told)$/;
 
-describe.each(RELEASES)("a deployment of release $name", { timeout: 600_000 }, ({ name }) => {
+describe.each(FLEETS)("a deployment of release $name", { timeout: 600_000 }, ({ name }) => {
   const release = new Build(name);
   const suite = suiteDeployment();
   let fixture: Fixture;

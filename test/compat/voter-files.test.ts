@@ -6,12 +6,12 @@ import { expect, it } from "vitest";
 import { failure } from "../kit/clients/session-api.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { releasesSince } from "./support/releases.js";
+import { fleetsSince } from "./support/fleets.js";
 import { startVoters } from "./support/voters.js";
 
 const { VALID, REVOKED } = ValidationOutcome;
 
-it.each(releasesSince("483b531e"))(
+it.each(fleetsSince("483b531e"))(
   "the voters' files of release $name keep their identity, and rule out a superseded primary",
   { timeout: 600_000 },
   async ({ name }) => {

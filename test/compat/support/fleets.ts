@@ -1,5 +1,5 @@
-// Selects the releases that run beside the current build. vitest.config.ts treats each file that
-// imports this module as a file of mixed fleets, so register all of its tests through these functions.
+// Selects the releases that run beside the current build, or write data for it. test/suites.ts treats each file that
+// imports this module as selecting its own tests, so register all of its tests through these functions.
 
 import { isSince, RELEASES } from "./releases.js";
 
@@ -9,11 +9,15 @@ if (FLEET_SELECTION !== undefined && !["ends", "middle"].includes(FLEET_SELECTIO
   throw new Error(`COATCHECK_TEST_FLEETS must be ends, middle or unset, not "${FLEET_SELECTION}"`);
 }
 
-/** The releases whose mixed fleets this run covers. */
-export const FLEETS = RELEASES.filter((_, index) => {
-  const part = index === 0 || index === RELEASES.length - 1 ? "ends" : "middle";
+/** `.ci/run` runs the part `ends`, and `.ci/run integration` the part `middle`. */
+export function runsPart(part: "ends" | "middle"): boolean {
   return FLEET_SELECTION === undefined || FLEET_SELECTION === part;
-});
+}
+
+/** The releases whose mixed fleets and stored data this run covers. */
+export const FLEETS = RELEASES.filter((_, index) =>
+  runsPart(index === 0 || index === RELEASES.length - 1 ? "ends" : "middle"),
+);
 
 export function fleetsSince(first: string): typeof FLEETS {
   return FLEETS.filter(({ name }) => isSince(name, first));

@@ -246,7 +246,7 @@ async function verdictOfHarness(tree: string, { faults = [] }: Mutant): Promise<
 function broadTestOf({ file }: Mutant): string {
   return file.startsWith("client/")
     ? "test/api/sdk/follow.test.ts"
-    : "test/store/redis/rpc.redis.test.ts";
+    : "test/store/redis/lifecycle.redis.test.ts";
 }
 
 function row(mutant: Mutant, verdict: Verdict): string {

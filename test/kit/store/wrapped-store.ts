@@ -19,8 +19,8 @@ export interface Intercept {
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 
 /**
- * The store that the tests of test/api/rpc use. `test/store/redis/rpc.redis.test.ts` runs the
- * same files with another one.
+ * The store that the tests of test/api/rpc use. `test/store/redis/use-store.ts` runs the same
+ * files with another one.
  */
 export const storeUnderTest: { create: CreateStore } = { create: createMemoryStore };
 

@@ -12,18 +12,12 @@ import { startHarness } from "./fixtures.js";
 import { describeApiTests, useRedisStore } from "./use-store.js";
 
 // The handlers' tests do not depend on the store, so they must also pass on Redis. All their
-// authorities share one namespace.
+// authorities share one namespace. lifecycle.redis.test.ts has the files that `npm test` runs.
 const url = inject("redisUrl");
 useRedisStore({ namespace: freshNamespace() });
 
 describeApiTests(
-  "rpc/create-session",
-  "rpc/validate-session",
-  "rpc/read-sessions",
   "rpc/find-by-address",
-  "rpc/update-session",
-  "rpc/rotate-session",
-  "rpc/revoke-sessions",
   "rpc/many-tenants",
   "rpc/stats",
   "rpc/idempotency",

@@ -1,0 +1,15 @@
+// The session lifecycle through gRPC, on Redis. rpc.redis.test.ts runs the other handlers' tests.
+
+import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { describeApiTests, useRedisStore } from "./use-store.js";
+
+useRedisStore({ namespace: freshNamespace() });
+
+describeApiTests(
+  "rpc/create-session",
+  "rpc/validate-session",
+  "rpc/read-sessions",
+  "rpc/update-session",
+  "rpc/rotate-session",
+  "rpc/revoke-sessions",
+);
