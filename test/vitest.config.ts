@@ -43,6 +43,8 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
       name,
       include: files.filter((path) => isModel(path) === (name === "models")),
       globalSetup: (name === "tests" ? MODE_SETUP[mode] : undefined) ?? [],
+      // The mixed fleets of a feature of the newest release have no release in the middle.
+      ...(FLEET_SELECTION === "middle" && { passWithNoTests: true }),
       setupFiles: [
         "kit/random/property-setup.ts",
         "kit/process/worker-setup.ts",
@@ -76,8 +78,6 @@ export default defineConfig(({ mode }) => ({
     // The default leaves a core to Vitest itself, but most tests wait for processes of their own.
     // The gate's failovers wait the most.
     maxWorkers: availableParallelism() + (mode === "gate" ? 2 : 1),
-    // The mixed fleets of a feature of the newest release have no release in the middle.
-    passWithNoTests: FLEET_SELECTION === "middle",
     sequence: { sequencer: LongFirstSequencer },
     projects: projects(mode),
     coverage: {
