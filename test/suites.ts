@@ -75,7 +75,7 @@ const MIDDLE_FLEETS = within(
 
 /**
  * The files of `SLOW` that `.ci/run` leaves to `.ci/run integration`, because each uses more than ten
- * CPU seconds. The failovers, the models and the guide stay in `.ci/run` whatever they use.
+ * CPU seconds. The models, the guide and most failovers stay in `.ci/run` whatever they use.
  */
 const HEAVY = [
   ...within("store/redis/", "rpc operator express-session small-redis memory-pressure.redis leaks"),

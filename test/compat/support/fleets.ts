@@ -1,5 +1,5 @@
-// Selects the releases that run beside the current build, or write data for it. test/suites.ts treats each file that
-// imports this module as selecting its own tests, so register all of its tests through these functions.
+// Selects the releases that run beside the current build, or write data for it. test/suites.ts runs
+// each file that imports this module in both parts, so register all of its tests through these functions.
 
 import { isSince, RELEASES } from "./releases.js";
 

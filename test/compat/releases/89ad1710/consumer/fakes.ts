@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 
 import type { DelegationTerms, SessionClient } from "@coatcheck/client";
-import type { GrpcOptions } from "@coatcheck/client/grpc";
+import { coatcheck, type GrpcOptions } from "@coatcheck/client/grpc";
 import {
   DelegateSessionRequest,
-  type DelegateSessionResponse,
+  DelegateSessionResponse,
   ValidationOutcome,
 } from "@coatcheck/proto";
 
@@ -22,7 +22,7 @@ export async function useFakes(client: SessionClient): Promise<void> {
     acceptDelegation: (call) => call.getAuthContext().transportSecurityType === "ssl",
     passive: ({ metadata }) => metadata.get("poll").length > 0,
   };
-  assert.equal(typeof options.acceptDelegation, "function");
+  assert.equal(typeof coatcheck(client, options), "function");
 
   const request: DelegateSessionRequest = {
     tenantId: "acme",
@@ -38,5 +38,6 @@ export async function useFakes(client: SessionClient): Promise<void> {
   };
   const encoded = DelegateSessionRequest.encode(request).finish();
   assert.deepEqual(DelegateSessionRequest.decode(encoded), request);
-  assert.equal(response.delegationToken, "");
+  const decoded = DelegateSessionResponse.decode(DelegateSessionResponse.encode(response).finish());
+  assert.deepEqual(decoded, response);
 }
