@@ -9,6 +9,7 @@ import { ROOT } from "../../kit/process/child.js";
 import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.js";
 import { runDoctor, startStore, untilServing } from "../../kit/redis/clients.js";
 import { passwordOf, readSample, SampleRedis } from "../../kit/redis/samples.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const PAGE = readFileSync(`${ROOT}docs/operations/redis.md`, "utf8");
 
@@ -44,6 +45,8 @@ describe("the sample files for Redis", () => {
 
     const problems = (await runDoctor(setup)).filter(({ level }) => level !== "ok");
     await admin.eval("redis.call('SET', 'a', 1) redis.call('SET', 'b', 2)", 0);
+    // With `appendfsync everysec`, Redis postpones its write to the file while an fsync is running.
+    await eventually(async () => (await admin.info("persistence")).includes("aof_buffer_length:0"));
     await server.restart();
 
     // The version depends on the machine.
