@@ -18,7 +18,6 @@ interface Step {
 }
 
 const TYPES = tool("types", "tsc", "--build");
-const PRETTIER = tool("prettier", "prettier", "--check", "--log-level=warn", ".");
 /** The longest steps come first. */
 const OTHERS: readonly Step[] = [
   tool("eslint", "eslint", "--max-warnings=0", "."),
@@ -28,6 +27,7 @@ const OTHERS: readonly Step[] = [
   { name: "generated code is current", run: () => isCurrent(GENERATED, generateInto) },
   { name: "API reports are current", run: () => isCurrent([API_REPORTS], writeApiReports) },
   { name: "SDK reference is current", run: () => isCurrent([SDK_REFERENCE], writeSdkReference) },
+  tool("formatting", "oxfmt", "--check"),
   tool("buf lint", "buf", "lint"),
   { name: "buf breaking", run: breaking },
   tool("buf format", "buf", "format", "--diff", "--exit-code", "--path", "proto/coatcheck"),
@@ -51,12 +51,10 @@ async function main(): Promise<void> {
       else failures.push(step.name);
     }
   }
-  // Two steps run at a time. The compiler writes files that the others read, except Prettier.
-  const [built, waiting] = [run([TYPES]), OTHERS.values()];
-  await Promise.all([
-    built.then(() => run(waiting)),
-    Promise.all([built, run([PRETTIER])]).then(() => run(waiting)),
-  ]);
+  // The compiler writes files that the other steps read. Two of those run at a time.
+  await run([TYPES]);
+  const waiting = OTHERS.values();
+  await Promise.all([run(waiting), run(waiting)]);
   const failed = failures.length;
   console.log(`\n${passed} passed, ${failed} failed`);
   if (values.report !== undefined) {

@@ -11,9 +11,9 @@ import {
 } from "@grafana/grafana-foundation-sdk/dashboard";
 import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
 import { PanelBuilder } from "@grafana/grafana-foundation-sdk/timeseries";
-import { format, resolveConfig } from "prettier";
 
 import { type Panel, ROWS } from "./dashboard-panels.js";
+import { formatText } from "./format-text.js";
 import { ROOT } from "./run-tool.js";
 
 /** The file that `npm run generate` writes. */
@@ -37,8 +37,7 @@ export async function renderDashboard(): Promise<string> {
     dashboard.withRow(new RowBuilder(title).id(++id));
     for (const panel of panels) dashboard.withPanel(chart(panel).id(++id));
   }
-  const style = await resolveConfig(DASHBOARD_PATH);
-  return await format(JSON.stringify(dashboard.build()), { ...style, parser: "json" });
+  return await formatText(DASHBOARD_PATH, JSON.stringify(dashboard.build()));
 }
 
 /** Creates a dashboard variable that selects among the Prometheus jobs with the given metric. */

@@ -1,9 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { format, resolveConfig } from "prettier";
-
 import { TABLES } from "./document-tables.js";
+import { formatText } from "./format-text.js";
 import { ROOT } from "./run-tool.js";
 
 /** The documents with tables that the code gives. `npm run generate` writes them. */
@@ -24,7 +23,7 @@ export async function renderDocument(path: string): Promise<string> {
     GENERATED,
     (_table, name: string) => `\n${tableOf(name, path)}\n\n`,
   );
-  return await format(text, { ...(await resolveConfig(join(ROOT, path))), parser: "markdown" });
+  return await formatText(path, text);
 }
 
 /** Writes the tables of every document. */

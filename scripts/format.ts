@@ -8,7 +8,7 @@ const { positionals } = parseArgs({ allowPositionals: true });
 const paths = positionals.length === 0 ? ["."] : positionals;
 
 const tools: (readonly [string, ...string[]])[] = [
-  ["prettier", "--write", "--log-level=warn", "--ignore-unknown", ...paths],
+  ["oxfmt", "--no-error-on-unmatched-pattern", ...paths],
 ];
 if (positionals.length === 0) tools.push(["buf", "format", "--write", "--path", "proto/coatcheck"]);
 

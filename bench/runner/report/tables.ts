@@ -1,6 +1,4 @@
-import { format, resolveConfig } from "prettier";
-
-import { ROOT } from "../../../test/kit/process/child.js";
+import { formatText } from "../../../scripts/format-text.js";
 import type { Figure, Table } from "../scenario.js";
 
 /**
@@ -24,7 +22,7 @@ export function rowsOf({ rows, columns }: Table, figures: readonly Figure[]): Ro
 }
 
 export async function formatMarkdown(text: string): Promise<string> {
-  return await format(text, { ...(await resolveConfig(`${ROOT}README.md`)), parser: "markdown" });
+  return await formatText("README.md", text);
 }
 
 export function markdownTable(

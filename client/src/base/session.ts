@@ -57,7 +57,11 @@ export type InitiatingEntity = "unspecified" | "admin" | "user" | "policy" | "sy
  * the policy's grace period. Every other trigger invalidates all older tokens immediately.
  */
 export type RotationTrigger =
-  "periodic" | "login" | "reauthentication" | "privilege-change" | "credential-change";
+  | "periodic"
+  | "login"
+  | "reauthentication"
+  | "privilege-change"
+  | "credential-change";
 
 /**
  * How far a revocation has spread.

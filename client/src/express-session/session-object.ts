@@ -75,7 +75,9 @@ export class SessionObject {
   /** Returns the cookie. As in express-session, a plain copy has its `originalMaxAge`, or has expired. */
   static cookieOf(session: SessionObject): CookieLifetime {
     const assigned = session.cookie as
-      CookieLifetime | Partial<Record<"originalMaxAge" | "expires", unknown>> | undefined;
+      | CookieLifetime
+      | Partial<Record<"originalMaxAge" | "expires", unknown>>
+      | undefined;
     if (assigned instanceof CookieLifetime) return assigned;
     const cookie = #cookie in session ? session.#cookie : new CookieLifetime(systemClock, {}, null);
     if (!assigned) return cookie;

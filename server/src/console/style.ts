@@ -1,4 +1,4 @@
-// The tag makes Prettier format the text as CSS.
+// The tag makes the formatter treat the text as CSS.
 const css = String.raw;
 
 /** The console's additions to Pico. They are a module because `tsc` copies no other files. */

@@ -39,7 +39,11 @@ export type InitiatingEntity = "unspecified" | "admin" | "user" | "policy" | "sy
  * The reason for a token rotation. All triggers except `periodic` defend against session fixation.
  */
 export type RotationTrigger =
-  "periodic" | "login" | "reauthentication" | "privilege-change" | "credential-change";
+  | "periodic"
+  | "login"
+  | "reauthentication"
+  | "privilege-change"
+  | "credential-change";
 
 /**
  * When and why a session ended. For an expiry, `reason` and `initiatingEntity` are `unspecified`.

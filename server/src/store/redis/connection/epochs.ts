@@ -25,9 +25,8 @@ export function shareNext<Result>(read: () => Promise<Result>): () => Promise<Re
   let latest: Promise<Result> | undefined;
   let next: Promise<Result> | undefined;
   return () =>
-    (latest = next ??=
-      Promise.allSettled([latest]).then(() => {
-        next = undefined;
-        return read();
-      }));
+    (latest = next ??= Promise.allSettled([latest]).then(() => {
+      next = undefined;
+      return read();
+    }));
 }
