@@ -67,15 +67,17 @@ const TOPOLOGIES = ["store/redis/topologies/"];
 /** Tests that need more than Node and Redis: apt, Chromium, Python, Go, proxies, Helm, git. */
 const EXTERNAL = ["compat/", "external/"];
 
-/** Files whose only mixed fleet is of a release between the oldest and the newest. */
-const MIDDLE_FLEETS = within(
-  "compat/",
-  "attributes express-session history idle-labels sdk-session-data",
-);
+/** The files of `versions` that `.ci/run` leaves whole to `.ci/run integration`. */
+const MIDDLE_FLEETS = [
+  // Their only mixed fleet is of a release between the oldest and the newest.
+  ...within("compat/", "attributes express-session history idle-labels sdk-session-data"),
+  // These use much CPU.
+  ...within("compat/", "failback large-sessions"),
+];
 
 /**
  * The files of `SLOW` that `.ci/run` leaves to `.ci/run integration`, because each uses more than ten
- * CPU seconds. The models, the guide and most failovers stay in `.ci/run` whatever they use.
+ * CPU seconds. The models and most failovers stay in `.ci/run` whatever they use.
  */
 const HEAVY = [
   ...within("store/redis/", "rpc operator express-session small-redis memory-pressure.redis leaks"),
@@ -83,15 +85,17 @@ const HEAVY = [
     "store/redis/",
     "large-index large-subject malformed import lost-subject-update pasted",
   ),
-  ...within("store/redis/", "certificate-renewal provider-logout doctor-providers fast-path"),
+  ...within("store/redis/", "certificate-renewal provider-logout doctor fast-path"),
+  ...within("store/redis/", "single-node store-state journal.redis"),
   ...within("guarantee/fault/", "lost-redis killed-watcher login-marker full-pipe subset"),
   ...within("guarantee/", "fault/profile-refresh fault/hostile-authority fleet/"),
-  ...within("api/", "rpc/heap rpc/limits rpc/health rpc/changed-grpc sdk/commonjs"),
-  ...within("api/cli/", "demo operator.test operator-watch"),
+  ...within("api/", "rpc/flood rpc/heap rpc/limits rpc/health rpc/changed-grpc sdk/commonjs"),
+  ...within("api/cli/", "demo init operator"),
   ...within("adapters/", "web/tabs oidc/refresh-processes oidc/manual rpc/recipes"),
   "adapters/express-session/generated/",
   ...within("unit/", "client/unexpected-input bench/report"),
-  ...["repo/readme", "repo/interrupted-run", "kit/redis/acquire"],
+  ...within("repo/", "readme guide interrupted-run"),
+  "kit/redis/acquire",
 ];
 
 /** The tests of transports, TLS, timers and private interfaces, in which Node versions differ. */

@@ -11,27 +11,28 @@ import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { startProcess } from "../kit/process/child.js";
 import { compile } from "../kit/process/compile.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
-import { runsPart } from "./support/fleets.js";
+import { fleetOf, runsPart } from "./support/fleets.js";
 import { fixtureFolder, RELEASES } from "./support/releases.js";
 import { createProgram, typeErrors } from "./support/type-check.js";
 
 describe.each(RELEASES)("a program written against release $name", ({ name }) => {
-  const builds = runsPart("ends") ? [new Build(name), CURRENT] : [new Build(name)];
+  const builds = [new Build(name), CURRENT];
   const suite = suiteDeployment();
   const authorities = new Map<Build, AuthorityProcess>();
 
   /** A check without the current build only shows that the fixture is right, so the gate omits it. */
-  function isSelected(...used: Build[]): boolean {
-    return runsPart(used.includes(CURRENT) ? "ends" : "middle");
+  function isSelected(packages: Build, authority = packages): boolean {
+    if (packages !== authority) return fleetOf(name).length > 0;
+    return runsPart(packages === CURRENT ? "ends" : "middle");
   }
 
+  const used = builds.filter((build) => builds.some((other) => isSelected(build, other)));
+
   beforeAll(async () => {
-    for (const build of builds) {
-      authorities.set(build, await build.serve(suite));
-    }
+    for (const build of used) authorities.set(build, await build.serve(suite));
   });
 
-  describe.each(builds)("with the packages of $name", (packages) => {
+  describe.each(used)("with the packages of $name", (packages) => {
     const folder = join(packages.root, "consumers", name);
 
     beforeAll(() => {

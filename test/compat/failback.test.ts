@@ -13,7 +13,7 @@ import { deployment } from "../kit/deployment/vitest.js";
 import type { RedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { fleetsSince } from "./support/fleets.js";
+import { releasesSince } from "./support/releases.js";
 import { type Builds, DURABLE, startQuorum } from "./support/voters.js";
 
 const { VALID, REVOKED, NOT_FOUND } = ValidationOutcome;
@@ -61,7 +61,7 @@ function shiftEpochs(journal: string, by: number): void {
   );
 }
 
-describe.each(fleetsSince("89ad1710"))(
+describe.each(releasesSince("89ad1710"))(
   "the voters of release $name",
   { timeout: 600_000 },
   ({ name }) => {

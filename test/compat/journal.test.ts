@@ -201,7 +201,9 @@ it.each(
     { writer: "89ad1710", restorer: "current", count: 2, kind: "valid" },
     { writer: "current", restorer: "483b531e", count: 2, kind: "invalid" },
     { writer: "483b531e", restorer: "current", count: 2, kind: "invalid" },
-  ].filter(() => runsPart("ends")),
+  ].filter(({ writer, restorer }) =>
+    runsPart([writer, restorer].includes("483b531e") ? "middle" : "ends"),
+  ),
 )(
   "leaves sessions $kind if $writer journals an unchanged role and $restorer restores",
   async ({ writer, restorer, count, kind }) => {
