@@ -69,15 +69,15 @@ const EXTERNAL = ["compat/", "external/"];
 
 /** The files of `versions` that `.ci/run` leaves whole to `.ci/run integration`. */
 const MIDDLE_FLEETS = [
-  // Their only mixed fleet is of a release between the oldest and the newest.
+  // These concern a release between the oldest and the newest.
   ...within("compat/", "attributes express-session history idle-labels sdk-session-data"),
   // These use much CPU.
   ...within("compat/", "failback large-sessions"),
 ];
 
 /**
- * The files of `SLOW` that `.ci/run` leaves to `.ci/run integration`, because each uses more than ten
- * CPU seconds. The models and most failovers stay in `.ci/run` whatever they use.
+ * The files of `SLOW` that `.ci/run` leaves to `.ci/run integration`, because each uses about ten
+ * CPU seconds or more. The models and most failovers stay in `.ci/run` whatever they use.
  */
 const HEAVY = [
   ...within("store/redis/", "rpc operator express-session small-redis memory-pressure.redis leaks"),
@@ -103,10 +103,14 @@ const RUNTIME = [
   ...within("unit/", "client/transport/ client/base/ server/transport/ server/base/"),
   ...within("unit/", "server/overload/queues/"),
   ...within("api/rpc/", "server-name certificate connections connection-failure frames transfers"),
-  ...within("api/sdk/", "sdk-routing sdk-pause client-credentials test-authority"),
+  ...within("api/rpc/", "backpressure watch-backpressure connection-age"),
+  ...within("api/sdk/", "sdk-routing sdk-pause sdk-context sdk-subset.test"),
+  ...within("api/sdk/", "client-credentials test-authority"),
+  ...within("guarantee/fault/", "full-pipe abandoned-sockets"),
   ...within("adapters/rpc/", "grpc certificates connect follow-stream frameworks uploads"),
   ...within("adapters/", "express-session/held-response express-session/revoked-refresh"),
-  ...["adapters/web/socket-io", "api/edge/tls", "store/redis/tls", "store/redis/driver-socket"],
+  ...within("store/redis/", "tls cluster-tls driver-socket"),
+  ...["adapters/web/socket-io", "api/edge/tls"],
 ];
 
 /**
