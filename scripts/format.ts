@@ -7,9 +7,7 @@ import { runTool } from "./run-tool.js";
 const { positionals } = parseArgs({ allowPositionals: true });
 const paths = positionals.length === 0 ? ["."] : positionals;
 
-const tools: (readonly [string, ...string[]])[] = [
-  ["oxfmt", "--no-error-on-unmatched-pattern", ...paths],
-];
+const tools: (readonly [string, ...string[]])[] = [["oxfmt", ...paths]];
 if (positionals.length === 0) tools.push(["buf", "format", "--write", "--path", "proto/coatcheck"]);
 
 for (const [tool, ...args] of tools) {
