@@ -73,6 +73,7 @@ function readCounters(
     recoveries: counters.recoveries,
     callFailures: latencyMetrics.callStatistics.failures,
     limitRefusals: readLimitRefusals(context),
+    handshakesClosed: new Map(Object.entries(context.overloadControl.handshakes.closed)),
     callsShed: context.overloadControl.shedder.counters.shed,
     deniedCallsDropped:
       context.pipeline.deniedCalls.dropped + context.pipeline.reportedMismatches.dropped,

@@ -235,6 +235,15 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     read: ({ limitRefusals }) => byLabel(limitRefusals),
   },
   {
+    name: "coatcheck_handshakes_closed_total",
+    kind: "counter",
+    unit: "{connection}",
+    labels: ["cause"],
+    meaning:
+      "Connections closed before their TLS handshake, by cause: `expired` (in the queue), `flood` (after a stall), `silent` or `oversized`",
+    read: ({ handshakesClosed }) => byLabel(handshakesClosed),
+  },
+  {
     name: "coatcheck_calls_shed_total",
     kind: "counter",
     unit: "{call}",

@@ -40,6 +40,7 @@ export interface MetricsSnapshot {
   readonly callFailures: ReadonlyMap<string, Counts>;
   /** The number of refusals of each limit, by its name in the configuration file. */
   readonly limitRefusals: Counts;
+  readonly handshakesClosed: Counts;
   /** The number of calls that were shed, by method. */
   readonly callsShed: Counts;
   readonly deniedCallsDropped: number;

@@ -5,6 +5,7 @@ import { connect as connectTcp } from "node:net";
 
 import type { Authority } from "#server/authority/create-authority.js";
 import { HandshakeQueue } from "#server/overload/queues/handshake-queue.js";
+import { HELLO_BYTES_MAX } from "#server/overload/queues/pace-handshakes.js";
 import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -13,6 +14,7 @@ import { openCall } from "../../kit/clients/http2-streams.js";
 import { failure } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const key = newServiceKey();
@@ -48,6 +50,21 @@ it("passes TLS handshakes and the event loop's delay to the handshake queue", as
   await deployment.api(authority, { security: credentials.createSsl(ca.cert) }).create();
   await eventually(() => spies.every(({ mock }) => mock.calls.length > 0));
   expect(spies[0]).toHaveBeenCalledOnce();
+});
+
+it("counts the connections that it closes before their handshake", async () => {
+  const tls = deployment.certificateAuthority().issue({ names: "IP:127.0.0.1" });
+  const metricsListen = { host: "127.0.0.1", port: 0 };
+  const { port, metricsAddress = "" } = await deployment.startAuthority({ tls, metricsListen });
+  const socket = connectTcp({ port, host: "127.0.0.1" }).on("error", () => undefined);
+  socket.resume().write("x".repeat(HELLO_BYTES_MAX + 1));
+  await eventually(() => socket.destroyed);
+
+  const closed = parseSeries((await scrape(metricsAddress)).text)
+    .filter(({ name }) => name === "coatcheck_handshakes_closed_total")
+    .map(({ labels, value }) => [labels["cause"], value]);
+
+  expect(Object.fromEntries(closed)).toEqual({ expired: 0, flood: 0, silent: 0, oversized: 1 });
 });
 
 describe.each(["plaintext", "TLS"])(

@@ -12,7 +12,8 @@ import { describe, expect, inject, it, onTestFinished } from "vitest";
 
 import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT, startChild } from "../../kit/process/child.js";
+import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
 import { pathWithGhz } from "../../kit/process/ghz.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -97,6 +98,29 @@ describe("coatcheck load-test", () => {
       expect(secretFolders()).toEqual([]);
     },
   );
+
+  it("has no handshake closed with 1,000 connections over init's mutual TLS", async () => {
+    const folder = deployment.folder();
+    const [port, health, redis, ...others] = await Promise.all(
+      [1, 2, 3, 4, 5].map(() => freePort()),
+    );
+    const ports = [`--ports=${port},${others[0]}`, `--health-ports=${health},${others[1]}`];
+    await deployment.startCli(["init", folder, "--load-test", ...ports, `--redis-port=${redis}`])
+      .exited;
+    deployment.adopt(startProcess("redis-server", [join(folder, "redis.conf")], {}));
+    deployment.startCli(["serve", "--env", join(folder, "authority-1.env")]);
+    await eventually(async () => (await fetch(`http://127.0.0.1:${health}/readyz`)).ok);
+    const caller = ["--env", join(folder, "load-test.env"), `--target=127.0.0.1:${port}`, "--json"];
+    const load = ["--concurrency=1000", "--connections=1000", "--duration=20s"];
+
+    const child = deployment.startCli([...caller, "load-test", "validate-hot", "--", ...load], {
+      PATH,
+    });
+
+    const [result] = await resultsOf(child);
+    expect(result?.goodput_per_s).toBeGreaterThan(0);
+    expect(JSON.stringify(result) + child.stderr).not.toMatch(/handshake failed: (?:EOF|read)/);
+  }, 120_000);
 
   it("loads every address of a target, and adds up their counters", async () => {
     const { authority, options, loadTest, liveSubjects } = await start();

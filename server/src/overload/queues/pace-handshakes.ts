@@ -10,7 +10,7 @@ export const SILENCE_MAX_MS = 120_000;
 export const HELLO_BYTES_MAX = 32 * 1024;
 
 /**
- * Makes a listener start at most one TLS handshake per turn of the event loop, so that established
+ * Makes a listener start TLS handshakes only in the queue's slices of time, so that established
  * connections are served in between. It defers the `connection` handlers that the listener has now.
  */
 export function paceHandshakes(listener: Server, queue: HandshakeQueue, clock: Clock): void {
@@ -18,21 +18,25 @@ export function paceHandshakes(listener: Server, queue: HandshakeQueue, clock: C
   let hasAccepted = false;
   let turn: NodeJS.Immediate | undefined;
   function endTurn(): void {
-    queue.endTurn(hasAccepted);
+    if (queue.endTurn(hasAccepted)) process.nextTick(continueSlice);
     hasAccepted = false;
     turn = queue.size > 0 ? setImmediate(endTurn) : undefined;
+  }
+  /** Node processes a ClientHello in the tick after the handshake's start. */
+  function continueSlice(): void {
+    if (queue.continueSlice()) process.nextTick(continueSlice);
   }
 
   listener.removeAllListeners("connection").on("connection", (socket: Socket) => {
     hasAccepted = true;
     const handshake = { acceptedAtMs: clock.monotonicMs(), start, close };
-    const timer = clock.setTimer(SILENCE_MAX_MS, close);
+    const timer = clock.setTimer(SILENCE_MAX_MS, queue.close.bind(queue, handshake, "silent"));
     let hello = Buffer.alloc(0);
     function read(chunk: Buffer): void {
       // If the peer has closed already, that shows one turn after its data.
       if (hello.length === 0) setImmediate(enqueue);
       hello = Buffer.concat([hello, chunk]);
-      if (hello.length > HELLO_BYTES_MAX) close();
+      if (hello.length > HELLO_BYTES_MAX) queue.close(handshake, "oversized");
     }
     function enqueue(): void {
       if (!socket.destroyed) queue.add(handshake);

@@ -3,6 +3,7 @@ import {
   FLOOD,
   HANDSHAKE_WAIT_MAX_MS,
   HandshakeQueue,
+  SLICE,
   STALL_MS,
 } from "#server/overload/queues/handshake-queue.js";
 import { expect, it } from "vitest";
@@ -22,10 +23,18 @@ function createQueue() {
       queue.add({ acceptedAtMs, start: () => started.push(id), close: () => closed.push(id) });
     }
   }
-  return { clock, queue, started, closed, add };
+  /** Runs a turn of the event loop, and returns the number of handshakes that it started. */
+  function turn(otherWorkMs: number, handshakeMs: number): number {
+    const { length } = started;
+    clock.advance(otherWorkMs);
+    for (let more = queue.endTurn(false); more; more = queue.continueSlice())
+      clock.advance(handshakeMs);
+    return started.length - length;
+  }
+  return { clock, queue, started, closed, add, turn };
 }
 
-it("starts one handshake per turn, newest first, and closes those that waited too long", () => {
+it("starts the newest handshake first, and closes those that waited too long", () => {
   const { clock, queue, started, closed, add } = createQueue();
   add(2);
   clock.advance(1);
@@ -35,6 +44,7 @@ it("starts one handshake per turn, newest first, and closes those that waited to
   clock.advance(HANDSHAKE_WAIT_MAX_MS - 1);
   queue.endTurn(false);
   expect({ started, closed }).toEqual({ started: [3, 2], closed: [0, 1] });
+  expect(queue.closed).toEqual({ expired: 2, flood: 0, silent: 0, oversized: 0 });
 });
 
 it("lets accepts go first, but only for a bounded time", () => {
@@ -44,21 +54,35 @@ it("lets accepts go first, but only for a bounded time", () => {
   expect(started).toEqual([]);
   clock.advance(ACCEPT_PRIORITY_MS);
   queue.endTurn(true);
+  clock.advance(SLICE.maxMs);
+  queue.continueSlice();
   queue.endTurn(true);
   expect(started).toEqual([1]);
 });
 
-it("serves a cold start of 3,000 clients at 2 ms a handshake, with at most one redial each", () => {
-  const { clock, queue, started, closed, add } = createQueue();
-  for (let dial = 0; dial < 2; dial += 1) {
-    add(dial === 0 ? 9_000 : closed.length);
-    while (queue.size > 0) {
-      queue.endTurn(false);
-      clock.advance(2);
-    }
-  }
-  expect(started).toHaveLength(9_000);
+it("gives handshakes a bounded share of each turn, and at least one start", () => {
+  const { add, turn } = createQueue();
+  add(100);
+  expect([0, 30, 60, 3_000].map((otherWorkMs) => turn(otherWorkMs, 5))).toEqual([1, 2, 4, 5]);
+  expect(turn(3_000, 100)).toBe(1);
 });
+
+it.each([
+  { handshakes: 9_000, otherWorkMs: 0 },
+  { handshakes: 1_000, otherWorkMs: 15 },
+  { handshakes: 2_000, otherWorkMs: 60 },
+  { handshakes: 1_000, otherWorkMs: 200 },
+])(
+  "starts $handshakes handshakes before clients give up at 20 s, with turns of $otherWorkMs ms",
+  ({ handshakes, otherWorkMs }) => {
+    const { clock, queue, started, add, turn } = createQueue();
+    const startMs = clock.monotonicMs();
+    add(handshakes);
+    while (queue.size > 0) turn(otherWorkMs, 2);
+    expect(started).toHaveLength(handshakes);
+    expect(clock.monotonicMs() - startMs).toBeLessThan(20_000);
+  },
+);
 
 it("keeps only the newest prompt handshakes of a flood after a stall, until the flood ends", () => {
   const { clock, queue, closed, add } = createQueue();
@@ -69,6 +93,7 @@ it("keeps only the newest prompt handshakes of a flood after a stall, until the 
   expect(closed.at(-1)).toBe(FLOOD.size - FLOOD.waitingMax);
   add(1, FLOOD.helloMaxMs + 1);
   expect(closed.at(-1)).toBe(FLOOD.size + 1);
+  expect(queue.closed.flood).toBe(closed.length);
 
   clock.advance(FLOOD.ms);
   add(FLOOD.size, FLOOD.helloMaxMs + 1);

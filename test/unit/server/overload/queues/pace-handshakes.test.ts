@@ -39,7 +39,7 @@ async function listen() {
     started,
     tcp: () => track(connectTcp({ host, port })),
     tls: () => track(connectTls({ host, port, ca: ca.cert })),
-    hold: () => vi.spyOn(queue, "endTurn").mockReturnValue(),
+    hold: () => vi.spyOn(queue, "endTurn").mockReturnValue(false),
   };
 }
 
@@ -55,13 +55,14 @@ async function expectEcho({ socket }: { socket: Socket }): Promise<void> {
 }
 
 it("serves a client without any timer while another is silent, and later closes only that one", async () => {
-  const { clock, started, tcp, tls } = await listen();
+  const { clock, queue, started, tcp, tls } = await listen();
   const [silent, client] = [tcp(), tls()];
   await expectEcho(client);
   clock.advance(SILENCE_MAX_MS);
   await silent.closed;
   await expectEcho(client);
   expect(started).toEqual([client.socket.localPort]);
+  expect(queue.closed.silent).toBe(1);
 });
 
 it("starts the newest handshake first, and none that has expired or whose peer has left", async () => {
@@ -80,6 +81,18 @@ it("starts the newest handshake first, and none that has expired or whose peer h
   held.mockRestore();
   await Promise.all([expectEcho(older), expectEcho(newer), expired.closed]);
   expect(started).toEqual([newer.socket.localPort, older.socket.localPort]);
+});
+
+it("starts several handshakes in one turn after a busy one", async () => {
+  const { clock, queue, tls, hold } = await listen();
+  const held = hold();
+  const clients = [tls(), tls(), tls()];
+  await eventually(() => queue.size === 3);
+  clock.advance(60);
+  held.mockRestore();
+  const continued = vi.spyOn(queue, "continueSlice");
+  await Promise.all(clients.map(expectEcho));
+  expect(continued).toHaveNthReturnedWith(2, true);
 });
 
 it("spends no TLS work on a peer that closed right after its first bytes", async () => {
