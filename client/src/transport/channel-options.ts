@@ -64,6 +64,8 @@ const PICK_FIRST = JSON.stringify({ loadBalancingConfig: [{ pick_first: {} }] })
  * Round-robin sends a retry to the next authority instance.
  */
 export const SHARED_CHANNEL: ChannelOptions = {
+  // Another copy of the SDK must not share them, because its owners cannot take over our dials.
+  "coatcheck.pool": randomUUID(),
   // Ignore `http_proxy`. Otherwise calls that carry tokens would go through the outbound proxy,
   // even those to this machine.
   "grpc.enable_http_proxy": 0,

@@ -269,6 +269,14 @@ describe("a write through Traefik (P-113)", () => {
   });
 });
 
+it("serves more clients of one process than nginx has connections, if they only make calls", async () => {
+  const address = await startGrpcProxy("nginx", [await deployment.startAuthority()]);
+  const clients = Array.from({ length: 600 }, () => deployment.sdk(address, { batching: false }));
+
+  for (const client of clients) await client.create();
+  for (const client of clients) expect(await client.list("ada")).toMatchObject({ sessions: [] });
+});
+
 describe("a proxy that permanent streams have filled (P-128)", () => {
   const REVOCATIONS = `{ safe_regex: { regex: "/coatcheck.v1.SessionService/(Stream)?Revoke.*" } }`;
 
