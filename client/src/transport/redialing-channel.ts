@@ -2,8 +2,10 @@ import { connectivityState, type ServiceError, status as Code } from "@grpc/grpc
 
 import { realClock } from "../base/clock.js";
 import { inBackground } from "../tracing/background.js";
-import type { ConnectionOwner, OwnedChannel, Role } from "./owner/connection-owner.js";
+import type { ConnectionOwner, OwnedChannel, Role, Trial } from "./owner/connection-owner.js";
 import type { ScheduledChannel } from "./scheduled-channel.js";
+
+type Single = Parameters<OwnedChannel["openTrial"]>[0];
 
 const { READY, SHUTDOWN, TRANSIENT_FAILURE } = connectivityState;
 
@@ -18,7 +20,8 @@ interface RedialingChannelOptions<Client> {
   readonly role: Role;
   readonly target: string;
   /** Opens a channel that shares no connection with the previous one. */
-  readonly open: () => ScheduledChannel;
+  readonly open: (single?: Single) => ScheduledChannel;
+  readonly check: (channel: ScheduledChannel) => ReturnType<Trial["check"]>;
   readonly clientOf: (channel: ScheduledChannel) => Client;
 }
 
@@ -37,6 +40,7 @@ export class RedialingChannel<Client> implements OwnedChannel {
   /** Changes when the connections are replaced, but not when the name is looked up. */
   generation = 0;
   readonly #options: RedialingChannelOptions<Client>;
+  readonly #trials = new Set<ScheduledChannel>();
   #current: ScheduledChannel;
   #candidate: ScheduledChannel | undefined;
   #lookup: ScheduledChannel | undefined;
@@ -125,16 +129,34 @@ export class RedialingChannel<Client> implements OwnedChannel {
     if (!this.#current.is(SHUTDOWN)) this.#switchTo(this.#options.open(), false);
   }
 
-  /** Replaces the channel with `candidate` if that is connected. Returns true if it did. */
-  adopt(candidate: ScheduledChannel): boolean {
-    if (this.#current.is(SHUTDOWN) || !candidate.is(READY)) return false;
-    this.#switchTo(candidate, false);
-    return true;
+  check(): ReturnType<Trial["check"]> {
+    return this.#options.check(this.#current);
   }
 
-  /** @public Called through an interface in routes.ts. */
+  openTrial(single?: Single): Trial {
+    const { owner, role, open, check } = this.#options;
+    const trial = open(single);
+    this.#trials.add(trial);
+    if (this.#current.is(SHUTDOWN)) trial.close();
+    else inBackground(() => trial.getConnectivityState(true));
+    const end = (isAccepted: boolean): boolean => {
+      this.#trials.delete(trial);
+      if (!isAccepted || !trial.is(READY)) {
+        trial.close();
+        return false;
+      }
+      this.#switchTo(trial, false);
+      trial.watchConnectivityState(READY, Number.POSITIVE_INFINITY, () => {
+        if (single && !trial.is(SHUTDOWN)) owner.recordDisconnect(role);
+      });
+      return true;
+    };
+    return { check: check.bind(undefined, trial), end };
+  }
+
   close(): void {
-    for (const each of [this.#candidate, this.#lookup, this.#current]) each?.close();
+    for (const each of [...this.#trials, this.#lookup, this.#current]) each?.close();
+    this.#options.owner.recordReplacement(this.#options.role);
   }
 
   #switchTo(channel: ScheduledChannel, wasDead: boolean): void {

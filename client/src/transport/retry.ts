@@ -66,9 +66,11 @@ export class RetryBudget {
   }
 }
 
-/** The part of a channel's `Ejector` that calls use. */
+/** The owner's search for an instance that has the store, as the calls of one channel see it. */
 export interface Ejection {
+  /** True shortly after the channel has left a failing instance, whose errors may still arrive. */
   readonly hasJustMoved: boolean;
+  /** True shortly after a check has found both failing and healthy instances behind a proxy. */
   readonly isMixed: boolean;
   suspect(): Promise<void> | undefined;
 }

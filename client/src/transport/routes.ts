@@ -23,13 +23,13 @@ import {
   WIDE_WINDOW,
 } from "./channel-options.js";
 import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
-import { Ejector } from "./ejector.js";
 import { ConnectionOwner, type Role } from "./owner/connection-owner.js";
 import { PauseDetector } from "./pause-detector.js";
 import { reportFullProxy } from "./proxy-failure.js";
 import { RedialingChannel } from "./redialing-channel.js";
-import { type Ejection, RetryBudget } from "./retry.js";
+import { RetryBudget } from "./retry.js";
 import { ScheduledChannel } from "./scheduled-channel.js";
+import { probeInstances } from "./store-probe.js";
 import { Subset } from "./subset.js";
 import { type CallContext, OpenCalls } from "./unary-call.js";
 
@@ -81,43 +81,25 @@ type ClientClass<Client> = new (
   options: ClientOptions,
 ) => Client;
 
-interface Route<Client> {
-  readonly role: Role;
-  readonly target?: string;
-  /** Channel options in addition to the common ones. */
-  readonly extra?: ChannelOptions;
-  readonly onMoved?: () => void;
-  readonly Class: ClientClass<Client>;
-}
-
 /** Builds the channels. Each connects when its first call is made. */
 export function openRoutes(options: RouteOptions, listener: RouteListener): Routes {
   const { target, watchTarget, tracer, logger } = options;
-  const factory = new RouteFactory(options, (role) => {
-    if (role === "syncs") listener.onSyncsLost();
-    if (role === "watch") listener.onWatchMoved();
-  });
+  const factory = new RouteFactory(options, listener);
   const { owner } = factory;
-  const Class = SessionServiceClient;
-  const calls = factory.open({ role: "calls", Class, extra: WIDE_WINDOW });
-  const onMoved = listener.onWatchMoved;
-  const watch = factory.open({ role: "watch", Class, target: watchTarget, onMoved });
+  const calls = factory.open("calls", SessionServiceClient, WIDE_WINDOW);
+  const watch = factory.open("watch", SessionServiceClient);
   // Under load, the authority limits the concurrent calls on a connection that carries validations.
   // Revocations avoid that connection, and need no fourth one to the same instance (P-119).
-  const revocations = watchTarget === target ? watch : factory.open({ role: "revocations", Class });
-  const syncs = factory.open({
-    role: "syncs",
-    Class: RevocationServiceClient,
-    extra: NO_KEEPALIVE,
-    onMoved: listener.onSyncsMoved,
-  });
+  const revocations =
+    watchTarget === target ? watch : factory.open("revocations", SessionServiceClient);
+  const syncs = factory.open("syncs", RevocationServiceClient, NO_KEEPALIVE);
   const pauses = new PauseDetector(options.hasSystemClock, (pausedMs) => {
     logger?.info("this process was paused, or its clock jumped; the client is reconnecting", {
       pausedMs: Math.round(pausedMs),
     });
     owner.recordPause();
   });
-  factory.watchFiles();
+  for (const files of factory.security.files) files.watch(options);
   return {
     calls: { ...calls, tracer, logger },
     revocations: { ...revocations, tracer, logger },
@@ -131,12 +113,11 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
       },
     },
     pauses,
-    recordSyncSuccess: () => {
-      owner.searches.refill(1);
-    },
+    recordSyncSuccess: owner.searches.refill.bind(owner.searches, 1),
     close: () => {
-      pauses.close();
-      factory.close();
+      const channels = [calls, watch, revocations, syncs].map(({ channel }) => channel);
+      for (const each of new Set([pauses, ...channels, ...factory.security.files])) each.close();
+      calls.open.cancelAll();
     },
   };
 }
@@ -144,25 +125,31 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
 /** Opens channels that share the credentials, the retry budget and the owner. */
 class RouteFactory {
   readonly owner: ConnectionOwner;
+  readonly security: ChannelSecurity;
   readonly #options: RouteOptions;
-  readonly #security: ChannelSecurity;
-  readonly #clocks: AuthorityClocks;
+  readonly #onMoved: (role: Role) => void;
+  readonly #shared: { open: OpenCalls; onProxyFull: Set<() => void>; clocks: AuthorityClocks };
   readonly #budget = new RetryBudget();
-  readonly #openCalls = new OpenCalls();
-  readonly #onProxyFull = new Set<() => void>();
-  readonly #ejectors: Pick<Ejection, "suspect">[] = [];
   readonly #subsets = new Map<string, Subset>();
-  readonly #closables: { close(): void }[] = [];
 
-  constructor(options: RouteOptions, onLost: (role: Role) => void) {
-    this.#options = options;
-    this.#security = openSecurity(options);
-    this.#clocks = new AuthorityClocks(options.clock);
+  constructor(options: RouteOptions, listener: RouteListener) {
     const { subsetSize: size, randomness, clock } = options;
+    const clocks = new AuthorityClocks(clock);
+    this.#options = options;
+    this.security = openSecurity(options);
+    this.#shared = { open: new OpenCalls(), onProxyFull: new Set(), clocks };
+    this.#onMoved = (role) => {
+      if (role === "syncs") listener.onSyncsMoved();
+      if (role === "watch") listener.onWatchMoved();
+    };
     this.owner = new ConnectionOwner({
-      ...{ clock, dialClock: backgroundClock(realClock), randomness, onLost },
+      ...{ clock, dialClock: backgroundClock(realClock), randomness, onMoved: this.#onMoved },
+      onLost: (role) => {
+        if (role === "syncs") listener.onSyncsLost();
+        else this.#onMoved(role);
+      },
       hasSparePeers: size !== undefined,
-      hasMetSeveralInstances: () => this.#clocks.hasSeveralInstances,
+      hasMetSeveralInstances: () => clocks.hasSeveralInstances,
     });
     if (size === undefined) return;
     const seed = randomness.requestId();
@@ -172,67 +159,59 @@ class RouteFactory {
   }
 
   client<Client>(Class: ClientClass<Client>, channelOverride: ChannelInterface): Client {
-    const { credentials } = this.#security;
+    const { credentials } = this.security;
     const interceptors = [
-      ...this.#security.interceptors,
-      reportFullProxy(this.#onProxyFull),
+      ...this.security.interceptors,
+      reportFullProxy(this.#shared.onProxyFull),
       START_IN_BACKGROUND,
     ];
     return new Class(channelOverride.getTarget(), credentials, { channelOverride, interceptors });
   }
 
-  /** Starts reloading the files of the credentials. */
-  watchFiles(): void {
-    for (const files of this.#security.files) files.watch(this.#options);
-  }
-
-  open<Client extends GrpcClient>(route: Route<Client>): CallContext<Client> {
-    const { clock, randomness } = this.#options;
-    const { Class, role, target = this.#options.target, extra, onMoved } = route;
+  open<Client extends GrpcClient>(
+    role: Role,
+    Class: ClientClass<Client>,
+    extra?: ChannelOptions,
+  ): CallContext<Client> {
+    const { clock, randomness, logger } = this.#options;
+    const target = this.#options[role === "watch" ? "watchTarget" : "target"];
     const { owner } = this;
-    const { credentials, serviceKey } = this.#security;
-    const dial = owner.dial.bind(owner, role);
+    const { credentials, serviceKey } = this.security;
+    const context = { schedule: owner.dial.bind(owner, role), logger };
     function open(name: string, options: ChannelOptions): ScheduledChannel {
       return inBackground(
-        () => new ScheduledChannel(dial, name, credentials, { ...options, ...extra }),
+        () => new ScheduledChannel(context, name, credentials, { ...options, ...extra }),
       );
     }
     const clientOf = (channel: ScheduledChannel): Client => this.client(Class, channel);
     const subset = this.#subsets.get(target);
-    const policy = subset?.channelOptions({ onDropped: onMoved });
-    const single = { ...SINGLE_CHANNEL, ...subset?.channelOptions({ isSingle: true }) };
+    const policy = subset?.channelOptions({ onDropped: this.#onMoved.bind(undefined, role) });
     function openAll(options = dedicatedChannel(target)): ScheduledChannel {
       const opened = open(target, { ...options, ...policy });
       if (isDnsName(target)) opened.reopen = () => openAll(options);
       return opened;
     }
+    function openOne(address: string | undefined): ScheduledChannel {
+      if (address !== undefined) return open(`dns:///${address}`, directChannel(first.getTarget()));
+      return open(target, { ...SINGLE_CHANNEL, ...subset?.channelOptions({ isSingle: true }) });
+    }
     // A replacement needs its own connections, because the shared ones may be dead.
     const first = openAll(role === "calls" ? SHARED_CHANNEL : undefined);
-    const channel = new RedialingChannel(first, { owner, role, target, clientOf, open: openAll });
-    const direct = directChannel(first.getTarget());
-    const ejector = new Ejector({
-      ...{ channel, clientOf, clock, randomness, openAll, dials: owner.searches },
-      reserved: role === "calls" ? 1 : 0,
-      onMoved: () => {
-        onMoved?.();
-        // Streams stay on one instance, so the other channels may not have met the failing one yet.
-        for (const other of this.#ejectors) {
-          if (other !== ejector) other.suspect()?.catch(() => undefined);
-        }
-      },
-      isSubset: subset !== undefined,
-      openOne: (address) =>
-        address === undefined ? open(target, single) : open(`dns:///${address}`, direct),
+    const channel = new RedialingChannel(first, {
+      ...{ owner, role, target, clientOf },
+      open: (single) => (single ? openOne(single.address) : openAll()),
+      check: async (checked) => await probeInstances(clientOf(checked), clock),
     });
-    this.#ejectors.push(ejector);
-    this.#closables.push(ejector, channel);
+    const ejector = {
+      suspect: () => inBackground(() => owner.suspect(role)),
+      get hasJustMoved() {
+        return owner.recentOutcome(role) === "moved";
+      },
+      get isMixed() {
+        return owner.recentOutcome(role) === "mixed";
+      },
+    };
     const retries = { clock, randomness, budget: this.#budget, ejector };
-    const shared = { open: this.#openCalls, onProxyFull: this.#onProxyFull, clocks: this.#clocks };
-    return { ...shared, channel, retries, serviceKey };
-  }
-
-  close(): void {
-    for (const each of [...this.#closables, ...this.#security.files]) each.close();
-    this.#openCalls.cancelAll();
+    return { ...this.#shared, channel, retries, serviceKey };
   }
 }

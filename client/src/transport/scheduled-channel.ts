@@ -2,7 +2,7 @@
  * A grpc-js channel that hands each dial to the owner's `Peer`, including grpc-js's own reconnects.
  *
  * grpc-js has no API to delay a dial, end a handshake or send a ping, so this uses private members
- * of the SDK's own channels and subchannels. If one is missing, grpc-js dials by itself.
+ * of the SDK's own channels and subchannels. If one is missing, it warns and does without it.
  */
 import { once } from "node:events";
 import type { ClientHttp2Session } from "node:http2";
@@ -19,6 +19,7 @@ import {
 } from "@grpc/grpc-js";
 
 import { realClock } from "../base/clock.js";
+import type { Logger } from "../base/logger.js";
 import { inBackground } from "../tracing/background.js";
 import type { AttemptListener, Dial } from "./owner/peer.js";
 import { CHANNEL_CLOSED } from "./service-error.js";
@@ -53,8 +54,13 @@ interface InternalChannel {
   readonly resolvingLoadBalancer?: { updateResolution?: () => void };
 }
 
-/** Passes a dial to the owner, and returns the function that withdraws it. */
-type Schedule = (address: string, dial: Omit<Dial, "priority">) => () => void;
+interface Context {
+  /** Passes a dial to the owner, and returns the function that withdraws it. */
+  readonly schedule: (address: string, dial: Omit<Dial, "priority">) => () => void;
+  readonly logger?: Logger | undefined;
+}
+
+let hasWarned = false;
 
 /** The channels that share a subchannel. The client of the newest one schedules its dials. */
 const users = new WeakMap<Subchannel, ScheduledChannel[]>();
@@ -64,19 +70,24 @@ const pings = new WeakMap<ClientHttp2Session, Promise<unknown>>();
 export class ScheduledChannel extends Channel {
   /** Opens an equal channel, if this one follows the addresses of a DNS name. */
   reopen: (() => ScheduledChannel) | undefined;
-  readonly #schedule: Schedule;
+  readonly #context: Context;
   readonly #internal = (Reflect.get(this, "internalChannel") ?? {}) as InternalChannel;
   readonly #subchannels = new Map<string, Subchannel>();
   readonly #held: ((error?: Error) => void)[] = [];
   #mayHold = false;
   #isClosed = false;
 
-  constructor(schedule: Schedule, ...args: ConstructorParameters<typeof Channel>) {
+  constructor(context: Context, ...args: ConstructorParameters<typeof Channel>) {
     super(...args);
-    this.#schedule = schedule;
+    this.#context = context;
     const { subchannelPool: pool, resolvingLoadBalancer: resolver } = this.#internal;
+    const isKnown =
+      this.#has(this, "internalChannel") &&
+      this.#has(this.#internal, "subchannelPool", "resolvingLoadBalancer") &&
+      this.#has(pool, "getOrCreateSubchannel") &&
+      this.#has(resolver, "updateResolution");
     const getOrCreate = pool?.getOrCreateSubchannel?.bind(pool);
-    if (!pool || !getOrCreate || !resolver?.updateResolution) return;
+    if (!isKnown || !pool || !getOrCreate) return;
     const join = (...rest: unknown[]): Subchannel => this.#join(getOrCreate(...rest));
     // The pool may be the global one, which must stay as it is.
     this.#internal.subchannelPool = new Proxy(pool, {
@@ -162,11 +173,24 @@ export class ScheduledChannel extends Channel {
     return subchannel;
   }
 
-  /** Returns false if grpc-js has changed, or another copy of the SDK has taken the subchannel. */
+  /** Returns true if an object of grpc-js has the members. The first missing one is a warning. */
+  #has(object: object = {}, ...members: string[]): boolean {
+    const missing = members.find((member) => !(member in object));
+    if (missing === undefined || hasWarned) return missing === undefined;
+    hasWarned = true;
+    const message =
+      `this version of @grpc/grpc-js lacks the private member ${missing}, so the SDK may recover ` +
+      "slowly from dead connections. Install @grpc/grpc-js 1.14, or upgrade Coatcheck";
+    if (this.#context.logger) this.#context.logger.warn(message);
+    else process.emitWarning(`Coatcheck: ${message}`);
+    return false;
+  }
+
+  /** Returns false if grpc-js has changed too much. */
   #takeOver(subchannel: Subchannel): boolean {
     const { connector } = subchannel;
-    if (!connector || Object.hasOwn(connector, "connect")) return false;
-    if (!["connect", "tcpConnect", "createSession"].every((it) => it in connector)) return false;
+    this.#has(subchannel, "connector", "transport", "refcount", "resetBackoff");
+    if (!connector || !this.#has(connector, "connect", "tcpConnect", "createSession")) return false;
     const original = connector.connect;
     let connectedAtMs = -Infinity;
     let release: (() => void) | undefined;
@@ -179,7 +203,7 @@ export class ScheduledChannel extends Channel {
         const user = openUsersOf(subchannel).at(-1);
         // A backoff timer of grpc-js can outlive the last use of its subchannel.
         if (user === undefined || subchannel.refcount === 0) throw new Error("Socket closed");
-        release = user.#schedule(subchannel.getAddress(), {
+        release = user.#context.schedule(subchannel.getAddress(), {
           wasDropped: realClock.monotonicMs() - connectedAtMs < DROPPED_WITHIN_MS,
           fail,
           attempt: (listener) => {
@@ -187,6 +211,7 @@ export class ScheduledChannel extends Channel {
             const destroy = ownSocket(copy, listener);
             inBackground(() => original.apply(copy, args)).then((transport) => {
               if (!listener.onConnected()) return;
+              user.#has(transport, "session", "activeCalls");
               connectedAtMs = realClock.monotonicMs();
               release = destroyWhenUnused.bind(undefined, transport, destroy);
               resolve(transport);

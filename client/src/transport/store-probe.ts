@@ -1,6 +1,7 @@
 import type { Client, Metadata } from "@grpc/grpc-js";
 
 import type { Clock } from "../base/clock.js";
+import type { InstanceSurvey } from "./owner/connection-owner.js";
 
 const CHECK_PATH = "/grpc.health.v1.Health/Check";
 /** An encoded `HealthCheckRequest` for the service name `store`. */
@@ -15,7 +16,7 @@ const DEADLINE_MS = 1_000;
 const PROBES_MIN = 4;
 const PROBES_MAX = 64;
 
-export type ProbeClient = Pick<Client, "makeUnaryRequest">;
+type ProbeClient = Pick<Client, "makeUnaryRequest">;
 
 interface ProbeResult {
   readonly peer: string;
@@ -23,19 +24,10 @@ interface ProbeResult {
   readonly hasStore: boolean;
 }
 
-/** The state of the authority instances that a channel leads to. */
-export interface InstanceSurvey {
-  /** The ids of the instances that have lost the store. */
-  readonly failing: readonly string[];
-  /** The addresses of the instances that can use the store. */
-  readonly healthy: readonly string[];
-  /** True if one connection led to several instances, as it does through an HTTP/2 proxy. */
-  readonly isProxied: boolean;
-}
-
 /**
  * Asks each instance on a channel whether it can use the store (P-118). An instance that does not
- * respond, or is too old to know the health check, counts as neither failing nor healthy.
+ * respond, or is too old to know the health check, counts as neither failing nor healthy. So do all
+ * instances of a channel that was closed.
  *
  * grpc-js can neither list a channel's connections nor send a call on a given one. Round-robin
  * gives consecutive calls to different connections, so a batch of probes has reached all of them if
@@ -44,7 +36,7 @@ export interface InstanceSurvey {
 export async function probeInstances(client: ProbeClient, clock: Clock): Promise<InstanceSurvey> {
   for (let count = PROBES_MIN; ; count *= 4) {
     const sent = Array.from({ length: count }, async () => await probe(client, clock));
-    const results = await Promise.all(sent);
+    const results = await Promise.all(sent).catch(() => []);
     const peers = new Set(results.map(({ peer }) => peer));
     if (peers.size < count || count >= PROBES_MAX) {
       return summarize(results.filter(({ instance }) => instance !== ""));

@@ -34,7 +34,7 @@ async function createClient(change: readonly string[], extra: object, code = "")
     ${code}
     await client.close();
     console.log("created");`;
-  const flags = ["--conditions=@coatcheck/source", "--import=tsx", PRELOAD, "--input-type=module"];
+  const flags = [PRELOAD, "--input-type=module"];
   const child = startProcess(process.execPath, [...flags, "--eval", program], {
     env: { GRPC_CHANGE: JSON.stringify(change) },
   });
@@ -87,6 +87,38 @@ describe("a grpc-js that lacks another member", () => {
       expect([stdout, silent.acceptedCount]).toEqual(["created\n", 1]);
     },
   );
+
+  it.each([
+    "internalChannel",
+    "this.subchannelPool",
+    "getOrCreateSubchannel",
+    "this.resolvingLoadBalancer",
+    "updateResolution",
+    "this.connector",
+    "createSession",
+    "this.transport",
+    "refcount",
+    "resetBackoff",
+    "this.session",
+    "activeCalls",
+  ])("serves calls, and warns once that it lacks %s", async (name) => {
+    const { address } = await deployment.startAuthority();
+    const code = "await client.ready(); await client.create();";
+
+    const { stdout, stderr } = await createClient([name, `${name}2`], { target: address }, code);
+
+    expect(stdout).toBe("created\n");
+    expect(stderr.match(/(?<=grpc-js lacks the private member )\w+/g)).toEqual([
+      name.split(".").at(-1),
+    ]);
+  });
+
+  it("is not reported for the installed grpc-js", async () => {
+    const { address } = await deployment.startAuthority();
+    const child = await createClient(["", ""], { target: address }, "await client.create();");
+
+    expect([child.stdout, child.stderr]).toEqual(["created\n", ""]);
+  });
 
   it("refuses only subsetSize if that member is the load balancer's", async () => {
     const change = ["ChildLoadBalancerHandler", "renamed"];

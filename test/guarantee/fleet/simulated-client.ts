@@ -24,11 +24,15 @@ export function startClient(world: World) {
   const { clock, randomness } = world;
   const owner = new ConnectionOwner({
     ...{ clock, dialClock: clock, randomness, hasSparePeers: false },
-    ...{ hasMetSeveralInstances: () => false, onLost: () => undefined },
+    ...{ hasMetSeveralInstances: () => false, onLost: () => undefined, onMoved: () => undefined },
   });
   const client = { ...world, owner, sockets: { open: 0, most: 0 } };
   const channels = (["calls", "watch", "syncs"] as const).map((role) => addChannel(client, role));
   return { sockets: client.sockets, channels };
+}
+
+function unreachable(): never {
+  throw new Error("The simulated instance never loses the store");
 }
 
 /** A grpc-js channel with one address, which asks to reconnect every 100 to 500 ms. */
@@ -86,6 +90,8 @@ function addChannel(client: Client, role: Role) {
     connect: () => undefined,
     lookUp: () => undefined,
     retry: () => undefined,
+    check: unreachable,
+    openTrial: unreachable,
     ping: (_, onPong) => {
       if (isAlive()) instance.afterFault(onPong);
     },

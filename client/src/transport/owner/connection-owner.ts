@@ -7,8 +7,14 @@
  * stall is not enough, however many calls it affects. One timeout is enough if the same peer has
  * since responded to a Sync. A candidate channel is then opened alongside the current one, and
  * replaces it once it has connected.
+ *
+ * An instance can lose the store (P-118). A failed call only starts a search, because one
+ * unavailable partition causes the same error on every instance. If a health check finds a failing
+ * instance, the channel moves to a single connection that has passed the same check. It returns to
+ * all addresses once none is failing. If no instance is healthy, the channel stays, so that its calls
+ * report the real reason and succeed as soon as the store is back.
  */
-import type { Clock } from "../../base/clock.js";
+import { type Clock, sleep, type Timer } from "../../base/clock.js";
 import { DialBudget } from "./dial-budget.js";
 import { type Dial, Peer, type Timing, withJitter } from "./peer.js";
 
@@ -21,10 +27,34 @@ const BUSY_PING_MS = 200;
 const BUSY_MS = { min: 6_000, max: 48_000 };
 /** A channel in use looks its name up, because grpc-js does so only when a connection closes. */
 const LOOKUP_MS = { min: 15_000, jitter: 10_000 };
+/** The pause after a search, by its outcome. Failures during the pause start no search. */
+const PAUSE_MS = { stayed: 400, moved: 1_000, mixed: 1_000, unreachable: 4_000 } as const;
+type Outcome = keyof typeof PAUSE_MS;
+/** The maximum number of dials in a search, and the step by which their random delay grows. */
+const SEARCH = { dialsMax: 10, stepMs: 15 };
+/** The delay before all addresses are checked again, and the time for their handshakes. */
+const RESTORE_MS = { min: 4_000, max: 30_000, handshakes: 1_000 };
 
 /** The channels, with the priority of their dials. */
 const PRIORITIES = { calls: 0, watch: 1, revocations: 1, syncs: 2 } as const;
 export type Role = keyof typeof PRIORITIES;
+
+/** The state of the authority instances that a channel leads to. */
+export interface InstanceSurvey {
+  /** The ids of the instances that have lost the store. */
+  readonly failing: readonly string[];
+  /** The addresses of the instances that can use the store. */
+  readonly healthy: readonly string[];
+  /** True if one connection led to several instances, as it does through an HTTP/2 proxy. */
+  readonly isProxied: boolean;
+}
+
+/** New connections that carry only health checks, until they replace a channel. */
+export interface Trial {
+  check(): Promise<InstanceSurvey>;
+  /** Replaces the channel and returns true if accepted and connected. Otherwise it closes. */
+  end(isAccepted: boolean): boolean;
+}
 
 /** A channel as its owner sees and controls it. */
 export interface OwnedChannel {
@@ -40,6 +70,9 @@ export interface OwnedChannel {
   ping(address: string, onPong: () => void): void;
   /** Replaces the channel at once. Calls on the old one are left to complete or fail. */
   replace(): void;
+  check(): Promise<InstanceSurvey>;
+  /** Dials all addresses, or a `single` one: the given address, or else any of the target's. */
+  openTrial(single?: { readonly address: string | undefined }): Trial;
 }
 
 interface ChannelState {
@@ -55,6 +88,10 @@ interface ChannelState {
   /** When a candidate was last opened or adopted, and the number opened since a response. */
   redialledAtMs: number;
   redials: number;
+  search?: Promise<void> | undefined;
+  pause?: { readonly after: Outcome; readonly untilMs: number } | undefined;
+  /** Set while a search has left the channel with a single connection. */
+  restoreTimer?: Timer | undefined;
 }
 
 interface OwnerOptions extends Timing {
@@ -65,6 +102,8 @@ interface OwnerOptions extends Timing {
   readonly hasMetSeveralInstances: () => boolean;
   /** Called when a channel was replaced because its connections may be dead. */
   readonly onLost: (role: Role) => void;
+  /** Called when a channel was replaced in order to use other instances. */
+  readonly onMoved: (role: Role) => void;
 }
 
 /** Receives the reports of all channels. The comment at the top of this file has the rules. */
@@ -96,7 +135,8 @@ export class ConnectionOwner {
     const peer = this.#peer(role, address);
     const dial = { ...request, priority: PRIORITIES[role] };
     // In a rolling restart, an instance closes its connections once the previous one is back.
-    if (peer.isHealthy) for (const other of this.#stateOf(role).peers.values()) other.skipDelay();
+    const { peers } = this.#stateOf(role);
+    if (peer.state === "healthy") for (const other of peers.values()) other.skipDelay();
     peer.request(dial);
     return peer.withdraw.bind(peer, dial);
   }
@@ -159,6 +199,8 @@ export class ConnectionOwner {
     const sinceMs = Math.min(...Array.from(state.timeouts.values(), ({ atMs }) => atMs));
     state.timeouts.clear();
     state.busyUntilMs = undefined;
+    state.restoreTimer?.cancel();
+    state.restoreTimer = undefined;
     state.channel.closeCandidate();
     if (!wereDead) return;
     state.redialledAtMs = this.#nowMs;
@@ -185,6 +227,30 @@ export class ConnectionOwner {
   recordPause(): void {
     for (const { peers } of this.#channels.values()) peers.clear();
     for (const role of this.#channels.keys()) this.recordLoss(role);
+  }
+
+  /** Records that a single connection has closed. Its address may be gone, so all are used again. */
+  recordDisconnect(role: Role): void {
+    this.#stateOf(role).pause = undefined;
+    this.#returnToAll(role);
+  }
+
+  /** Records a sign that an instance has lost the store. Returns the search, which never rejects. */
+  suspect(role: Role): Promise<void> | undefined {
+    const state = this.#stateOf(role);
+    if (this.recentOutcome(role) !== undefined) return undefined;
+    return (state.search ??= this.#search(role)
+      .catch((): Outcome => "unreachable")
+      .then((after) => {
+        state.pause = { after, untilMs: this.#nowMs + PAUSE_MS[after] };
+        state.search = undefined;
+      }));
+  }
+
+  /** Returns the outcome of the channel's last search, during the pause that follows it. */
+  recentOutcome(role: Role): Outcome | undefined {
+    const { pause } = this.#stateOf(role);
+    return pause && this.#nowMs < pause.untilMs ? pause.after : undefined;
   }
 
   #stateOf(role: Role): ChannelState {
@@ -228,5 +294,71 @@ export class ConnectionOwner {
     state.redials += 1;
     state.redialledAtMs = this.#nowMs;
     return true;
+  }
+
+  async #search(role: Role): Promise<Outcome> {
+    const { clock, randomness, hasSparePeers } = this.#options;
+    const state = this.#stateOf(role);
+    const failing = new Set<string>();
+    for (let dial = 1; dial <= SEARCH.dialsMax; dial += 1) {
+      const current = await state.channel.check();
+      if (current.failing.length === 0) return "stayed";
+      // An HTTP/2 proxy picks the instance for each call, so a new connection would change nothing.
+      if (current.isProxied) return current.healthy.length > 0 ? "mixed" : "stayed";
+      if (state.restoreTimer) {
+        // The instances that were ejected earlier may have recovered.
+        this.#returnToAll(role);
+        continue;
+      }
+      // A subset counts as one instance, because its failure says little about the other addresses.
+      for (const each of current.failing)
+        if (!hasSparePeers || failing.size === 0) failing.add(each);
+      const address = current.healthy[Math.floor(randomness.fraction() * current.healthy.length)];
+      const reserved = role === "calls" ? 1 : 0;
+      if (address === undefined && !this.searches.take(failing.size, reserved)) return "stayed";
+      await sleep(clock, randomness.fraction() * SEARCH.stepMs * dial);
+      const trial = state.channel.openTrial({ address });
+      const found = await trial.check();
+      if (trial.end(found.healthy.length > 0 && found.failing.length === 0)) {
+        this.searches.refill();
+        this.#restoreAfter(role, RESTORE_MS.min);
+        this.#recordMove(role);
+        return "moved";
+      }
+      for (const each of found.failing) failing.add(each);
+      // A healthy address that rejects one new connection will reject the next one too.
+      if (address !== undefined && dial > 1) return "unreachable";
+    }
+    return "stayed";
+  }
+
+  #restoreAfter(role: Role, delayMs: number): void {
+    const { clock, randomness } = this.#options;
+    const state = this.#stateOf(role);
+    const restore = async (): Promise<void> => {
+      const trial = state.channel.openTrial();
+      await sleep(clock, RESTORE_MS.handshakes);
+      const { failing } = await trial.check();
+      const isDue = state.restoreTimer === timer;
+      if (trial.end(isDue && failing.length === 0)) this.#recordMove(role);
+      else if (isDue) this.#restoreAfter(role, Math.min(RESTORE_MS.max, 2 * delayMs));
+    };
+    const timer = clock.setTimer(delayMs * (0.5 + randomness.fraction() / 2), () => {
+      restore().catch(() => undefined);
+    });
+    state.restoreTimer = timer;
+  }
+
+  #returnToAll(role: Role): void {
+    this.#stateOf(role).channel.replace();
+    this.#recordMove(role);
+  }
+
+  #recordMove(role: Role): void {
+    this.#options.onMoved(role);
+    // Streams stay on one instance, so the other channels may not have met the failing one yet.
+    for (const other of this.#channels.keys()) {
+      if (other !== role) this.suspect(other)?.catch(() => undefined);
+    }
   }
 }

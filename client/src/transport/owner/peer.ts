@@ -1,8 +1,13 @@
 /**
  * Schedules a client's dials to one address (P-31).
  *
- * Dials start at once until one fails or the peer is silent. From then on one channel probes the
- * peer, with exponential backoff and jitter, and the others follow its success.
+ * - `healthy`: dials start at once.
+ * - `silent`: calls or handshakes get no response. One dial probes, with exponential backoff and
+ *   jitter, and the others wait for its success.
+ * - `failed`: an attempt has failed. Dials fail with its cause, so that calls report it without
+ *   waiting, until the next probe makes the peer `silent`.
+ *
+ * A completed handshake, or a response after a timeout, makes the peer `healthy`.
  *
  * A handshake without progress may be dead, or waiting for a busy peer. So a probe runs alongside
  * the earlier attempts, which keep their place in the peer's queue until they expire.
@@ -58,7 +63,7 @@ interface Attempt {
   readonly destroy: () => void;
 }
 
-/** The state of a peer that is silent or fails. */
+/** The backoff, which lasts until the peer is healthy. */
 interface Outage {
   readonly sinceMs: number;
   /** The last delay, without its jitter. */
@@ -66,9 +71,12 @@ interface Outage {
   probeAtMs: number;
   /** The priority of the dial that has caused the delay. */
   priority: number;
-  /** Until the next probe, dials fail with this cause, so that calls report it without waiting. */
-  failure?: { readonly cause: unknown } | undefined;
 }
+
+type State =
+  | { readonly name: "healthy" }
+  | { readonly name: "silent"; readonly outage: Outage }
+  | { readonly name: "failed"; readonly outage: Outage; readonly cause: unknown };
 
 /** Shortens a delay by up to a quarter. */
 export function withJitter(delayMs: number, randomness: Randomness): number {
@@ -87,7 +95,7 @@ export class Peer {
   readonly #retryFailed: () => void;
   /** The attempts of each dial, oldest first. A dial without any waits for a probe. */
   readonly #dials = new Map<Dial, Attempt[]>();
-  #outage: Outage | undefined;
+  #state: State = { name: "healthy" };
   #timer: Timer | undefined;
   #drops = 0;
   #usedAtMs = -Infinity;
@@ -102,8 +110,8 @@ export class Peer {
     return this.#dials.size === 0 && this.#nowMs > this.#usedAtMs + SILENT_MS.max;
   }
 
-  get isHealthy(): boolean {
-    return this.#outage === undefined;
+  get state(): State["name"] {
+    return this.#state.name;
   }
 
   get #nowMs(): number {
@@ -111,22 +119,22 @@ export class Peer {
   }
 
   request(dial: Dial): void {
-    const outage = this.#outage;
+    const state = this.#state;
     this.#dials.set(dial, []);
     this.#drops = dial.wasDropped ? this.#drops + 1 : 0;
-    if (outage === undefined) {
+    if (state.name === "healthy") {
       if (this.#drops <= DROPS_MAX) this.#attempt(dial, FIRST_PROBE_MS);
       else if (!this.#timer) this.#probeIn(withJitter(SILENT_MS.min, this.#timing.randomness));
-    } else if (this.#nowMs >= turnAtMs(dial, outage)) {
-      this.#probe(dial, Math.max(outage.delayMs, SILENT_MS.min));
-    } else if (outage.failure) this.#fail(dial, outage.failure.cause);
-    else if (!this.#timer) this.#probeIn(turnAtMs(dial, outage) - this.#nowMs);
+    } else if (this.#nowMs >= turnAtMs(dial, state.outage)) {
+      this.#probe(dial, Math.max(state.outage.delayMs, SILENT_MS.min));
+    } else if (state.name === "failed") this.#fail(dial, state.cause);
+    else if (!this.#timer) this.#probeIn(turnAtMs(dial, state.outage) - this.#nowMs);
   }
 
   /** If the last dial failed, probes at once, without resetting the backoff. */
   skipDelay(): void {
-    if (!this.#outage?.failure) return;
-    this.#outage.probeAtMs = -Infinity;
+    if (this.#state.name !== "failed") return;
+    this.#state.outage.probeAtMs = -Infinity;
     this.#retryFailed();
   }
 
@@ -143,7 +151,9 @@ export class Peer {
   /** Records that the peer has not responded for `durationMs`. */
   recordSilence(durationMs = 0): Outage {
     const sinceMs = (this.#usedAtMs = this.#nowMs) - durationMs;
-    return (this.#outage ??= { sinceMs, delayMs: 0, probeAtMs: sinceMs, priority: 0 });
+    const outage = { sinceMs, delayMs: 0, probeAtMs: sinceMs, priority: 0 };
+    if (this.#state.name === "healthy") this.#state = { name: "silent", outage };
+    return this.#state.outage;
   }
 
   /** Records a response on an established connection. */
@@ -154,8 +164,8 @@ export class Peer {
 
   /** Ends the backoff. With `areAttemptsStale`, dials that are in a handshake start another. */
   #recover(areAttemptsStale: boolean): void {
-    if (this.#outage) this.#retryFailed();
-    this.#outage = undefined;
+    if (this.state !== "healthy") this.#retryFailed();
+    this.#state = { name: "healthy" };
     for (const [dial, attempts] of this.#dials) {
       if (areAttemptsStale || attempts.length === 0) this.#attempt(dial, FIRST_PROBE_MS);
     }
@@ -188,7 +198,7 @@ export class Peer {
     const delayMs = withJitter(intervalMs, this.#timing.randomness);
     outage.probeAtMs = nowMs + delayMs;
     outage.priority = dial.priority;
-    outage.failure = undefined;
+    this.#state = { name: "silent", outage };
     for (const each of this.#dials.keys()) {
       this.#destroyAttempts(each, ({ expiresAtMs }) => expiresAtMs <= nowMs);
     }
@@ -207,7 +217,7 @@ export class Peer {
         attempts().splice(attempts().indexOf(attempt), 1);
         this.withdraw(dial);
         // A probe has overtaken the attempts that were made before it.
-        this.#recover(probeLifetimeMs !== undefined && this.#outage !== undefined);
+        this.#recover(probeLifetimeMs !== undefined && this.state !== "healthy");
         return true;
       },
       onFailure: (cause) => {
@@ -223,11 +233,11 @@ export class Peer {
   #recordFailure(dial: Dial, cause: unknown): void {
     const outage = this.recordSilence();
     // Attempts that ran together count as one failure.
-    if (!outage.failure) {
+    if (this.state !== "failed") {
       const delayMs = withJitter(this.#backOff(outage, FAILED_MS), this.#timing.randomness);
       outage.probeAtMs = this.#nowMs + delayMs;
     }
-    outage.failure = { cause };
+    this.#state = { name: "failed", outage, cause };
     outage.priority = Math.max(outage.priority, dial.priority);
     for (const [each, attempts] of this.#dials) {
       if (each === dial || attempts.length === 0) this.#fail(each, cause);

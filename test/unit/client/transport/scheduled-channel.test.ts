@@ -19,9 +19,11 @@ it("asks for no dial to an address that has left the name during grpc-js's backo
   const addresses: string[] = [];
   // No dial is attempted, so no socket is opened.
   const channel = new ScheduledChannel(
-    (address, dial) => {
-      if (addresses.push(address) === 1) dial.fail("refused");
-      return () => undefined;
+    {
+      schedule: (address, dial) => {
+        if (addresses.push(address) === 1) dial.fail("refused");
+        return () => undefined;
+      },
     },
     "scheduled-channel-test:name",
     credentials.createInsecure(),

@@ -1,7 +1,11 @@
 import { setImmediate } from "node:timers/promises";
 
 import { systemRandomness } from "#client/base/random.js";
-import { ConnectionOwner, type Role } from "#client/transport/owner/connection-owner.js";
+import {
+  ConnectionOwner,
+  type InstanceSurvey,
+  type Role,
+} from "#client/transport/owner/connection-owner.js";
 import { RedialingChannel } from "#client/transport/redialing-channel.js";
 import type { ScheduledChannel } from "#client/transport/scheduled-channel.js";
 import { connectivityState, Metadata, status as Code } from "@grpc/grpc-js";
@@ -45,10 +49,12 @@ function fakeChannel() {
 function createClient(hasSparePeers = false) {
   const clock = new ManualClock();
   const lost: Role[] = [];
+  const moved: Role[] = [];
   const owner = new ConnectionOwner({
     ...{ clock, dialClock: clock, hasSparePeers, hasMetSeveralInstances: () => false },
     randomness: { ...systemRandomness, fraction: () => 0 },
     onLost: (role) => lost.push(role),
+    onMoved: (role) => moved.push(role),
   });
   function add(role: Role) {
     const opened: ReturnType<typeof fakeChannel>[] = [];
@@ -59,7 +65,14 @@ function createClient(hasSparePeers = false) {
     function clientOf(each: unknown) {
       return each;
     }
-    const channel = new RedialingChannel(open(), { owner, role, target: "t", open, clientOf });
+    /** The results of the next health checks. Further ones find nothing. */
+    const surveys: Partial<InstanceSurvey>[] = [];
+    async function check(checked: ScheduledChannel) {
+      await opened.find((each) => (each as unknown) === checked && each.isDialling)?.moveTo(READY);
+      return { failing: [], healthy: [], isProxied: false, ...surveys.shift() };
+    }
+    const options = { owner, role, target: "t", open, clientOf, check };
+    const channel = new RedialingChannel(open(), options);
     function timeOut(...peers: string[]) {
       for (const peer of peers) {
         const call = channel.call();
@@ -74,9 +87,17 @@ function createClient(hasSparePeers = false) {
     function closed() {
       return opened.map((each) => each.is(SHUTDOWN));
     }
-    return { channel, opened, timeOut, respond, closed };
+    return { channel, opened, timeOut, respond, closed, surveys };
   }
-  return { owner, clock, lost, calls: add("calls"), watch: add("watch"), syncs: add("syncs") };
+  return {
+    owner,
+    clock,
+    lost,
+    moved,
+    calls: add("calls"),
+    watch: add("watch"),
+    syncs: add("syncs"),
+  };
 }
 
 describe("a channel", () => {
@@ -327,4 +348,70 @@ it("dials a restarted instance at once when the next one stops, but not while bo
   }
 
   expect(attempts).toEqual(["a", "b", "a"]);
+});
+
+describe("a channel that has left an instance without the store", () => {
+  async function eject() {
+    const client = createClient();
+    const { owner, clock, calls } = client;
+    async function wait(ms: number) {
+      clock.advance(ms);
+      await setImmediate();
+      await setImmediate();
+    }
+    calls.surveys.push({ failing: ["1"], healthy: ["b"] }, { healthy: ["b"] });
+    const search = owner.suspect("calls");
+    await setImmediate();
+    clock.advance(0);
+    await search;
+    await setImmediate();
+    await setImmediate();
+    expect([calls.closed(), client.moved]).toEqual([[true, false], ["calls"]]);
+    return { ...client, wait };
+  }
+
+  it("starts no search during the pause, and has the other channels checked", async () => {
+    const { owner, clock } = await eject();
+    expect([owner.suspect("calls"), owner.recentOutcome("calls")]).toEqual([undefined, "moved"]);
+    expect(owner.recentOutcome("syncs")).toBe("stayed");
+    clock.advance(1_000);
+    expect(owner.recentOutcome("calls")).toBeUndefined();
+  });
+
+  it("returns to all addresses once none is failing, and checks them less often until then", async () => {
+    const { calls, moved, wait } = await eject();
+    calls.surveys.push({ failing: ["1"] });
+    for (const ms of [2_000, 1_000, 3_999]) await wait(ms);
+    expect(calls.closed()).toEqual([true, false, true]);
+    for (const ms of [1, 1_000, 60_000]) await wait(ms);
+    expect([calls.closed(), moved]).toEqual([
+      [true, true, true, false],
+      ["calls", "calls"],
+    ]);
+  });
+
+  it("returns to all addresses at once if its connection closes, and may search again", async () => {
+    const { owner, calls } = await eject();
+    await calls.opened[1]?.moveTo(IDLE);
+    expect([calls.closed(), owner.recentOutcome("calls")]).toEqual([
+      [true, true, false],
+      undefined,
+    ]);
+  });
+
+  it.each(["replace", "close"] as const)("dials nothing further after %s", async (method) => {
+    const { calls, clock } = await eject();
+    calls.channel[method]();
+    const { length } = calls.opened;
+    clock.advance(60_000);
+    expect(calls.opened).toHaveLength(length);
+  });
+
+  it("discards a trial if the channel was replaced meanwhile", async () => {
+    const { calls, wait } = await eject();
+    await wait(2_000);
+    calls.channel.replace();
+    await wait(1_000);
+    expect(calls.closed()).toEqual([true, true, true, false]);
+  });
 });
