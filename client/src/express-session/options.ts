@@ -11,7 +11,7 @@ import {
   withMethods,
 } from "../options/option-validators.js";
 import { nested, readOptions, type Schema } from "../options/read-options.js";
-import type { CsrfOptions, GateOptions } from "../web/gate-options.js";
+import { type CsrfOptions, type GateOptions, gateOptionSchema } from "../web/gate-options.js";
 import type { LoginOptions } from "../web/request-session.js";
 import { cookieName, type CookieOptions } from "../web/session-cookies.js";
 import type { SessionValues } from "./session-data.js";
@@ -155,15 +155,12 @@ export interface SessionOptions extends SharedOptions {
 /** express-session accepts any truthy value for its flags. */
 const truthy: OptionValidator<boolean> = (input) => Boolean(input);
 
-/** Passes a value on to the gate, which validates it. */
-function unchecked<Value>(): OptionValidator<Value> {
-  return (input) => input as Value;
-}
+const GATE = gateOptionSchema<Request>();
 
 /** express-session treats a falsy value as a missing option. */
 function unlessFalsy<Value>(validator: OptionValidator<Value>): OptionValidator<Value> {
-  return (input, option) =>
-    truthy(input, option) ? validator(input, option) : (undefined as never);
+  return (input, option, siblings) =>
+    truthy(input, option) ? validator(input, option, siblings) : (undefined as never);
 }
 
 const sameSiteName = unlessFalsy((input, option) =>
@@ -190,6 +187,14 @@ const COOKIE: Schema<SessionCookieOptions> = {
   priority: unlessFalsy(text),
 };
 
+const cookieOptions = unlessFalsy((input, option, siblings) => {
+  if (typeof input !== "function") return nested(COOKIE)(input, option, siblings);
+  throw argumentError(
+    option,
+    "Invalid cookie: a function is not supported. Pass an object, and set req.session.cookie.maxAge in a handler to vary the lifetime",
+  );
+});
+
 /** The validator for an express-session store. */
 export const anyStore: OptionValidator<OldStore> = unlessFalsy(
   withMethods("an express-session store", ["get", "destroy"]),
@@ -209,30 +214,24 @@ const OPTIONS: Schema<SessionOptions> = {
   name: unlessFalsy(cookieName),
   exactName: flag,
   key: unlessFalsy(cookieName),
-  cookie: unlessFalsy((input, option) => {
-    if (typeof input !== "function") return nested(COOKIE)(input, option);
-    throw argumentError(
-      option,
-      "Invalid cookie: a function is not supported. Pass an object, and set req.session.cookie.maxAge in a handler to vary the lifetime",
-    );
-  }),
+  cookie: Object.assign(cookieOptions, { members: COOKIE }),
   genid: unlessFalsy(callback()),
   proxy: truthy,
   resave: truthy,
   rolling: truthy,
   saveUninitialized: truthy,
   unset: unlessFalsy(oneOf({ destroy: true, keep: true })),
-  csrf: unchecked(),
-  rotation: unchecked(),
-  passive: unchecked(),
-  alwaysHttps: unchecked(),
-  guardLogin: unchecked(),
-  clientId: unchecked(),
-  tenantId: unchecked(),
-  binding: unchecked(),
-  maxStaleOnErrorMs: unchecked(),
-  logger: unchecked(),
-  clock: unchecked(),
+  csrf: GATE.csrf,
+  rotation: GATE.rotation,
+  passive: GATE.passive,
+  alwaysHttps: GATE.alwaysHttps,
+  guardLogin: GATE.guardLogin,
+  clientId: GATE.clientId,
+  tenantId: GATE.tenantId,
+  binding: GATE.binding,
+  maxStaleOnErrorMs: GATE.maxStaleOnErrorMs,
+  logger: GATE.logger,
+  clock: GATE.clock,
 };
 
 /** Validates the options, and emits a process warning for each one that has no effect. */
@@ -271,7 +270,7 @@ export function gateCookie(options: SessionOptions, secure: boolean): CookieOpti
     ...(domain !== "" && { domain }),
     secure,
     partitioned: partitioned && (secure || !isAuto),
-    sameSite: toSameSite(sameSite, secure),
+    sameSite: toSameSite(isAuto && sameSite === "none" ? "auto" : sameSite, secure),
     // The adapter adds the lifetime of `req.session.cookie` instead.
     persistent: () => false,
   };

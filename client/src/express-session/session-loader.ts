@@ -10,7 +10,7 @@ import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions } from "../web/gate-options.js";
 import { describeExpressRequest } from "../web/node-http.js";
 import { SessionActions } from "../web/session-actions.js";
-import { SessionCookies } from "../web/session-cookies.js";
+import { forPlainHttp, SessionCookies } from "../web/session-cookies.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import {
@@ -71,9 +71,9 @@ export class SessionLoader {
       directory.reporter,
     );
     this.#gate = new SessionGate(sessions, this.#gateOptions(secure !== false));
-    this.#plainGate =
-      secure === "auto" ? new SessionGate(sessions, this.#gateOptions(false)) : undefined;
-    this.#plainCookies = this.#plainGate && new SessionCookies(gateCookie(options, false));
+    if (secure !== "auto") return;
+    this.#plainGate = forPlainHttp(() => new SessionGate(sessions, this.#gateOptions(false)));
+    this.#plainCookies = forPlainHttp(() => new SessionCookies(gateCookie(options, false)));
   }
 
   /** Rejects with a `SessionRefusal` if the request must stop, or with the old store's error. */
@@ -163,7 +163,8 @@ export class SessionLoader {
     if (this.#isProtocolChecked) return;
     this.#isProtocolChecked = true;
     const isDeliberate = this.#options.cookie?.secure !== undefined;
-    const isProxied = request.header("x-forwarded-proto") !== undefined;
+    const isProxied =
+      (request.header("x-forwarded-proto") ?? request.header("forwarded")) !== undefined;
     if (isDeliberate || isProxied || this.#isHttps(request)) return;
     process.emitWarning(
       "Coatcheck: the session cookie is Secure, but this request used plain HTTP. Set cookie.secure to false for development and tests, or to true to remove this warning",

@@ -10,7 +10,10 @@ import { Token, type TokenLike } from "../base/token.js";
  * shows the value unless it is a number for a numeric option.
  */
 export interface OptionValidator<Value> {
-  (input: unknown, option: string): Value;
+  /** `siblings` are the validators of the object that has this option. */
+  (input: unknown, option: string, siblings?: object): Value;
+  /** The validators of a nested object's options. */
+  readonly members?: object;
   /** True if an explicit `undefined` is an error for this option. See `notUndefined`. */
   readonly rejectsUndefined?: true;
 }

@@ -45,18 +45,21 @@ export function readOptions<Options>(input: unknown, schema: Schema<Options>): O
 
 /** Creates the validator for a nested options object, such as `device`. */
 export function nested<Options>(schema: Schema<Options>): OptionValidator<Options> {
-  return (input, option) => objectValidator(schema, `${option}.`)(input, option);
+  const validator: OptionValidator<Options> = (input, option, siblings) =>
+    objectValidator(schema, `${option}.`)(input, option, siblings);
+  return Object.assign(validator, { members: schema });
 }
 
 export function withRequired<Options>(
   required: readonly (keyof Options & string)[],
   schema: Schema<Options>,
 ): OptionValidator<Options> {
-  return (input, option) => {
-    const parsed = nested(schema)(input, option);
+  const validator: OptionValidator<Options> = (input, option, siblings) => {
+    const parsed = nested(schema)(input, option, siblings);
     for (const key of required) schema[key](parsed[key], `${option}.${key}`);
     return parsed;
   };
+  return Object.assign(validator, { members: schema });
 }
 
 function objectValidator<Options>(
@@ -64,26 +67,26 @@ function objectValidator<Options>(
   prefix: string,
 ): OptionValidator<Options> {
   const validators: Readonly<Record<string, OptionValidator<unknown>>> = schema;
-  return (input, option) => {
+  return (input, option, siblings = schema) => {
     if (!isPlainObject(input)) {
       throw wrongValue(option, `a plain object (valid keys: ${namesOf(schema)})`, input);
     }
     const parsed: Record<string, unknown> = {};
     for (const name of Object.keys(input)) {
       const validator = Object.hasOwn(validators, name) ? validators[name] : undefined;
-      if (validator === undefined) throw unknownOption(prefix, name, schema);
+      if (validator === undefined)
+        throw unknownOption(prefix, name, adviceFor(name, schema, siblings));
       const value = input[name];
       // Keep the key of an explicit `undefined`, because some options distinguish it from absence.
       const isMissing = value === undefined && validator.rejectsUndefined !== true;
-      parsed[name] = isMissing ? undefined : validator(value, prefix + name);
+      parsed[name] = isMissing ? undefined : validator(value, prefix + name, schema);
     }
     // The cast is safe, because each member has passed the validator for its type.
     return parsed as Options;
   };
 }
 
-function unknownOption(prefix: string, name: string, schema: object): InvalidArgumentError {
-  const valid = `Valid options: ${namesOf(schema)}`;
+function unknownOption(prefix: string, name: string, valid: string): InvalidArgumentError {
   const shown = SAFE_NAME.test(name) ? prefix + name : undefined;
   if (shown !== undefined) return argumentError(shown, `Unknown option "${shown}". ${valid}`);
   const hidden = `its name has ${name.length} characters and is hidden because it may be a secret`;
@@ -91,6 +94,15 @@ function unknownOption(prefix: string, name: string, schema: object): InvalidArg
     `an unknown option of ${prefix}…`,
     `Unknown option "${prefix}…" (${hidden}). ${valid}`,
   );
+}
+
+/** Lists the valid options, after the place of `name` on another level, such as `cookie.maxAge`. */
+function adviceFor(name: string, schema: object, outer: object): string {
+  const validators = Object.entries(outer as Schema<Record<string, unknown>>);
+  const parent = validators.find(([, { members = {} }]) => Object.hasOwn(members, name));
+  const place = Object.hasOwn(outer, name) ? name : parent && `${parent[0]}.${name}`;
+  const hint = place === undefined ? "" : `It may belong in "${place}". `;
+  return `${hint}Valid options: ${namesOf(schema)}`;
 }
 
 function namesOf(schema: object): string {

@@ -186,13 +186,13 @@ export function readRule(input: Rule = {}): Rule {
   return readOptions(input, RULE);
 }
 
-/** Reads the options of a gate. Throws `InvalidArgumentError`. */
-export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions<Native> {
+/** Returns the validators of a gate's options. */
+export function gateOptionSchema<Native>(): Schema<GateOptions<Native>> {
   const origin = matching(
     /^[a-z-]+:\/\/[\d.:[\]_a-z-]+$/,
     "lower-case origins without a path, such as https://app.example.com",
   );
-  return readOptions<GateOptions<Native>>(input, {
+  return {
     cookie: nested(COOKIE),
     csrf: nested<CsrfOptions<Native>>({
       secrets: notUndefined(csrfSecrets),
@@ -223,5 +223,5 @@ export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions
       typeof limit === "function" ? (limit as () => number) : staleLimit(limit, option),
     logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
     clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
-  });
+  };
 }

@@ -246,6 +246,17 @@ function checkInsecure({ partitioned, sameSite }: CookieOptions): void {
   );
 }
 
+/** Creates objects with `secure: false` that serve only plain HTTP, and so need no warning. */
+export function forPlainHttp<Result>(create: () => Result): Result {
+  const before = hasWarned;
+  hasWarned = true;
+  try {
+    return create();
+  } finally {
+    hasWarned = before;
+  }
+}
+
 /** Returns the first cookie of a name; undefined if it is missing or empty. */
 export function readCookie(header: string | null | undefined, name: string): string | undefined {
   const value = header?.includes(name) === true ? parseCookie(header)[name] : undefined;

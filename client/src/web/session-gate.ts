@@ -1,11 +1,11 @@
 import { type Clock, systemClock } from "../base/clock.js";
 import { withMethods } from "../options/option-validators.js";
-import { readArgument } from "../options/read-options.js";
+import { readArgument, readOptions } from "../options/read-options.js";
 import type { SessionClient } from "../session-client.js";
 import { admit } from "./admit.js";
 import { CsrfTokens } from "./csrf.js";
 import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.js";
-import { type GateOptions, readGateOptions, type Rule } from "./gate-options.js";
+import { type GateOptions, gateOptionSchema, type Rule } from "./gate-options.js";
 import { SessionRefusal } from "./refusal.js";
 import { Reporter } from "./reporter.js";
 import type { RequestSession } from "./request-session.js";
@@ -70,7 +70,7 @@ export class SessionGate<Native> {
   constructor(sessions: SessionClient, given: GateOptions<Native> = {}) {
     const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);
-    const options = readGateOptions(given);
+    const options = readOptions(given, gateOptionSchema<Native>());
     const { csrf, rotation, imported, cookie } = options;
     if (imported?.keep === true && imported.domain !== undefined && cookie?.domain === undefined) {
       process.emitWarning(

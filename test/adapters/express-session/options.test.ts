@@ -1,7 +1,7 @@
 import { session, type SessionOptions } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import supertest from "supertest";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 
 import { connect } from "../web/site.js";
 import { startApplication } from "./application.js";
@@ -28,6 +28,10 @@ it.each([
   [{ store: {} }, "an express-session store"],
   [{ saveUninitialised: false }, 'Unknown option "saveUninitialised"'],
   [{ cookie: { expires: new Date(Number.NaN) } }, "a valid Date"],
+  [{ maxAge: 1_000 }, 'Unknown option "maxAge". It may belong in "cookie.maxAge"'],
+  [{ secure: true }, 'It may belong in "cookie.secure"'],
+  [{ trustedOrigins: [] }, 'It may belong in "csrf.trustedOrigins"'],
+  [{ cookie: { rolling: true } }, 'Unknown option "cookie.rolling". It may belong in "rolling"'],
 ])("refuses %j at start-up", (options, message) => {
   expect(() => session(connect("127.0.0.1:1"), options as SessionOptions)).toThrow(message);
 });
@@ -46,6 +50,10 @@ it.each<[SessionOptions, string]>([
   [
     { proxy: true, cookie: { secure: "auto", sameSite: "auto" } },
     "__Host-session=…; Path=/; HttpOnly; Secure; SameSite=None",
+  ],
+  [
+    { cookie: { secure: "auto", sameSite: "none" } },
+    "coatcheck-session=…; Path=/; HttpOnly; SameSite=Lax",
   ],
   [
     { cookie: { secure: "auto", sameSite: "auto" } },
@@ -98,4 +106,33 @@ it.each([[null], [false], [0], [""]])("accepts %j wherever express-session does"
   }
   for (const other of [value, each("cookie secret"), { secret: ["s", value] }])
     expect(() => session(sessions, other as SessionOptions)).not.toThrow();
+});
+
+it('warns in production of secure: false, but not of "auto"', async () => {
+  // The warning is emitted once for each copy of the module.
+  vi.resetModules();
+  const { session: create } = await import("@coatcheck/client/express-session");
+  const warnings = collectWarnings();
+  vi.stubEnv("NODE_ENV", "production");
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    vi.resetModules();
+  });
+
+  create(connect("127.0.0.1:1"), { cookie: { secure: "auto" } });
+  expect(warnings).toEqual([]);
+  create(connect("127.0.0.1:1"), { cookie: { secure: false } });
+  expect(warnings).toEqual([expect.stringContaining("cookie.secure is false")]);
+});
+
+it("does not warn of plain HTTP behind a proxy that sends Forwarded", async () => {
+  const { visitor } = await openShop();
+  const warnings = collectWarnings();
+
+  await supertest(visitor.instances[0] ?? "")
+    .get("/")
+    .set("forwarded", "proto=https")
+    .expect(200);
+
+  expect(warnings).toEqual([]);
 });
