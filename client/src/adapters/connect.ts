@@ -16,6 +16,7 @@ import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions, Rule } from "../web/gate-options.js";
 import { SessionRefusal } from "../web/refusal.js";
+import { Reporter } from "../web/reporter.js";
 import type { RequestSession } from "../web/request-session.js";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
@@ -76,6 +77,7 @@ export function coatcheck(
   { rules = {}, ...options }: ConnectOptions = {},
 ): Interceptor {
   const gate = new SessionGate(sessions, options);
+  const reporter = new Reporter(options.logger);
   const ruleOf = readMethodRules(rules);
 
   return (next) => async (request) => {
@@ -83,7 +85,7 @@ export function coatcheck(
     const incoming = describeCall(request);
     const visit = await inCallerTrace(incoming, () => gate.open(incoming)).catch(
       (error: unknown) => {
-        options.logger?.warn("the session check of a Connect call threw an error", {
+        reporter.log("the session check of a Connect call threw an error", {
           error: errorClassOf(error),
         });
         throw error;

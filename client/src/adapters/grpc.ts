@@ -18,6 +18,7 @@ import { interruptions, onAbort } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions, Rule } from "../web/gate-options.js";
 import { SessionRefusal } from "../web/refusal.js";
+import { Reporter } from "../web/reporter.js";
 import type { RequestSession } from "../web/request-session.js";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
@@ -121,6 +122,7 @@ export function coatcheck(
   { rules = {}, ...options }: GrpcOptions = {},
 ): ServerInterceptor {
   const gate = new SessionGate(sessions, options);
+  const reporter = new Reporter(options.logger);
   const ruleOf = readMethodRules(rules);
 
   return ({ path, requestStream, responseStream }, call) => {
@@ -158,7 +160,7 @@ export function coatcheck(
     function fail(error: unknown): void {
       intercepted.sendStatus(toStatus(error));
       if (error instanceof SessionRefusal) return;
-      options.logger?.warn(
+      reporter.log(
         "the session check of a gRPC call threw an error; the call failed with INTERNAL",
         { error: errorClassOf(error) },
       );

@@ -11,6 +11,7 @@ import {
   refuseRequest,
   writeHeadersInTime,
 } from "../web/node-http.js";
+import { Reporter } from "../web/reporter.js";
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate } from "../web/session-gate.js";
 
@@ -77,6 +78,7 @@ export function coatcheck(
   options?: GateOptions<IncomingMessage>,
 ): NodeSessions {
   const gate = new SessionGate(sessions, options);
+  const reporter = new Reporter(options?.logger);
   // Describing a handshake adds a listener to its socket, so its operations share one description.
   const described = new WeakMap<IncomingMessage, GateRequest<IncomingMessage>>();
   return {
@@ -110,7 +112,7 @@ export function coatcheck(
         // throw.
         refuseHandshake(socket, 500, {});
         const error = errorClassOf(thrown);
-        options?.logger?.warn(
+        reporter.log(
           "the session check of a WebSocket handshake threw an error; responded with 500",
           { error },
         );

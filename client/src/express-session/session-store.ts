@@ -76,9 +76,8 @@ export class SessionStore extends EventEmitter {
       (error: unknown) => {
         if (done) process.nextTick(done, error);
         // The caller may ignore the callback's error, or not await the promise.
-        const message = "a call to the session store failed";
-        if (isPermanent(error)) directory.reporter.warnAlways(message, causeOf(error));
-        else if (!done) directory.reporter.warn(message, causeOf(error));
+        if (isPermanent(error) || !done)
+          directory.reporter.warn("a call to the session store failed", causeOf(error));
         return onError;
       },
     );

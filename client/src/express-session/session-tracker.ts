@@ -226,7 +226,7 @@ export class SessionTracker implements Operations {
         this.#stored.hasEndedLogin && subjectIfKnown(draft.values, this.#options) === "";
       if (field !== "attributes" || !isLogout) throw error;
       this.#uninitialized = draft;
-      this.#reporter.warnAlways("discarded the data that remained after a logout", causeOf(error));
+      this.#reporter.warn("discarded the data that remained after a logout", causeOf(error));
     }
   }
 
@@ -289,10 +289,9 @@ export class SessionTracker implements Operations {
           this.#mustFail = this.#state.validation.kind === "stale";
           const isLate = !done && this.#state.hasResponded;
           if (isLate && this.#options.logger) {
-            this.#options.logger.warn("could not change a session after the response", {
+            this.#reporter.log("could not change a session after the response", {
               error: errorClassOf(error),
-              ...(error instanceof SessionRefusal && { cause: error.code }),
-              ...(error instanceof SessionAuthorityError && { cause: error.reason }),
+              cause: error instanceof SessionAuthorityError ? error.reason : causeOf(error),
             });
           } else if (
             (done || isLate) &&
@@ -300,7 +299,7 @@ export class SessionTracker implements Operations {
             !(error instanceof NothingToReload)
           ) {
             // No error handler sees this failure, and callbacks often ignore it.
-            this.#reporter.warnAlways("a method of req.session failed", causeOf(error));
+            this.#reporter.warn("a method of req.session failed", causeOf(error));
           }
           finish(error);
         },

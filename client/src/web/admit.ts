@@ -1,5 +1,6 @@
 import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
 import { countOn } from "../validation/validation-counters.js";
+import { isSocket } from "./cookie-reach.js";
 import { isCrossOrigin, isSafeMethod } from "./csrf.js";
 import type { GateContext } from "./gate-context.js";
 import { SessionRefusal } from "./refusal.js";
@@ -17,9 +18,8 @@ export async function admit<Native>(
   const { csrf, whenUnavailable } = context.options;
   // A WebSocket handshake is a GET that can lead to state changes, and its response cannot set
   // cookies.
-  const { isTransport = false } = request;
-  const isHandshake = isTransport || request.header("upgrade")?.toLowerCase() === "websocket";
-  const isUnsafe = !isTransport && !isSafeMethod(request.method);
+  const isHandshake = isSocket(request);
+  const isUnsafe = request.isTransport !== true && !isSafeMethod(request.method);
   const isForgeable =
     cookies !== undefined && (isUnsafe || isHandshake) && csrf?.exempt?.(request.native) !== true;
   if (isForgeable && isCrossOrigin(request.header, csrf?.trustedOrigins ?? [])) {
@@ -142,10 +142,9 @@ function report<Native>(
   message: string,
   reason: FailureReason,
 ): void {
-  context.options.logger?.warn(message, { reason });
+  context.reporter.log(message, { reason });
   if (reason !== "caller-not-allowed") return;
   context.reporter.warnProcess(
-    message,
-    ', because the authority denied permission. Give this service the "issuer" role',
+    `${message}, because the authority denied permission. Give this service the "issuer" role`,
   );
 }

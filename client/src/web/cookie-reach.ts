@@ -55,9 +55,21 @@ function reachByProtocol({ header, isEncrypted }: RequestHead, canWait: boolean)
   if (protocol === "https") return "both";
   // Browsers send this header to the same URLs as a Secure cookie: HTTPS and localhost.
   if (header("sec-fetch-site") !== undefined) return protocol === undefined ? "both" : "response";
-  const isBrowser = header("user-agent")?.startsWith("Mozilla/") === true;
   const isLocal = /^(?:localhost|127\.0\.0\.1|\[::1\])(?::|$)/.test(header("host") ?? "");
   // Any other client may have used HTTPS up to a proxy that does not say so. Believe a report of
   // plain HTTP only while the old store still has the session, so that its exchange can wait.
-  return (isBrowser && !isLocal) || (protocol === "http" && canWait) ? "neither" : "response";
+  return (isBrowser(header) && !isLocal) || (protocol === "http" && canWait)
+    ? "neither"
+    : "response";
+}
+
+export function isBrowser(header: RequestHead["header"]): boolean {
+  return (
+    header("sec-fetch-site") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true
+  );
+}
+
+/** True for a WebSocket handshake, and for a request of Socket.IO's long polling. */
+export function isSocket({ isTransport, header }: GateRequest<unknown>): boolean {
+  return isTransport === true || header("upgrade")?.toLowerCase() === "websocket";
 }

@@ -1,34 +1,42 @@
+import { BoundedMap } from "../base/bounded-map.js";
+import { systemClock } from "../base/clock.js";
 import type { Logger } from "../base/logger.js";
 
-/** Reports problems that no handler sees. Each goes to the logger, and the first to the process. */
+/**
+ * Reports problems that no handler sees. So that no visitor can fill the log, each cause is one process
+ * warning, and reaches the logger once a minute. No argument may contain a secret or a visitor's text.
+ */
 export class Reporter {
   readonly #logger: Logger | undefined;
-  readonly #warned = new Set<string>();
+  readonly #quietUntilMs = new BoundedMap<string, number>(1_000, () => undefined);
 
   constructor(logger: Logger | undefined) {
     this.#logger = logger;
   }
 
-  /** `message` must be a constant, and `cause` must contain no secret. */
   warn(message: string, cause: string): void {
-    this.#logger?.warn(message, { cause });
-    this.warnProcess(message, `: ${cause}`);
+    this.log(message, { cause });
+    this.warnProcess(`${message}: ${cause}`);
   }
 
   /** Like `warn`, for a problem of the configuration, which the logger also needs only once. */
   warnOnce(message: string, cause: string): void {
-    if (!this.#warned.has(message)) this.warn(message, cause);
+    if (this.#isDue(message, Infinity)) this.warn(message, cause);
   }
 
-  /** Like `warn`, but without a logger, every occurrence is a process warning. */
-  warnAlways(message: string, cause: string): void {
-    if (this.#logger === undefined) this.#warned.delete(message);
-    this.warn(message, cause);
+  log(message: string, fields: Readonly<Record<string, string>>): void {
+    if (this.#isDue(message + JSON.stringify(fields), 60_000)) this.#logger?.warn(message, fields);
   }
 
-  /** Emits a process warning, unless there has been one with this `message`. */
-  warnProcess(message: string, suffix: string): void {
-    if (!this.#warned.has(message)) process.emitWarning(`Coatcheck: ${message}${suffix}`);
-    this.#warned.add(message);
+  warnProcess(text: string): void {
+    if (this.#isDue(text, Infinity)) process.emitWarning(`Coatcheck: ${text}`);
+  }
+
+  /** Texts that differ only in a size or an id have the same cause. */
+  #isDue(text: string, quietMs: number): boolean {
+    const [key, nowMs] = [text.replaceAll(/\b[A-Z_a-z]*\d\w*/g, ""), systemClock.monotonicMs()];
+    const isDue = nowMs >= (this.#quietUntilMs.get(key) ?? -Infinity);
+    if (isDue) this.#quietUntilMs.set(key, nowMs + quietMs);
+    return isDue;
   }
 }

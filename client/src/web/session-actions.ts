@@ -17,6 +17,7 @@ import { name } from "../options/option-validators.js";
 import { readArgument, readOptions, type Schema } from "../options/read-options.js";
 import { type Requirements, REQUIREMENTS } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
+import { isSocket } from "./cookie-reach.js";
 import { readRule, type Rule } from "./gate-options.js";
 import type {
   Issued,
@@ -304,11 +305,12 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   #expectNoResponse(): void {
-    if (this.#state.hasResponded) {
-      throw new Error(
-        "Cannot set the session cookie: the response headers were already sent. Await this call before responding",
-      );
-    }
+    if (!this.#state.hasResponded) return;
+    throw new Error(
+      isSocket(this.#state.request)
+        ? "Cannot set the session cookie from a socket. Start or replace the session in an HTTP request, and save in a socket only if coatcheck.session is set"
+        : "Cannot set the session cookie: the response headers were already sent. Await this call before responding",
+    );
   }
 
   /** A session whose application has chosen an unusable label is created without one. */

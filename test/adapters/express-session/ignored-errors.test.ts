@@ -33,7 +33,7 @@ it.for<[string, RegExp, (request: Request, done: () => void) => unknown]>([
       sessionStore.set(session.id, { cookie: session.cookie, cart: LARGE } as never, done);
     },
   ],
-])("reports each refusal of %s that a callback ignores", async ([, cause, act]) => {
+])("reports once the refusals of %s that a callback ignores", async ([, cause, act]) => {
   const { visitor, start } = await openShop({}, (app) => {
     app.get("/careless", (request, response) => act(request, () => response.end()));
   });
@@ -49,8 +49,10 @@ it.for<[string, RegExp, (request: Request, done: () => void) => unknown]>([
   const withoutLogger = await start();
   await failAt(withoutLogger);
   await failAt(withoutLogger);
-  expect(warnings).toEqual([matching, matching]);
-  await failAt(await start({ logger }));
+  expect(warnings).toEqual([matching]);
+  const withLogger = await start({ logger });
+  await failAt(withLogger);
+  await failAt(withLogger);
   expect(logger.warn.mock.calls).toEqual([[expect.any(String), { cause: matching }]]);
 });
 
@@ -74,3 +76,24 @@ it.for(["destroy", "regenerate"] as const)(
     expect(warnings).toEqual(["Coatcheck: a method of req.session failed: RangeError"]);
   },
 );
+
+it("reports each cause, however many sizes a visitor tries", async () => {
+  const { visitor, start } = await openShop({}, (app) => {
+    app.get("/careless/:size", ({ session, params: { size } }, response) => {
+      session.cart = size === "bigint" ? 1n : "x".repeat(Number(size));
+      session.save(() => response.end());
+    });
+  });
+  visitor.instances = [await start()];
+  await visitor.logIn(7);
+  const warnings = collectWarnings();
+
+  for (const size of [20_000, 20_001, 2_000_000, 2_000_001, "bigint"])
+    await visitor.send(`/careless/${size}`);
+
+  expect(warnings).toEqual([
+    expect.stringContaining("attributes"),
+    expect.stringContaining("receive_bytes_max"),
+    expect.stringContaining("BigInt"),
+  ]);
+});

@@ -230,7 +230,7 @@ describe("the options", () => {
     expect(cookies).toEqual([expect.stringMatching(/^__Host-session=/)]);
   });
 
-  it("fail a call as internal and log it if a callback throws", async () => {
+  it("fail a call as internal and log it once if a callback throws", async () => {
     const warnings: unknown[] = [];
     const logger = { info: () => undefined, warn: (message: string) => warnings.push(message) };
 
@@ -239,6 +239,7 @@ describe("the options", () => {
       { me },
     );
 
+    await failureOf(client.me({}, { headers: bearer }));
     const { message } = await failureOf(client.me({}, { headers: bearer }));
 
     expect([message, warnings.length]).toEqual(["[internal] internal error", 1]);

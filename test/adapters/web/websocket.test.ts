@@ -58,7 +58,8 @@ it("responds with 500 to a WebSocket handshake for an unknown tenant, instead of
   const { port, close } = await serve(server);
   onTestFinished(close);
 
-  await expect(once(new WebSocket(`ws://127.0.0.1:${port}`), "open")).rejects.toThrow("500");
+  for (let round = 0; round < 3; round++)
+    await expect(once(new WebSocket(`ws://127.0.0.1:${port}`), "open")).rejects.toThrow("500");
   expect(warnings).toEqual([
     "the session check of a WebSocket handshake threw an error; responded with 500",
   ]);
