@@ -61,7 +61,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     onHeaders(response, () => {
       const headers = new ExpiringHeaders(response, tracker.finishCookie());
       visit.writeHeaders(headers);
-      headers.flush();
+      headers.repeat(state.context.cookies.nameOf());
     });
     HeldResponse.install(response, tracker, onError);
   }
@@ -100,13 +100,16 @@ class ExpiringHeaders extends NodeHeaders {
     this.#expires = expires;
   }
 
-  override append(_name: string, cookie: string): void {
+  override append(name: string, cookie: string): void {
     const expires = cookie.includes("; Max-Age=") ? null : this.#expires;
-    this.#cookies.push(expires === null ? cookie : `${cookie}; Expires=${expires.toUTCString()}`);
+    const value = expires === null ? cookie : `${cookie}; Expires=${expires.toUTCString()}`;
+    this.#cookies.push(value);
+    super.append(name, value);
   }
 
-  /** Sends the token's cookie last, because some clients of express-session keep only that one. */
-  flush(): void {
-    for (const cookie of this.#cookies.reverse()) super.append("set-cookie", cookie);
+  /** Repeats the token's cookie, because some clients keep only the first cookie, and some the last. */
+  repeat(tokenName: string): void {
+    const [first = "", ...others] = this.#cookies;
+    if (others.length > 0 && first.startsWith(`${tokenName}=`)) super.append("set-cookie", first);
   }
 }

@@ -4,7 +4,7 @@ import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import { pooledRandomBytes } from "../base/random.js";
 import type { Session } from "../base/session.js";
 import { countOn } from "../validation/validation-counters.js";
-import { reachBySite } from "../web/cookie-reach.js";
+import { isBrowser, reachBySite } from "../web/cookie-reach.js";
 import { SessionRefusal } from "../web/refusal.js";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
@@ -170,7 +170,9 @@ export class SessionTracker implements Operations {
     if (this.#state.validation.kind === "stale" || this.#state.isPassive) return false;
     const { originalMaxAge } = SessionObject.cookieOf(session);
     const hasExpiry = originalMaxAge !== null || this.#loadedMaxAge !== null;
-    return this.#options.rolling === true || (this.#stored.hasChanged && hasExpiry);
+    if (this.#options.rolling === true) return true;
+    // A client without a cookie jar would replace its token with a lone version cookie.
+    return this.#stored.hasChanged && (hasExpiry || !isBrowser(this.#state.request.header));
   }
 
   #checkToken(): Promise<void> | undefined {

@@ -82,7 +82,8 @@ export class ResponseCookies<Native> {
 
   /** Records an update, so that the next request sees it at any instance of the application. */
   recordUpdate(session: Session): void {
-    this.#updated = session;
+    // No other process can have cached a new token, unless other requests can obtain it too.
+    if (this.#issued === undefined || this.#follow !== undefined) this.#updated = session;
   }
 
   recordLogout(): void {

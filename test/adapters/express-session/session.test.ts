@@ -390,9 +390,9 @@ describe("req.session.cookie", () => {
 
   it.each([
     [false, "/", 0],
-    [false, "/set?cart=new", 1],
+    [false, "/set?cart=new", 2],
     [true, "/", 1],
-  ])("with rolling: %s, is renewed by %s %i times", async (rolling, path, count) => {
+  ])("with rolling: %s, is sent by %s %i times", async (rolling, path, count) => {
     const { visitor } = await openShop({ rolling, cookie: { maxAge: DAY_MS } });
     await visitor.open("/set?cart=old");
 
