@@ -24,7 +24,7 @@ const LENGTHY = [
   ...within("api/", "sdk/client-metrics sdk/delegation edge/assertions edge/tls edge/large-bodies"),
   ...within(
     "adapters/express-session/",
-    "generated/ slow-old-store copies repeated-login demotion",
+    "generated/ slow-old-store copies repeated-login demotion socket-activity",
   ),
   ...within("adapters/", "express-session/moving oidc/token-refresher web/own-writes web/stale"),
   ...within("adapters/rpc/", "traces uploads frameworks"),

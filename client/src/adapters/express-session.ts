@@ -13,6 +13,7 @@ import { SessionTracker } from "../express-session/session-tracker.js";
 import type { SessionClient } from "../session-client.js";
 import {
   isHttpResponse,
+  missingResponse,
   NodeHeaders,
   useDictionaryMode,
   writeHeadersInTime,
@@ -69,8 +70,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
   async function pass(request: Request, response: ServerResponse, next: Next): Promise<void> {
     try {
       await endOfTurn();
-      useDictionaryMode(request);
-      useDictionaryMode(response);
+      useDictionaryMode(request, response);
       attach(await loader.load(request, response), response, next);
       next();
     } catch (error) {
@@ -83,6 +83,8 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
   }
 
   return (request, response, next) => {
+    // Socket.IO's `io.use` passes only a socket and a callback.
+    if (typeof response === "function") throw missingResponse(response);
     if ((request as { session?: object | null }).session) next();
     else pass(request as Request, response, next).catch(next);
   };

@@ -72,8 +72,7 @@ export function coatcheck(
   const ownerKey = Symbol("coatcheck owner");
 
   async function open(request: Marked, response: Response): Promise<Visit> {
-    useDictionaryMode(request);
-    useDictionaryMode(response);
+    useDictionaryMode(request, response);
     const visit = await gate.open(describeExpressRequest(request, response));
     request[key] = visit;
     request[ownerKey] = request;

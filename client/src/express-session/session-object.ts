@@ -34,6 +34,7 @@ export interface Operations {
   reload(done?: Done): void;
   regenerate(done?: Done): void;
   destroy(done?: Done): void;
+  touch?(): void;
 }
 
 /** `req.session`. Only `cookie` and the application's data are enumerable. */
@@ -128,6 +129,7 @@ export class SessionObject {
   resetMaxAge(): this {
     const cookie = SessionObject.cookieOf(this);
     cookie.maxAge = cookie.originalMaxAge;
+    if (#operations in this) this.#operations.touch?.();
     return this;
   }
 }

@@ -67,6 +67,8 @@ export class SessionTracker implements Operations {
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
   /** True if a change of a stale session was refused. Callbacks often ignore that error. */
   #mustFail = false;
+  /** True if the application has called `touch` since its last `save`. */
+  #isTouched = false;
 
   constructor(loaded: LoadedRequest) {
     const { state, options } = loaded;
@@ -86,7 +88,13 @@ export class SessionTracker implements Operations {
     if (!this.#savesUninitialized()) this.#uninitialized = SessionObject.draftOf(created);
   }
 
+  touch(): void {
+    this.#isTouched = true;
+  }
+
   save(session: SessionObject, done?: Done): void {
+    if (this.#isTouched) this.#reportActivity().catch(() => undefined);
+    this.#isTouched = false;
     this.#run(done, async () => {
       if (session.id !== this.#id) {
         throw new Error("Cannot save a session that has been destroyed or regenerated");
@@ -143,8 +151,8 @@ export class SessionTracker implements Operations {
   finishCookie(): Date | null {
     const { session } = this.#request;
     if (!(session instanceof SessionObject))
-      return this.#installed ? SessionObject.cookieOf(this.#installed.touch()).expires : null;
-    const cookie = SessionObject.cookieOf(session.touch());
+      return this.#installed ? this.#touchCookie(this.#installed).expires : null;
+    const cookie = this.#touchCookie(session);
     if (!this.#wantsRenewal()) return cookie.expires;
     const { cookies } = this.#state;
     cookies?.recordRenewal();
@@ -154,6 +162,33 @@ export class SessionTracker implements Operations {
       latest?.kind === "valid" ? decodeSettings(latest.session.attributes) : undefined;
     if (settings && cookie.originalMaxAge === this.#loadedMaxAge) cookie.maxAge = settings.maxAge;
     return cookie.expires;
+  }
+
+  /** Calls `touch`, which a handler may have replaced. Unlike a handler's call, this is no activity. */
+  #touchCookie(session: SessionObject): CookieLifetime {
+    if (Object.hasOwn(session, "touch") || Object.hasOwn(session, "resetMaxAge"))
+      this.#warnOfActivity("replaces req.session.touch");
+    const isTouched = this.#isTouched;
+    if (typeof session.touch === "function") session.touch();
+    this.#isTouched = isTouched;
+    return SessionObject.cookieOf(session);
+  }
+
+  #warnOfActivity(action: string): void {
+    if (this.#state.isPassive) return;
+    this.#reporter.warnOnce(
+      `a request that ${action} still counts as activity`,
+      "select polls with the `passive` option, so that the session can time out",
+    );
+  }
+
+  /** Restarts the idle timeout, as a further request would. */
+  async #reportActivity(): Promise<void> {
+    const { sessions, session, token, binding, isPassive, hasResponded } = this.#state;
+    if (session === undefined || isPassive) return;
+    const { kind } = await sessions.validate(token, { binding });
+    // Before the response, a login could replace the session during the old store's call.
+    if (kind === "valid" && hasResponded) await this.#oldSessions.follow(this.#state);
   }
 
   /** A new lifetime would restart the idle timeout, so a passive request keeps the stored one. */
@@ -199,11 +234,7 @@ export class SessionTracker implements Operations {
     const { session } = this.#request;
     if (!(session instanceof SessionObject)) {
       if (this.#options.unset === "destroy") return this.#end("user-logout");
-      if (this.#stored.exists && !this.#state.isPassive)
-        this.#reporter.warnOnce(
-          "a request that unsets req.session still counts as activity",
-          "select polls with the `passive` option, so that the session can time out",
-        );
+      if (this.#stored.exists) this.#warnOfActivity("unsets req.session");
       return undefined;
     }
     const draft = this.#draftOf(session);

@@ -5,6 +5,7 @@ import { type Duplex, Readable } from "node:stream";
 
 import onHeaders from "on-headers";
 
+import { wrongValue } from "../base/invalid-argument.js";
 import { needsRelay, relayResponse } from "./form-post.js";
 import type { GateRequest, ResponseHeaders } from "./gate-context.js";
 import type { SessionRefusal } from "./refusal.js";
@@ -15,17 +16,19 @@ const SCRATCH = Symbol("scratch");
 const NEEDS_DICTIONARY_MODE = Number.parseInt(process.versions.v8, 10) < 13;
 
 /**
- * Makes V8 keep an object's properties in a hash table, by deleting one. It has no visible effect.
+ * Makes V8 keep both objects' properties in hash tables, by deleting one. It has no visible effect.
  *
  * Express replaces the prototype of every request and response. After that, V8 12 and older create a
  * new hidden class for each property that is added to such an object and share it with no other
  * request, so every later property access misses its inline cache. Objects in dictionary mode share
  * one class. Later versions share the classes, so there the switch would only cost time.
  */
-export function useDictionaryMode(object: object): void {
-  if (!NEEDS_DICTIONARY_MODE) return;
-  Reflect.set(object, SCRATCH, true);
-  Reflect.deleteProperty(object, SCRATCH);
+export function useDictionaryMode(request: object, response: object): void {
+  if (!NEEDS_DICTIONARY_MODE || !isHttpResponse(response)) return;
+  for (const object of [request, response]) {
+    Reflect.set(object, SCRATCH, true);
+    Reflect.deleteProperty(object, SCRATCH);
+  }
 }
 
 /** A Node request as a `GateRequest`. It is a class for the same reason as `OpenVisit`. */
@@ -110,8 +113,15 @@ export function nodeAddressOf(bindings: unknown): string | undefined {
 }
 
 /** False for an upgraded socket, and for the stand-in that a WebSocket server passes instead. */
-export function isHttpResponse(end: object): boolean {
-  return "hasHeader" in end;
+export function isHttpResponse(end: unknown): boolean {
+  if (typeof end === "object" && end !== null) return "hasHeader" in end;
+  throw missingResponse(end);
+}
+
+export function missingResponse(input: unknown): Error {
+  const expected =
+    "a response. A WebSocket has none, so call io.engine.use(middleware), or pass {}";
+  return wrongValue("response", expected, input);
 }
 
 /** Adds the cookies just before the headers are sent, so that no handler can overwrite them. */

@@ -100,3 +100,33 @@ it("names the option once if another request unsets req.session", async () => {
   await visitor.send("/unset");
   expect(warnings).toEqual([expect.stringContaining("`passive`")]);
 });
+
+it.each([
+  ["touch", () => undefined, ["`passive`"]],
+  ["touch", undefined, ["`passive`"]],
+  ["resetMaxAge", () => undefined, ["`passive`"]],
+  ["save", () => undefined, []],
+  ["reload", () => undefined, []],
+  ["regenerate", () => undefined, []],
+  ["destroy", () => undefined, []],
+])("lets a handler set req.session.%s to %s, and warns of %j", async (method, value, names) => {
+  const { visitor, start } = await openShop(options, (app) => {
+    app.get("/assign", (request, response) => {
+      Object.assign(request.session, { [method]: value, cart: request.query["cart"] });
+      if ("unset" in request.query) Reflect.set(request, "session", null);
+      response.end();
+    });
+  });
+  visitor.instances = [await start()];
+  await visitor.logIn(7);
+  const warnings = collectWarnings();
+
+  expect(await visitor.read("/assign?poll")).toBe("200 ");
+  expect(await visitor.read("/assign?poll&unset=1")).toBe("200 ");
+  expect(warnings).toEqual([]);
+  expect(await visitor.read("/assign?cart=hat")).toBe("200 ");
+  expect(await visitor.read("/assign?cart=coat")).toBe("200 ");
+
+  expect(warnings).toEqual(names.map((name) => expect.stringContaining(name) as unknown));
+  expect(await visitor.open()).toMatchObject({ user: { id: 7 }, cart: "coat" });
+});
