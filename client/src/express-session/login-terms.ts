@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from "node:util";
+
 import type { Request } from "express";
 
 import type { Session } from "../base/session.js";
@@ -50,16 +52,18 @@ export async function loginTerms(
   if (state.login?.onlyFor === undefined)
     return { ...kept, authentication: authenticationOf(previous) };
   warnOfIgnored(given, previous, request);
+  const authentication = weakerOf(previous, given);
+  if (!isDeepStrictEqual(authentication, authenticationOf(previous)))
+    state.context.reporter.warnOnce(
+      "`login` weakened an authentication with a lower AAL, an earlier time or fewer methods, which undoes a step-up",
+      "unless that is intended, return aal, amr and authenticatedAtMs only in the request that has checked the credential",
+    );
   // The record of an `absoluteTimeoutMs` is slightly before the deadline, which must not move.
   const inheritedMs = given.notAfterMs === undefined ? details.notAfterMs : undefined;
   const deadline = inheritedMs !== undefined && {
     notAfterMs: Math.max(inheritedMs, previous.absoluteExpiresAtMs),
   };
-  return {
-    ...kept,
-    details: { ...details, ...deadline },
-    authentication: weakerOf(previous, given),
-  };
+  return { ...kept, details: { ...details, ...deadline }, authentication };
 }
 
 function warnOfIgnored(
@@ -88,7 +92,7 @@ function weakerOf(previous: Authentication, given: LoginDetails): Authentication
   const { aal = previous.aal, authenticatedAtMs = Infinity } = given;
   const isStepDown = aal < previous.aal;
   const { amr = isStepDown ? [] : previous.amr } = given;
-  const proven = amr.filter((method) => previous.amr.includes(method));
+  const proven = previous.amr.filter((method) => amr.includes(method));
   return {
     authenticatedAtMs:
       previous.authenticatedAtMs === undefined
@@ -96,7 +100,7 @@ function weakerOf(previous: Authentication, given: LoginDetails): Authentication
         : Math.min(previous.authenticatedAtMs, authenticatedAtMs),
     aal: Math.min(aal, previous.aal),
     // A step-up that is ignored must not cost the user the earlier methods.
-    amr: isStepDown || proven.length === amr.length ? proven : previous.amr,
+    amr: isStepDown || amr.every((method) => proven.includes(method)) ? proven : previous.amr,
   };
 }
 

@@ -11,14 +11,14 @@ import type { Done } from "./session-object.js";
 const OWN_MAX = 100;
 
 /**
- * True if Passport's `req.login` is calling `regenerate` with this callback. The first sign survives
- * a minifier, and the second a wrapper around the callback.
+ * Returns a function that tells whether Passport's `req.login` is now calling `regenerate` with this
+ * callback. The first sign survives a minifier, and the second a wrapper around the callback. A stack
+ * trace is expensive, so it is captured only with Passport, and formatted only on demand.
  */
-export function isPassportLogin(done: Done | undefined): boolean {
-  return (
-    String(done).includes("._serializeUser(") ||
-    String(new Error().stack).includes("at SessionManager.logIn ")
-  );
+export function passportCheck(request: object, done: Done | undefined): () => boolean {
+  if (String(done).includes("._serializeUser(")) return () => true;
+  const trace = "logIn" in request ? new Error() : undefined;
+  return () => String(trace?.stack).includes("at SessionManager.logIn ");
 }
 
 /**
@@ -29,7 +29,7 @@ export function isPassportLogin(done: Done | undefined): boolean {
 export class OwnRevocations {
   readonly #client: { [MARK_REVOCATIONS]?: RecentRevocations["mark"] };
   readonly #calls: GroupRevocation[] = [];
-  /** Set from a logout or a hand-written `regenerate` until the next login. */
+  /** Set from a logout or a `regenerate` until the next login. */
   #sinceEnd: (() => GroupRevocation[]) | undefined;
 
   constructor(client: object) {
@@ -37,10 +37,11 @@ export class OwnRevocations {
   }
 
   /** Call this after a `regenerate` or logout. `req.login` saves before its handler continues. */
-  afterEnd(isLogin: boolean): void {
+  afterEnd(isLogin = () => false): void {
     this.#endInterval();
     // An application's wrapper hides its client, which may be any of the process.
-    if (!isLogin) this.#sinceEnd = this.#client[MARK_REVOCATIONS]?.() ?? PROCESS_REVOCATIONS.mark();
+    const since = this.#client[MARK_REVOCATIONS]?.() ?? PROCESS_REVOCATIONS.mark();
+    this.#sinceEnd = () => since().filter(() => !isLogin());
   }
 
   /** Runs the application's code. A call that it starts synchronously is certainly its own. */

@@ -78,7 +78,7 @@ export class SessionEnding {
       this.#oldSessions.idOf(session),
       endsOldCookie ? state.readOldCookie() : undefined,
     );
-    if (isLogout) this.own.afterEnd(false);
+    if (isLogout) this.own.afterEnd();
   }
 
   /**

@@ -13,7 +13,7 @@ import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
 import { causeOf, isPermanent } from "./failures.js";
 import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
-import { isPassportLogin } from "./own-revocations.js";
+import { passportCheck } from "./own-revocations.js";
 import type { SharedValues } from "./request-values.js";
 import {
   decodeSettings,
@@ -116,7 +116,7 @@ export class SessionTracker implements Operations {
 
   regenerate(done?: Done): void {
     const { own } = this.#stored;
-    const isLogin = isPassportLogin(done);
+    const isLogin = passportCheck(this.#request, done);
     function resume(...error: [unknown?]): void {
       own.run(() => done?.(...error));
     }
@@ -297,10 +297,24 @@ export class SessionTracker implements Operations {
     const isExpired = draft.maxAge === 0;
     // An expired cookie of a new session must not end a session that this request could not use.
     if (isExpired && this.#state.session === undefined) return;
-    await (isExpired ? this.#stored.end("user-logout") : this.#stored.save(draft, baseline));
+    try {
+      await (isExpired ? this.#stored.end("user-logout") : this.#stored.save(draft, baseline));
+    } catch (error) {
+      if (this.#isRevokedLogin(error))
+        this.#reporter.warnOnce(
+          "refused to log a user in again, because the user's session was revoked during the request",
+          "if the handler caused that, as through another service, call coatcheck.beginLogin() after the revocation",
+        );
+      throw error;
+    }
     this.#lastDraft = draft;
     const { session } = this.#state;
     if (session !== undefined) this.#recent.set(draft.id, session.sessionId);
+  }
+
+  #isRevokedLogin(error: unknown): boolean {
+    const isRevoked = error instanceof SessionRefusal && error.code === "revoked";
+    return isRevoked && this.#stored.hasEndedLogin && !this.#stored.exists;
   }
 
   /** Runs operations one at a time. Without a callback, a failure goes to the error handler. */
@@ -329,7 +343,7 @@ export class SessionTracker implements Operations {
           } else if (
             (done || isLate) &&
             isPermanent(error) &&
-            !(error instanceof NothingToReload)
+            !(error instanceof NothingToReload || this.#isRevokedLogin(error))
           ) {
             // No error handler sees this failure, and callbacks often ignore it.
             this.#reporter.warn("a method of req.session failed", causeOf(error));

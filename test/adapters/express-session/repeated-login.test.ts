@@ -1,11 +1,16 @@
+import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 
 import type { LoginDetails, SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
+import { ROOT } from "../../kit/process/child.js";
+import { runModule } from "../web/manual.js";
 import type { Routes } from "./application.js";
 import { changing, collectWarnings, openMigration, openShop, renew } from "./shop.js";
+
+type Done = (error: null, user: unknown) => unknown;
 
 const HOUR_MS = 3_600_000;
 const GUARDED = { guardLogin: ({ path }: Request) => path === "/login" };
@@ -204,16 +209,66 @@ describe("with guardLogin, a login of the same user without a marker", () => {
   ])("steps down to %j, and renews nothing", async (next, expected, status) => {
     const { before, again, visitor } = await start(STRONG, GUARDED);
     const { authenticatedAtMs, absoluteExpiresAtMs } = before;
-    collectWarnings();
+    const warnings = collectWarnings();
 
     await again("/profile", next);
 
+    expect(warnings).toContainEqual(expect.stringContaining("weakened"));
     expect(await again("/profile", STRONG)).toMatchObject({
       authenticatedAtMs,
       absoluteExpiresAtMs,
       ...expected,
     });
     expect((await visitor.send("/strong")).status).toBe(status);
+  });
+
+  it.each([{ aal: 1 }, { authenticatedAtMs: Date.now() - 1_000 }])(
+    "warns once if login repeats %j after a step-up",
+    async (first) => {
+      const { again, visitor } = await start(first, GUARDED);
+      visitor.instances = visitor.instances.slice(1);
+      const warnings = collectWarnings();
+      await again("/profile", first);
+      expect(warnings).toEqual([]);
+
+      for (let round = 0; round < 2; round++) {
+        await again("/step-up", STRONG);
+        expect(await again("/profile", first)).toMatchObject(first);
+      }
+
+      expect(warnings).toEqual([expect.stringMatching(/weakened.*checked the credential/)]);
+    },
+  );
+
+  it("keeps a step-up with the manual's login, although Passport stores the whole user", async () => {
+    const manual = readFileSync(`${ROOT}docs/reference/express-session.md`, "utf8");
+    const example = /### Log the same user in again[^]*?```js\n([^]*?)```/.exec(manual)?.[1];
+    let options: SessionOptions = {};
+    await runModule(example ?? "", {
+      sessions: undefined,
+      session: (_sessions: unknown, given: SessionOptions) => (options = given),
+    });
+    options = { ...options, guardLogin: ({ path }) => path === "/verify" };
+    const { visitor, stored } = await openShop(options, (app, passport) => {
+      for (const list of ["_serializers", "_deserializers"])
+        Reflect.set(passport, list, [(user: unknown, done: Done) => done(null, user)]);
+      app.get("/verify", (request, response, next) => {
+        const proof = { aal: Number(request.query["aal"]), authenticatedAtMs: Date.now() };
+        Object.assign(response.locals, proof);
+        request.login(request.user ?? { id: 7, ...proof }, next);
+      });
+      app.get("/profile", (request, _response, next) => {
+        request.login(request.user ?? {}, next);
+      });
+    });
+    await visitor.send("/verify?aal=1");
+    await visitor.send("/verify?aal=2");
+    const { sessionId, authenticatedAtMs } = await stored();
+
+    await visitor.send("/profile");
+
+    expect(await stored()).toMatchObject({ aal: 2, authenticatedAtMs });
+    expect((await stored()).sessionId).not.toBe(sessionId);
   });
 
   it.each([

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import type { SessionClient } from "@coatcheck/client";
 import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import { connect } from "../web/site.js";
 import { call, changing, collectWarnings, openShop, pause, renew } from "./shop.js";
@@ -206,4 +206,50 @@ it("leaves the cookie of a newer login alone when it refuses a successor", async
 
   expect((await refused).status).toBe(401);
   expect((await visitor.open()).user).toEqual({ id: 7 });
+});
+
+it.each(["automatic", "explicit", "req.login"])(
+  "names beginLogin once if another service's revocation stops an %s save",
+  async (save) => {
+    const { visitor, sessions, start } = await openShop({}, (app) => {
+      app.get(
+        "/run",
+        changing(async (request) => {
+          await renew(request);
+          await sessions.revokeSubject(7);
+          if (save === "explicit") await call(request, "save");
+          if (save === "req.login") await logIn(request);
+        }),
+      );
+    });
+    visitor.instances = [await start()];
+    const warnings = collectWarnings();
+
+    for (let round = 0; round < 2; round++) {
+      await visitor.logIn(7);
+      expect((await visitor.send("/run")).status).toBe(401);
+    }
+
+    expect(warnings).toEqual([expect.stringMatching(/revoked.*coatcheck\.beginLogin\(\)/)]);
+  },
+);
+
+it("formats no stack trace for a hand-written regenerate, unless a revocation needs it", async () => {
+  const traces: string[] = [];
+  const original: unknown = Reflect.get(Error, "prepareStackTrace");
+  onTestFinished(() => {
+    Reflect.set(Error, "prepareStackTrace", original);
+  });
+  Error.prepareStackTrace = (_, frames) => {
+    traces.push(frames.map((frame) => frame.getFunctionName()).join());
+  };
+  function count() {
+    return traces.filter((trace) => trace.includes("regenerate")).length;
+  }
+
+  expect([await run({ handler: renew }), count()]).toEqual([LOGGED_IN, 0]);
+  const revoking = await run({
+    handler: (request, { own }) => renew(request).then(() => own.revokeSubject(7)),
+  });
+  expect([revoking, count()]).toEqual([LOGGED_IN, 1]);
 });
