@@ -27,7 +27,11 @@ import { Delegator } from "./validation/delegator.js";
 import { TenantRefusals } from "./validation/tenant-refusals.js";
 import { TouchReporter } from "./validation/touch-reporter.js";
 import type { ValidateOptions } from "./validation/validate-options.js";
-import { type AdapterCounter, createValidationCounters } from "./validation/validation-counters.js";
+import {
+  type AdapterCounter,
+  createValidationCounters,
+  TARGET,
+} from "./validation/validation-counters.js";
 import { Validator } from "./validation/validator.js";
 import { WatchLag } from "./watch/watch-lag.js";
 import { Watchers } from "./watch/watchers.js";
@@ -155,7 +159,7 @@ export class ClientCore {
   }
 
   status(): ClientStatus {
-    return readStatus(
+    const status = readStatus(
       {
         cache: this.#cache,
         synchronizer: this.synchronizer,
@@ -167,6 +171,10 @@ export class ClientCore {
       },
       instantOf(this.#options.clock),
     );
+    // A target that does not look like an address could be a misplaced token or service key.
+    const [value = "its target"] =
+      /^(?=.{1,42}$|.*:)[\w.:/[\],-]+$/.exec(this.#options.target) ?? [];
+    return Object.defineProperty(status, TARGET, { value });
   }
 
   async close(): Promise<void> {

@@ -4,6 +4,7 @@ import type { Request } from "express";
 import onHeaders from "on-headers";
 
 import { endOfTurn } from "../express-session/end-of-turn.js";
+import { explainOutage } from "../express-session/failures.js";
 import { HeldResponse } from "../express-session/held-response.js";
 import { readSessionOptions, type SessionOptions } from "../express-session/options.js";
 import { type LoadedRequest, SessionLoader } from "../express-session/session-loader.js";
@@ -68,17 +69,21 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
   }
 
   async function pass(request: Request, response: ServerResponse, next: Next): Promise<void> {
+    function fail(error: unknown): void {
+      explainOutage(error, sessions, directoryOf(store).reporter);
+      next(error);
+    }
     try {
       await endOfTurn();
       useDictionaryMode(request, response);
-      attach(await loader.load(request, response), response, next);
+      attach(await loader.load(request, response), response, fail);
       next();
     } catch (error) {
       // express-socket.io-session ignores the error, and throws later if there is no session.
       if (!("socket" in (request as object)))
         Reflect.set(request, "session", unavailableSession(error));
       // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
-      next(error);
+      fail(error);
     }
   }
 

@@ -1,6 +1,9 @@
 import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
+import type { SessionClient } from "../session-client.js";
+import { TARGET } from "../validation/validation-counters.js";
 import { SessionRefusal } from "../web/refusal.js";
+import type { Reporter } from "../web/reporter.js";
 import { TRANSIENT_REASONS } from "../web/visit-state.js";
 import { StoreError } from "./session-directory.js";
 
@@ -21,4 +24,28 @@ export function causeOf(error: unknown): string {
     return isPermanent(error) ? `${error.reason}: ${error.message}` : error.reason;
   if (error instanceof StoreError || error instanceof InvalidArgumentError) return error.message;
   return SAFE_MESSAGE.exec(error instanceof Error ? error.message : "")?.[0] ?? errorClassOf(error);
+}
+
+/** Names the target and the reason if an error means that the authority could not be reached. */
+export function outageOf(error: unknown, sessions: object): string | undefined {
+  const cause = error instanceof SessionRefusal ? error.cause : undefined;
+  const failure = cause instanceof SessionAuthorityError ? cause : undefined;
+  const reason = failure?.reason ?? cause;
+  if (reason !== "unreachable" && reason !== "timeout") return undefined;
+  // An application's fake of the client may have no status.
+  const status = (sessions as Partial<SessionClient>).status?.();
+  const { [TARGET]: target = "its target" } = (status ?? {}) as { [TARGET]?: string };
+  // A validation has no `connectionFailure`, but Sync requests go to the same target.
+  const { lastFailure: last, syncAgeMs = Infinity } = status ?? {};
+  const detail =
+    failure?.connectionFailure ?? (last && last.ageMs < syncAgeMs ? last.cause : reason);
+  return `the authority at ${target} is unavailable (${detail})`;
+}
+
+/** Warns of an outage, and adds it to the error's stack. The error's message is for the end user. */
+export function explainOutage(error: unknown, sessions: object, reporter: Reporter): void {
+  const outage = outageOf(error, sessions);
+  if (outage === undefined || !(error instanceof Error)) return;
+  if (error.stack?.includes("\nCaused by: ") === false) error.stack += `\nCaused by: ${outage}`;
+  reporter.warn("could not load or save a session", outage);
 }

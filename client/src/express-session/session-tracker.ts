@@ -10,7 +10,7 @@ import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
 import type { VisitState } from "../web/visit-state.js";
 import { Baseline } from "./baseline.js";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
-import { causeOf, isPermanent } from "./failures.js";
+import { causeOf, explainOutage, isPermanent, outageOf } from "./failures.js";
 import type { OldSessions } from "./old-store.js";
 import type { SessionOptions } from "./options.js";
 import { passportCheck } from "./own-revocations.js";
@@ -289,7 +289,10 @@ export class SessionTracker implements Operations {
       if (!isUnavailable && cause.reason !== "tenant-limit-reached") throw error;
       this.#uninitialized = draft;
       countOn(this.#state.sessions, "unsavedSessions");
-      this.#reporter.warn("could not save a new session without data", cause.reason);
+      this.#reporter.warn(
+        "could not save a new session without data",
+        outageOf(error, this.#state.sessions) ?? cause.reason,
+      );
     }
   }
 
@@ -332,6 +335,7 @@ export class SessionTracker implements Operations {
           finish();
         },
         (error: unknown) => {
+          explainOutage(error, this.#state.sessions, this.#reporter);
           this.#failure = { error, isReported: Boolean(done) };
           this.#mustFail = this.#state.validation.kind === "stale";
           const isLate = !done && this.#state.hasResponded;

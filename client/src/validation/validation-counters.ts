@@ -52,6 +52,9 @@ export type AdapterCounter = "withheldCookies" | "unsavedSessions";
 /** The key of the client's method through which a web adapter increments a counter. */
 export const COUNT = Symbol("count an event of a web adapter");
 
+/** The key of a client's `target` in its status. It is hidden, because a service may publish that. */
+export const TARGET = Symbol("target");
+
 /** Increments a client's counter. An application's fake of the client has none. */
 export function countOn(client: object, counter: AdapterCounter): void {
   (client as { [COUNT]?: (counter: AdapterCounter) => void })[COUNT]?.(counter);
