@@ -60,14 +60,10 @@ export function createGrpcTransport(
 ): Transport {
   const streams = new Set<OpenWatch>();
   let syncInFlight = new AbortController();
-  const routes = openRoutes(options, {
-    onSyncsLost: () => {
-      syncInFlight.abort();
-    },
-    onSyncsMoved: () => syncStreams?.move(),
-    onWatchMoved: () => {
-      for (const stream of [...streams]) stream.retire();
-    },
+  const routes = openRoutes(options, (role, cause) => {
+    if (role === "watch") for (const stream of [...streams]) stream.retire();
+    else if (role === "syncs" && cause === "dead") syncInFlight.abort();
+    else if (role === "syncs") syncStreams?.move();
   });
   const { calls, watch, pauses } = routes;
   const syncStreams: SyncStreams | undefined = options.batching

@@ -151,7 +151,8 @@ export class ItemQueue {
             return;
           }
           // The proxy may give the next stream to a healthy instance.
-          if (isStoreFailure(error) && this.#context.retries.ejector.isMixed) stream.retire();
+          const { ejector } = this.#context.retries;
+          if (isStoreFailure(error) && ejector.recentOutcome() === "mixed") stream.retire();
           // A failure on the previous channel must not count against the instance of the new one.
           if (isChannelReplaced && error.retryable) {
             item.mayHaveApplied ||= error.applied === "unknown";

@@ -1,6 +1,7 @@
 import { type Clock, sleep } from "../base/clock.js";
 import { retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 import type { Randomness } from "../base/random.js";
+import type { Outcome } from "./owner/connection-owner.js";
 import { proxyFaultOf } from "./proxy-failure.js";
 import { displacedCalls } from "./service-error.js";
 
@@ -66,13 +67,10 @@ export class RetryBudget {
   }
 }
 
-/** The owner's search for an instance that has the store, as the calls of one channel see it. */
+/** The owner's search for an instance that has the store, bound to one channel. */
 export interface Ejection {
-  /** True shortly after the channel has left a failing instance, whose errors may still arrive. */
-  readonly hasJustMoved: boolean;
-  /** True shortly after a check has found both failing and healthy instances behind a proxy. */
-  readonly isMixed: boolean;
   suspect(): Promise<void> | undefined;
+  recentOutcome(): Outcome | undefined;
 }
 
 export interface RetryContext {
@@ -110,7 +108,7 @@ export async function withRetries<T>(
       }
       if (!error.retryable) throw withAppliedUnknown(error, mayHaveApplied);
       const hasMoved = await awaitHealthyInstance(context, error, endsAtMs);
-      const isMixed = isStoreFailure(error) && context.ejector.isMixed;
+      const isMixed = isStoreFailure(error) && context.ejector.recentOutcome() === "mixed";
       const { attemptsMax, backoffMs } = planRetry(context, error, { attempts, hasMoved, isMixed });
       if (attempts >= attemptsMax || clock.monotonicMs() + backoffMs >= endsAtMs) {
         throw withAppliedUnknown(error, mayHaveApplied);
@@ -191,7 +189,7 @@ export async function awaitHealthyInstance(
       search.then(stopWaiting, stopWaiting);
     });
   }
-  return ejector.hasJustMoved;
+  return ejector.recentOutcome() === "moved";
 }
 
 /**

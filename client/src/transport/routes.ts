@@ -23,7 +23,7 @@ import {
   WIDE_WINDOW,
 } from "./channel-options.js";
 import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
-import { ConnectionOwner, type Role } from "./owner/connection-owner.js";
+import { ConnectionOwner, type OnReplaced, type Role } from "./owner/connection-owner.js";
 import { PauseDetector } from "./pause-detector.js";
 import { reportFullProxy } from "./proxy-failure.js";
 import { RedialingChannel } from "./redialing-channel.js";
@@ -45,16 +45,6 @@ export interface RouteOptions extends SecurityOptions {
   readonly tracer?: Tracer | undefined;
   /** False if a test controls the client's time, which then shows no pause of the process. */
   readonly hasSystemClock: boolean;
-}
-
-/** The callbacks through which calls in flight learn that their channel was replaced. */
-interface RouteListener {
-  /** The Sync channel had stopped responding. */
-  readonly onSyncsLost: () => void;
-  /** The Sync channel uses other addresses. */
-  readonly onSyncsMoved: () => void;
-  /** The watch stream's channel has new connections. */
-  readonly onWatchMoved: () => void;
 }
 
 /** The channel of each kind of call (P-31). */
@@ -82,9 +72,9 @@ type ClientClass<Client> = new (
 ) => Client;
 
 /** Builds the channels. Each connects when its first call is made. */
-export function openRoutes(options: RouteOptions, listener: RouteListener): Routes {
+export function openRoutes(options: RouteOptions, onReplaced: OnReplaced): Routes {
   const { target, watchTarget, tracer, logger } = options;
-  const factory = new RouteFactory(options, listener);
+  const factory = new RouteFactory(options, onReplaced);
   const { owner } = factory;
   const calls = factory.open("calls", SessionServiceClient, WIDE_WINDOW);
   const watch = factory.open("watch", SessionServiceClient);
@@ -127,27 +117,20 @@ class RouteFactory {
   readonly owner: ConnectionOwner;
   readonly security: ChannelSecurity;
   readonly #options: RouteOptions;
-  readonly #onMoved: (role: Role) => void;
+  readonly #onReplaced: OnReplaced;
   readonly #shared: { open: OpenCalls; onProxyFull: Set<() => void>; clocks: AuthorityClocks };
   readonly #budget = new RetryBudget();
   readonly #subsets = new Map<string, Subset>();
 
-  constructor(options: RouteOptions, listener: RouteListener) {
+  constructor(options: RouteOptions, onReplaced: OnReplaced) {
     const { subsetSize: size, randomness, clock } = options;
     const clocks = new AuthorityClocks(clock);
     this.#options = options;
     this.security = openSecurity(options);
     this.#shared = { open: new OpenCalls(), onProxyFull: new Set(), clocks };
-    this.#onMoved = (role) => {
-      if (role === "syncs") listener.onSyncsMoved();
-      if (role === "watch") listener.onWatchMoved();
-    };
+    this.#onReplaced = onReplaced;
     this.owner = new ConnectionOwner({
-      ...{ clock, dialClock: backgroundClock(realClock), randomness, onMoved: this.#onMoved },
-      onLost: (role) => {
-        if (role === "syncs") listener.onSyncsLost();
-        else this.#onMoved(role);
-      },
+      ...{ clock, dialClock: backgroundClock(realClock), randomness, onReplaced },
       hasSparePeers: size !== undefined,
       hasMetSeveralInstances: () => clocks.hasSeveralInstances,
     });
@@ -185,7 +168,9 @@ class RouteFactory {
     }
     const clientOf = (channel: ScheduledChannel): Client => this.client(Class, channel);
     const subset = this.#subsets.get(target);
-    const policy = subset?.channelOptions({ onDropped: this.#onMoved.bind(undefined, role) });
+    const policy = subset?.channelOptions({
+      onDropped: this.#onReplaced.bind(undefined, role, "moved"),
+    });
     function openAll(options = dedicatedChannel(target)): ScheduledChannel {
       const opened = open(target, { ...options, ...policy });
       if (isDnsName(target)) opened.reopen = () => openAll(options);
@@ -204,12 +189,7 @@ class RouteFactory {
     });
     const ejector = {
       suspect: () => inBackground(() => owner.suspect(role)),
-      get hasJustMoved() {
-        return owner.recentOutcome(role) === "moved";
-      },
-      get isMixed() {
-        return owner.recentOutcome(role) === "mixed";
-      },
+      recentOutcome: owner.recentOutcome.bind(owner, role),
     };
     const retries = { clock, randomness, budget: this.#budget, ejector };
     return { ...this.#shared, channel, retries, serviceKey };

@@ -60,7 +60,7 @@ async function connect(modes: readonly string[]) {
       ...{ clock: systemClock, hasSystemClock: true },
       randomness: { fraction: () => 0.5, requestId: () => SEED },
     },
-    { onSyncsLost: () => undefined, onSyncsMoved: () => undefined, onWatchMoved: () => undefined },
+    () => undefined,
   );
   onTestFinished(() => {
     routes.close();
@@ -76,7 +76,7 @@ describe("a client whose subset has lost the store", () => {
 
       await eventually(async () => {
         await ejector.suspect();
-        return ejector.hasJustMoved;
+        return ejector.recentOutcome() === "moved";
       });
 
       expect(others.find(({ mode }) => mode === "healthy")?.sockets).not.toEqual([]);

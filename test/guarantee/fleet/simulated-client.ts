@@ -24,7 +24,7 @@ export function startClient(world: World) {
   const { clock, randomness } = world;
   const owner = new ConnectionOwner({
     ...{ clock, dialClock: clock, randomness, hasSparePeers: false },
-    ...{ hasMetSeveralInstances: () => false, onLost: () => undefined, onMoved: () => undefined },
+    ...{ hasMetSeveralInstances: () => false, onReplaced: () => undefined },
   });
   const client = { ...world, owner, sockets: { open: 0, most: 0 } };
   const channels = (["calls", "watch", "syncs"] as const).map((role) => addChannel(client, role));

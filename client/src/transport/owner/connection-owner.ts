@@ -27,9 +27,12 @@ const BUSY_PING_MS = 200;
 const BUSY_MS = { min: 6_000, max: 48_000 };
 /** A channel in use looks its name up, because grpc-js does so only when a connection closes. */
 const LOOKUP_MS = { min: 15_000, jitter: 10_000 };
-/** The pause after a search, by its outcome. Failures during the pause start no search. */
+/**
+ * The pause after a search, by its outcome. Failures during the pause start no search. `mixed` means
+ * that a proxy has both failing and healthy instances.
+ */
 const PAUSE_MS = { stayed: 400, moved: 1_000, mixed: 1_000, unreachable: 4_000 } as const;
-type Outcome = keyof typeof PAUSE_MS;
+export type Outcome = keyof typeof PAUSE_MS;
 /** The maximum number of dials in a search, and the step by which their random delay grows. */
 const SEARCH = { dialsMax: 10, stepMs: 15 };
 /** The delay before all addresses are checked again, and the time for their handshakes. */
@@ -94,16 +97,16 @@ interface ChannelState {
   restoreTimer?: Timer | undefined;
 }
 
+/** A channel is replaced because its connections may be `dead`, or has `moved` to other instances. */
+export type OnReplaced = (role: Role, cause: "dead" | "moved") => void;
+
 interface OwnerOptions extends Timing {
   /** Times the dials, which must continue while a test holds `clock` still. */
   readonly dialClock: Clock;
   /** True if a candidate can reach other peers. The two timeouts may then be from different ones. */
   readonly hasSparePeers: boolean;
   readonly hasMetSeveralInstances: () => boolean;
-  /** Called when a channel was replaced because its connections may be dead. */
-  readonly onLost: (role: Role) => void;
-  /** Called when a channel was replaced in order to use other instances. */
-  readonly onMoved: (role: Role) => void;
+  readonly onReplaced: OnReplaced;
 }
 
 /** Receives the reports of all channels. The comment at the top of this file has the rules. */
@@ -204,7 +207,7 @@ export class ConnectionOwner {
     state.channel.closeCandidate();
     if (!wereDead) return;
     state.redialledAtMs = this.#nowMs;
-    this.#options.onLost(role);
+    this.#options.onReplaced(role, "dead");
     if (role !== "syncs") return;
     for (const [other, { use, channel, respondedAtMs }] of this.#followers()) {
       if (channel.state === "dialling") continue;
@@ -220,7 +223,7 @@ export class ConnectionOwner {
     const { channel, use } = this.#stateOf(role);
     channel.replace();
     if (role === "calls" && use === "connection") channel.connect();
-    this.#options.onLost(role);
+    this.#options.onReplaced(role, "dead");
   }
 
   /** Records that the process was frozen, which outdates its connections and its backoffs. */
@@ -355,7 +358,7 @@ export class ConnectionOwner {
   }
 
   #recordMove(role: Role): void {
-    this.#options.onMoved(role);
+    this.#options.onReplaced(role, "moved");
     // Streams stay on one instance, so the other channels may not have met the failing one yet.
     for (const other of this.#channels.keys()) {
       if (other !== role) this.suspect(other)?.catch(() => undefined);

@@ -86,7 +86,7 @@ export class FakeValidationChannel {
       clock,
       randomness: { fraction: () => 0.5 },
       budget: new RetryBudget(),
-      ejector: { hasJustMoved: false, isMixed: false, suspect: () => undefined },
+      ejector: { recentOutcome: () => undefined, suspect: () => undefined },
     };
     const clocks = new AuthorityClocks(clock);
     const context = { channel: this, open: new OpenCalls(), retries, clocks };

@@ -6,7 +6,7 @@ import { ManualClock } from "../../../kit/time/manual-clock.js";
 
 function createContext(clock = new ManualClock()) {
   const randomness = { fraction: () => 1, requestId: () => "", secret: () => Buffer.alloc(32) };
-  const ejector: Ejection = { hasJustMoved: false, isMixed: false, suspect: () => undefined };
+  const ejector: Ejection = { recentOutcome: () => undefined, suspect: () => undefined };
   return { clock, randomness, budget: new RetryBudget(), ejector };
 }
 
@@ -52,9 +52,9 @@ describe("a call", () => {
 
   it("waits for its channel to leave a failing instance, and is then retried without budget (P-118)", async () => {
     const search = { end: (): void => undefined };
-    const ejector = {
-      hasJustMoved: false,
-      isMixed: false,
+    let hasMoved = false;
+    const ejector: Ejection = {
+      recentOutcome: () => (hasMoved ? "moved" : undefined),
       suspect: async () => {
         await new Promise<void>((resolve) => (search.end = resolve));
       },
@@ -62,11 +62,11 @@ describe("a call", () => {
     const context = { ...createContext(), ejector };
     while (context.budget.spend());
     const call = withRetries(context, 1_000, async () =>
-      ejector.hasJustMoved ? "served" : await Promise.reject(retryAfter(5_000)),
+      hasMoved ? "served" : await Promise.reject(retryAfter(5_000)),
     );
     await new Promise(setImmediate);
     context.clock.advance(400);
-    ejector.hasJustMoved = true;
+    hasMoved = true;
     search.end();
     await new Promise(setImmediate);
     context.clock.advance(20);
@@ -76,8 +76,7 @@ describe("a call", () => {
 
   it("reports the real reason within its deadline if the search finds no healthy instance", async () => {
     const ejector = {
-      hasJustMoved: false,
-      isMixed: false,
+      recentOutcome: () => undefined,
       suspect: () => new Promise<void>(() => undefined),
     };
     const context = { ...createContext(), ejector };

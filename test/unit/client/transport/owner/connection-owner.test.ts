@@ -53,8 +53,7 @@ function createClient(hasSparePeers = false) {
   const owner = new ConnectionOwner({
     ...{ clock, dialClock: clock, hasSparePeers, hasMetSeveralInstances: () => false },
     randomness: { ...systemRandomness, fraction: () => 0 },
-    onLost: (role) => lost.push(role),
-    onMoved: (role) => moved.push(role),
+    onReplaced: (role, cause) => (cause === "dead" ? lost : moved).push(role),
   });
   function add(role: Role) {
     const opened: ReturnType<typeof fakeChannel>[] = [];
