@@ -120,7 +120,7 @@ const RUNTIME = [
 const FIRST = [
   // The two files of voters use much CPU and allow no request to fail, so they start apart.
   "store/redis/topologies/vote-rollout",
-  ...within("compat/", "eviction stored-data consumers journal failback votes"),
+  ...within("compat/", "eviction stored-data consumers mapped-types journal failback votes"),
   "store/redis/topologies/voters",
   ...TOPOLOGIES,
   ...within("store/redis/", "sentinel-majority votes/ rpc operator express-session lifecycle"),

@@ -96,7 +96,7 @@ interface Delegating {
  * causes an {@link InvalidArgumentError} before anything is sent.
  *
  * To fake a client in tests, type the fake as `Pick<SessionClient, …>`, because later releases add
- * methods.
+ * methods. To make `delegate` mandatory in it, pick from `Required<SessionClient>`.
  */
 export interface SessionClient extends AsyncDisposable, Added<Delegating> {
   /* eslint-disable @typescript-eslint/no-explicit-any -- `SubjectLike` explains the default of `Fake` */
@@ -347,6 +347,9 @@ export type TenantSessions = Omit<
   "tenant" | "validateAnyTenant" | "status" | "close" | "delegate" | typeof Symbol.asyncDispose
 > &
   Added<Delegating>;
+
+/** A client as an argument. A mapped type such as `Readonly` lets `delegate` be `undefined`. */
+export type ClientLike<Client = SessionClient> = Client | Omit<Client, "delegate">;
 
 /**
  * Creates a {@link SessionClient}. It opens no connection until it is first used. Throws an

@@ -15,6 +15,12 @@ type OrUndefined<Members> = { [Name in keyof Members]: Members[Name] | undefined
  */
 export type Added<Members> = Partial<Members> extends OrUndefined<infer Read> ? Read : never;
 
+/** A message as an argument. It may have a mapped type, in which added members can be `undefined`. */
+export type Input<Message> = Message | Mapped<Message>;
+type Mapped<T> = T extends Uint8Array | Map<unknown, unknown>
+  ? T
+  : { [Name in keyof T]: Mapped<T[Name]> };
+
 type DeepPartial<T> = T extends bigint
   ? string | number | bigint
   : T extends Uint8Array | string | number | boolean | undefined
@@ -29,7 +35,7 @@ type DeepPartial<T> = T extends bigint
 
 /** Encodes, decodes and creates one message type. `encode` treats a missing field as its default, at any depth. */
 export interface MessageFns<Message> {
-  encode(message: Message, writer?: BinaryWriter): BinaryWriter;
+  encode(message: Input<Message>, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): Message;
   create(base?: DeepPartial<Message>): Message;
   fromPartial(object: DeepPartial<Message>): Message;

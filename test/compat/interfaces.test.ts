@@ -9,9 +9,9 @@ import { describe, expect, it } from "vitest";
 
 import { runToolAsync } from "../../scripts/run-tool.js";
 import { startProcess } from "../kit/process/child.js";
-import { WORKSPACES } from "../kit/process/compile.js";
 import { apiBreaks } from "./support/api-breaks.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
+import { entryPointsOf, modulesOf } from "./support/entry-points.js";
 import { isSince, RELEASES } from "./support/releases.js";
 import { createProgram } from "./support/type-check.js";
 
@@ -76,20 +76,6 @@ describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
 
 function missingFrom(list: readonly string[], wanted: readonly string[]): string[] {
   return wanted.filter((item) => !list.includes(item));
-}
-
-function entryPointsOf(build: Build): string[] {
-  return WORKSPACES.flatMap((workspace) => {
-    const text = readFileSync(join(build.root, workspace, "package.json"), "utf8");
-    const { name, exports } = JSON.parse(text) as { name: string; exports: object };
-    return Object.keys(exports)
-      .filter((path) => !path.startsWith("./internal/"))
-      .map((path) => name + path.slice(1));
-  });
-}
-
-function modulesOf(build: Build): string[] {
-  return entryPointsOf(build).filter((specifier) => !specifier.endsWith(".binpb"));
 }
 
 /** Returns a lookup of the modules, resolved as a program that imports them would. */

@@ -10,7 +10,7 @@ import {
 
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
-import type { SessionClient } from "../session-client.js";
+import type { ClientLike } from "../session-client.js";
 import { inCallerTrace } from "../tracing/spans.js";
 import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
@@ -73,7 +73,7 @@ export function coatcheckOf(
  * to each such list, or those methods respond without a token.
  */
 export function coatcheck(
-  sessions: SessionClient,
+  sessions: ClientLike,
   { rules = {}, ...options }: ConnectOptions = {},
 ): Interceptor {
   const gate = new SessionGate(sessions, options);

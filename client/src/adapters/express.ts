@@ -1,6 +1,6 @@
 import type { NextFunction, Request, Response } from "express";
 
-import type { SessionClient } from "../session-client.js";
+import type { ClientLike } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
   describeExpressRequest,
@@ -63,7 +63,7 @@ export interface ExpressSessions extends Middleware {
  * invalid option.
  */
 export function coatcheck(
-  sessions: SessionClient,
+  sessions: ClientLike,
   { onRefusal, ...options }: ExpressOptions = {},
 ): ExpressSessions {
   const gate = new SessionGate(sessions, options);

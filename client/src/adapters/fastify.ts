@@ -1,6 +1,6 @@
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 
-import type { SessionClient } from "../session-client.js";
+import type { ClientLike } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
   describeRequest,
@@ -40,7 +40,7 @@ export interface FastifySessions extends FastifyPluginCallback {
  * option.
  */
 export function coatcheck(
-  sessions: SessionClient,
+  sessions: ClientLike,
   options?: GateOptions<FastifyRequest>,
 ): FastifySessions {
   const gate = new SessionGate(sessions, options);

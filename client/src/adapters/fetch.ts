@@ -1,5 +1,5 @@
 import type { Added } from "../base/added.js";
-import type { SessionClient } from "../session-client.js";
+import type { ClientLike } from "../session-client.js";
 import {
   approximateResponse,
   copyResponse,
@@ -91,7 +91,7 @@ export interface FetchSessions extends Middleware, Added<NextSupport> {
  * Creates the adapter for Hono and the Fetch API. Throws an `InvalidArgumentError` for an unknown
  * or invalid option.
  */
-export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
+export function coatcheck(sessions: ClientLike, given: FetchOptions = {}): FetchSessions {
   const {
     onRefusal = (refusal: SessionRefusal) => refusal.getResponse(),
     onError,

@@ -12,7 +12,7 @@ import {
 import type { Added } from "../base/added.js";
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
-import type { SessionClient } from "../session-client.js";
+import type { ClientLike } from "../session-client.js";
 import { inCallerTrace } from "../tracing/spans.js";
 import { interruptions, onAbort } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
@@ -118,7 +118,7 @@ export function toStatus(error: unknown): StatusObject {
  * from `cookie` for gRPC-Web. Throws an `InvalidArgumentError` for an unknown or invalid option.
  */
 export function coatcheck(
-  sessions: SessionClient,
+  sessions: ClientLike,
   { rules = {}, ...options }: GrpcOptions = {},
 ): ServerInterceptor {
   const gate = new SessionGate(sessions, options);

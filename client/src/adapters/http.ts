@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
 import { errorClassOf } from "../base/errors.js";
-import type { SessionClient } from "../session-client.js";
+import type { ClientLike } from "../session-client.js";
 import type { GateRequest } from "../web/gate-context.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
@@ -63,18 +63,18 @@ export interface NodeSessions extends HttpSessions {
  * option. Leave `Result` at its default.
  */
 export function coatcheck<Result extends NodeSessions = NodeSessions>(
-  sessions: SessionClient,
+  sessions: ClientLike,
   options?: GateOptions<IncomingMessage>,
 ): NoInfer<Result>;
 /** The same signature, which lets a fake of this function omit `check`. */
 // TypeScript checks a fake of an overloaded function with `any` for its type parameters.
 // eslint-disable-next-line @typescript-eslint/unified-signatures -- See the comment above
 export function coatcheck<Result extends NodeSessions = NodeSessions>(
-  sessions: SessionClient,
+  sessions: ClientLike,
   options?: GateOptions<IncomingMessage>,
 ): NoInfer<Result>;
 export function coatcheck(
-  sessions: SessionClient,
+  sessions: ClientLike,
   options?: GateOptions<IncomingMessage>,
 ): NodeSessions {
   const gate = new SessionGate(sessions, options);

@@ -1,7 +1,7 @@
 import { type Clock, systemClock } from "../base/clock.js";
 import { withMethods } from "../options/option-validators.js";
 import { readArgument, readOptions } from "../options/read-options.js";
-import type { SessionClient } from "../session-client.js";
+import type { ClientLike, SessionClient } from "../session-client.js";
 import { admit } from "./admit.js";
 import { CsrfTokens } from "./csrf.js";
 import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.js";
@@ -67,7 +67,7 @@ export class SessionGate<Native> {
   readonly #context: GateContext<Native>;
 
   /** Throws an `InvalidArgumentError` for an unknown or invalid option. */
-  constructor(sessions: SessionClient, given: GateOptions<Native> = {}) {
+  constructor(sessions: ClientLike, given: GateOptions<Native> = {}) {
     const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);
     const options = readOptions(given, gateOptionSchema<Native>());

@@ -10,7 +10,11 @@ const dependencies = new Map<string, ts.SourceFile | undefined>();
  * Loads `files` with this repository's strict compiler options. The current packages resolve to
  * their built declarations, and those of a release to its sources.
  */
-export function createProgram(build: Build, files: readonly string[]): ts.Program {
+export function createProgram(
+  build: Build,
+  files: readonly string[],
+  overrides: ts.CompilerOptions = {},
+): ts.Program {
   const read = ts.readConfigFile(`${ROOT}tsconfig.json`, (path) => ts.sys.readFile(path));
   const { options } = ts.parseJsonConfigFileContent(read.config, ts.sys, ROOT);
   const all = {
@@ -18,6 +22,7 @@ export function createProgram(build: Build, files: readonly string[]): ts.Progra
     ...(build === CURRENT && { customConditions: [] }),
     composite: false,
     noEmit: true,
+    ...overrides,
   };
   const host = ts.createCompilerHost(all);
   return ts.createProgram(files, all, {
