@@ -4,7 +4,7 @@ import { YamlError } from "./parse-yaml.js";
 import { type ConfigurationFile, fileSchema } from "./schema.js";
 import { quoteValue } from "./values.js";
 import { keysAt, toInput } from "./yaml-input.js";
-import { readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.js";
+import { formatPath, lineAt, readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.js";
 
 /** An invalid configuration file. The message is safe to show to the operator. */
 export class ConfigurationFileError extends Error {
@@ -16,8 +16,6 @@ export const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The maximum number of unknown keys that one error lists. */
 const KEYS_SHOWN_MAX = 5;
-/** A key of any other form is not shown: it may be a line of a secret file, named by mistake. */
-const PRINTABLE_KEY = /^(?:[\p{L}\p{N}_ .:-]{1,32}|[a-z_]{1,64})$/u;
 
 /**
  * Reads the text of a configuration file. Throws a `ConfigurationFileError` for the first mistake.
@@ -48,10 +46,6 @@ export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
       `line ${lineAt(text, error.offset)} ${error.message}${specialSpaceHint(text, error.offset)}`,
     );
   }
-}
-
-function lineAt(text: string, offset: number): number {
-  return text.slice(0, offset).split("\n").length;
 }
 
 /** Points out a character that looks like a space, which pasting from a web page leaves behind. */
@@ -133,16 +127,6 @@ function kindOf(expected: string): string {
 
 function isSized(issue: z.core.$ZodIssueTooSmall | z.core.$ZodIssueTooBig): boolean {
   return issue.origin === "array" || issue.origin === "set" || issue.origin === "map";
-}
-
-function formatPath(path: readonly PropertyKey[]): string {
-  const text = path
-    .map((key) => {
-      if (typeof key === "number") return `[${key}]`;
-      return PRINTABLE_KEY.test(String(key)) ? `.${String(key)}` : ".[redacted]";
-    })
-    .join("");
-  return text === "" ? "the file" : text.replace(/^\./, "");
 }
 
 /** Formats the rejected value. Returns an empty string if it may be a secret or is not a scalar. */

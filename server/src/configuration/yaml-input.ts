@@ -1,7 +1,7 @@
 import { z } from "zod";
 
 import { parseBoolean } from "./values.js";
-import type { YamlValue } from "./yaml-tree.js";
+import { isNull, type YamlValue } from "./yaml-tree.js";
 
 /*
  * Makes the input of a schema from YAML. YAML guesses a type from the look of a value, so the
@@ -84,10 +84,6 @@ function emptyOf(schema: Schema): unknown {
   if (!isCollection(schema)) return null;
   if (schema instanceof z.ZodDefault || schema instanceof z.ZodPrefault) return undefined;
   return unwrap(schema) instanceof z.ZodArray ? [] : {};
-}
-
-function isNull(node: YamlValue): boolean {
-  return node.kind === "scalar" && node.value === null;
 }
 
 function isCollection(schema: Schema): boolean {

@@ -31,16 +31,20 @@ interface YamlTree {
 
 /** A key whose value may be a secret by mistake, such as a key in place of its hash or its path. */
 export const SECRET_KEY = /hash|key|secret|password/;
+/** A key of any other form is not shown: it may be a line of a secret file, named by mistake. */
+const PRINTABLE_KEY = /^(?:[\p{L}\p{N}_ .:-]{1,32}|[a-z_]{1,64})$/u;
 
 /** The maximum number of values in a document after every alias is expanded. */
 const VALUES_MAX = 500_000;
 /** A long scalar counts as one extra value per this many characters. */
 const CHARS_PER_VALUE = 64;
+/** The depth of the deepest map in repeated sections, which is `policies.<name>.binding`. */
+const COMBINED_DEPTH_MAX = 3;
 
 /** Reads a document. Throws a `YamlError`. */
 export function readYamlTree(text: string): YamlTree {
   const node = parseDocumentRoot(text);
-  const resolver = new Resolver();
+  const resolver = new Resolver(text, node);
   const root = resolver.read(node, false);
   const templates = (isMap(node) ? node.items : []).flatMap(({ key, value }) => {
     const isTemplate = isScalar(key) && (key.source.startsWith("x-") || resolver.isAliased(value));
@@ -49,11 +53,34 @@ export function readYamlTree(text: string): YamlTree {
   return { root, templates: new Set(templates) };
 }
 
+export function lineAt(text: string, offset: number): number {
+  return text.slice(0, offset).split("\n").length;
+}
+
+export function formatPath(path: readonly PropertyKey[]): string {
+  const text = path
+    .map((key) => {
+      if (typeof key === "number") return `[${key}]`;
+      return PRINTABLE_KEY.test(String(key)) ? `.${String(key)}` : ".[redacted]";
+    })
+    .join("");
+  return text === "" ? "the file" : text.replace(/^\./, "");
+}
+
 /** Resolves aliases in linear time. The library takes quadratic time and names no line. */
 class Resolver {
   readonly #anchors = new Map<string, { readonly node: ParsedNode; readonly value: YamlValue }>();
   readonly #aliased = new Set<ParsedNode | null>();
+  /** The maps that `#combine` may extend in place. An alias may share any other map. */
+  readonly #copies = new Map<object, Map<string, YamlValue>>();
+  readonly #text: string;
+  readonly #root: ParsedNode | null;
   #valueCount = 0;
+
+  constructor(text: string, root: ParsedNode | null) {
+    this.#text = text;
+    this.#root = root;
+  }
 
   isAliased(node: ParsedNode | null): boolean {
     return this.#aliased.has(node);
@@ -101,17 +128,40 @@ class Resolver {
     const ownEntries = new Map<string, YamlValue>();
     let merged: YamlValue | undefined;
     for (const { key, value } of node.items) {
-      const name = this.#nameOf(key, ownEntries);
-      const read = this.read(value, isSecret || SECRET_KEY.test(name));
-      ownEntries.set(name, { ...read, offset: key.range[0] });
-      if (isMergeKey(key)) merged = ownEntries.get(name);
+      const name = this.#nameOf(key);
+      const read = { ...this.read(value, isSecret || SECRET_KEY.test(name)), offset: key.range[0] };
+      const earlier = ownEntries.get(name);
+      const mayRepeat = node === this.#root && name === "policies";
+      if (earlier !== undefined && !mayRepeat) throw this.#duplicate([name], earlier, read);
+      ownEntries.set(name, this.#combine([name], earlier, read));
+      if (isMergeKey(key)) merged = read;
     }
     const entries = merged === undefined ? ownEntries : merge(ownEntries, merged);
     return { kind: "map", entries, offset, size: this.#valueCount - before };
   }
 
-  /** Rejects a duplicate key and `__proto__`, because either would silently lose a value. */
-  #nameOf(key: ParsedNode, seen: ReadonlyMap<string, unknown>): string {
+  /** Combines the values that repeated sections give one key, unless they contradict each other. */
+  #combine(path: readonly string[], first: YamlValue | undefined, later: YamlValue): YamlValue {
+    if (first === undefined || isNull(first)) return later;
+    if (isNull(later) || isSameScalar(first, later)) return first;
+    if (first.kind !== "map" || later.kind !== "map" || path.length > COMBINED_DEPTH_MAX) {
+      throw this.#duplicate(path, first, later);
+    }
+    const entries = this.#copies.get(first.entries) ?? new Map(first.entries);
+    this.#copies.set(entries, entries);
+    for (const [name, value] of later.entries) {
+      entries.set(name, this.#combine([...path, name], entries.get(name), value));
+    }
+    return { ...first, entries };
+  }
+
+  #duplicate(path: readonly string[], first: YamlValue, later: YamlValue): YamlError {
+    const earlier = `which line ${lineAt(this.#text, first.offset)} already has: combine the two`;
+    return new YamlError(later.offset, `has a duplicate key ${formatPath(path)}, ${earlier}`);
+  }
+
+  /** Rejects `__proto__`, because an object would silently lose its value. */
+  #nameOf(key: ParsedNode): string {
     const [offset] = key.range;
     const name = this.read(key, false);
     if (name.kind !== "scalar") {
@@ -120,7 +170,6 @@ class Resolver {
         "has a list or a map as a key: check for an unfilled {{ template }} placeholder",
       );
     }
-    if (seen.has(name.text)) throw new YamlError(offset, "has a duplicate key");
     if (name.text === "__proto__")
       throw new YamlError(offset, "has __proto__ as a key, which is not allowed");
     return name.text;
@@ -135,6 +184,14 @@ class Resolver {
   }
 }
 
+export function isNull(node: YamlValue): boolean {
+  return node.kind === "scalar" && node.value === null;
+}
+
+function isSameScalar(a: YamlValue, b: YamlValue): boolean {
+  return a.kind === "scalar" && b.kind === "scalar" && (a.text === b.text || a.value === b.value);
+}
+
 function isMergeKey(key: ParsedNode): key is Scalar.Parsed {
   return isScalar(key) && key.type === "PLAIN" && key.source === "<<";
 }
@@ -146,7 +203,7 @@ function merge(
 ): ReadonlyMap<string, YamlValue> {
   ownEntries.delete("<<");
   for (const source of merged.kind === "list" ? merged.items : [merged]) {
-    if (source.kind === "scalar" && source.value === null) continue;
+    if (isNull(source)) continue;
     if (source.kind !== "map") {
       throw new YamlError(merged.offset, "must merge a map or a list of maps, as in <<: *base");
     }

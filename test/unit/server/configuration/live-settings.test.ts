@@ -36,6 +36,21 @@ function warningsOf(text: string): unknown[] {
   return warnings.map((warning) => (warning as { doubt: string }).doubt);
 }
 
+it("reloads a policies section that was appended to the file", () => {
+  const path = join(folder, "coatcheck.yaml");
+  const original = "policies: { shop: { idle_timeout: 5m } }\n";
+  writeFileSync(path, original);
+  const settings = openSettings({ path, policies: {}, log });
+
+  writeFileSync(path, `${original}policies: { shop: { min_aal: 2 } }\n`);
+  settings.reload();
+
+  expect(settings.current.policies.get("shop")).toMatchObject({
+    idleTimeoutMs: 300_000,
+    minAal: 2,
+  });
+});
+
 it("warns if a reload changes the limits, which need a restart", () => {
   const path = join(folder, "coatcheck.yaml");
   writeFileSync(path, "limits: { log_retention: 30d }");

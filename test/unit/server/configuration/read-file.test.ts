@@ -174,7 +174,7 @@ describe("a configuration file", () => {
     ],
     [caller("uris: [login]"), 'callers[0].uris[0] is "login": it must be a URI'],
     ["a: [", "line 1 is not valid YAML"],
-    ["policies: {}\npolicies: {}", "line 2 has a duplicate key"],
+    ["limits: {}\nlimits: {}", "line 2 has a duplicate key limits, which line 1 already has"],
     ["policies: { 1: {}, '1': {} }", "line 1 has a duplicate key"],
     ["policies:\n  __proto__: { idle_timeout: 1m }", "line 2 has __proto__ as a key"],
     ["policies: {}\n---\npolicies: {}", "line 2 is not valid YAML (MULTIPLE_DOCS)"],
