@@ -12,6 +12,11 @@ export function parseBoolean(text: string): boolean | undefined {
   return /^(?:false|no|off|0)$/i.test(text) ? false : undefined;
 }
 
+/** True for `off`, and for `false` and `no`, into which YAML tools turn it. `0` may be a value. */
+export function isOff(text: string): boolean {
+  return /^(?:off|false|no)$/i.test(text);
+}
+
 /** Removes white space, a CR and the quotes that `docker --env-file` keeps around a value. */
 export function cleanValue(value: string): string {
   return value.trim().replace(/^(["'])(.*)\1$/, "$2");

@@ -122,6 +122,16 @@ describe("the container's health check", () => {
     expect(await runCheck(grpcOnly)).toMatch(/^1 .*Set COATCHECK_HEALTH_LISTEN/s);
   });
 
+  it("checks over gRPC if COATCHECK_HEALTH_LISTEN is off", async () => {
+    const env = {
+      COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
+      COATCHECK_HEALTH_LISTEN: "off",
+    };
+    await deployment.startAuthorityProcess({ env });
+
+    expect(await runCheck(env)).toMatch(/^0 .*SERVING/);
+  });
+
   it.each([
     ["plaintext", {}],
     ["mutual TLS", mutualTls],

@@ -1,4 +1,4 @@
-import { cleanValue } from "../values.js";
+import { cleanValue, isOff } from "../values.js";
 
 /*
  * The variables that the container's health check reads. The check runs every few seconds, so this
@@ -16,9 +16,10 @@ interface HealthVariables {
 }
 
 export function readHealthVariables(): HealthVariables {
+  const healthListen = read("COATCHECK_HEALTH_LISTEN");
   return {
     listen: read("COATCHECK_LISTEN") ?? DEFAULT_ADDRESS,
-    healthListen: read("COATCHECK_HEALTH_LISTEN"),
+    healthListen: isOff(healthListen ?? "") ? undefined : healthListen,
     hasTls: read("COATCHECK_TLS_CERT") !== undefined,
   };
 }

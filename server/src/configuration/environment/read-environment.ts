@@ -8,7 +8,7 @@ import type { OtlpSettings } from "../../telemetry/otlp-export.js";
 import type { TlsFiles } from "../../transport/certificate-files.js";
 import { missingProtections } from "../../transport/exposure.js";
 import type { RedisCredentialFiles } from "../redis-credentials.js";
-import { cleanValue, parseBoolean, quoteValue } from "../values.js";
+import { cleanValue, isOff, parseBoolean, quoteValue } from "../values.js";
 import { cleanPath } from "./command-variables.js";
 import { readOtlp } from "./read-otlp.js";
 import { readRedisLogin, REDIS_LOGIN_VARIABLES, type RedisLoginVariable } from "./redis-login.js";
@@ -216,6 +216,7 @@ function readAuthorityVariables(environment: NodeJS.ProcessEnv): Record<string, 
         `Cannot use ${name}: it contains PEM text. Save the text in a file and set the variable to its path`,
       );
     }
+    if (isOff(cleanValue(value)) && allowedValuesOf(name).endsWith(", or off")) continue;
     given[name] = isPathVariable(name) ? cleanPath(value) : cleanValue(value);
   }
   return given;
@@ -300,7 +301,7 @@ function toEnvironmentError(
 
 function parseListen(name: string, text: string): ListenAddress {
   const address = parseAddress(text);
-  if (address === undefined) throw invalidValue(name, text, allowedValuesOf("COATCHECK_LISTEN"));
+  if (address === undefined) throw invalidValue(name, text);
   return address;
 }
 

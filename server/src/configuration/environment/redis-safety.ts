@@ -29,17 +29,17 @@ export const REDIS_SAFETY_VARIABLES = {
       "How long a required Redis replica may stay silent. The staleness bound grows by this time plus 2 s. It needs `COATCHECK_REDIS_REPLICAS`",
   },
   COATCHECK_REDIS_TEMPORARY_REPLICAS: {
-    bound: "0 or 1",
+    bound: "0 or 1, or off",
     meaning:
       "1 permits one Redis replica more than `COATCHECK_REDIS_REPLICAS`, for a service that adds a replica during maintenance. If unset, any extra replica withdraws the staleness bound",
   },
   COATCHECK_REDIS_DURABILITY: {
-    bound: "synchronous",
+    bound: "synchronous, or off",
     meaning:
       "Declares that the service keeps every acknowledged write through a failover and never serves outdated reads from a primary, as MemoryDB does. The authority then does not check the replicas. Never set it for an ordinary Redis",
   },
   COATCHECK_VOTER: {
-    bound: "a whole number, or a name that ends in a hyphen and a whole number",
+    bound: "a whole number, or a name that ends in a hyphen and a whole number, or off",
     meaning:
       "0, 1 or 2 makes this instance one of the three [voters](../operations/voters.md). A higher number makes no voter, so that every pod of a StatefulSet can pass its name. It needs `COATCHECK_JOURNAL_DIR`. If unset, the instance does not vote",
   },
@@ -56,7 +56,7 @@ export const REDIS_SAFETY_VARIABLES = {
       "Lets the voters [elect a superseded primary](../operations/voters.md#after-a-failback) after a minute, even if no Sentinel or cluster confirms its promotion. Later logins are then lost. Set it on all three voters",
   },
   COATCHECK_REDIS_SKIP_CHECKS: {
-    bound: `a comma-separated list of ${SKIPPABLE_CHECKS.join(", ")}`,
+    bound: `a comma-separated list of ${SKIPPABLE_CHECKS.join(", ")}, or off`,
     meaning:
       "The checks of Redis whose failure is only a warning, at startup and in `coatcheck doctor`. If unset, each of them prevents a start",
   },

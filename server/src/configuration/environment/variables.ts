@@ -9,13 +9,14 @@ import { REDIS_SAFETY_VARIABLES } from "./redis-safety.js";
 export interface VariableDefinition {
   /** The default value. If there is none, `meaning` describes the behaviour without the variable. */
   readonly default?: string;
-  /** The allowed values, phrased to follow "it must be". */
+  /** The allowed values, phrased to follow "it must be". If they end in ", or off", `off` means unset. */
   readonly bound: string;
   readonly meaning: string;
 }
 
 const ADDRESS_DESCRIPTION =
   "host:port, with a port from 0 to 65535 and an IPv6 address in brackets";
+const ENDPOINT_DESCRIPTION = `${ADDRESS_DESCRIPTION}, or only a port for 127.0.0.1, or off`;
 const PEM_PATH_DESCRIPTION = "the path of a PEM file";
 const BOOLEAN_VARIABLE = {
   default: "0",
@@ -54,12 +55,12 @@ export const VARIABLES = {
       "Starts with a warning even if Redis fails the safety checks of `coatcheck doctor`. Such a Redis can lose revocations. `COATCHECK_REDIS_SKIP_CHECKS` overrides single checks",
   },
   COATCHECK_METRICS_LISTEN: {
-    bound: "host:port, or only a port for 127.0.0.1",
+    bound: ENDPOINT_DESCRIPTION,
     meaning:
       "The address on which Prometheus metrics are served, at `/metrics`. If unset, they are not served",
   },
   COATCHECK_HEALTH_LISTEN: {
-    bound: "host:port, or only a port for 127.0.0.1",
+    bound: ENDPOINT_DESCRIPTION,
     meaning:
       "The address on which `/livez` and `/readyz` are served, always as plain HTTP. If unset, only the gRPC health service is available",
   },
@@ -74,22 +75,22 @@ export const VARIABLES = {
       "Turns the [write streams](../protocol/streams.md) off, so that SDKs send every write as a unary call, which costs more CPU",
   },
   COATCHECK_ARCHIVE_FILE: {
-    bound: "the path of a file",
+    bound: "the path of a file, or off",
     meaning:
       "A file to which ended sessions are appended as JSON lines. If unset, this instance writes no archive",
   },
   COATCHECK_AUDIT_FILE: {
-    bound: "the path of a file",
+    bound: "the path of a file, or off",
     meaning:
       "A file to which the audit trail is exported as JSON lines. If unset, this instance does not export the trail",
   },
   COATCHECK_JOURNAL_DIR: {
-    bound: "the path of a directory",
+    bound: "the path of a directory, or off",
     meaning:
       "A directory for the [revocation journal](../operations/backup.md#keep-a-revocation-journal), from which revocations are replayed after Redis has lost them. If unset, restoring a backup brings revoked sessions back",
   },
   COATCHECK_EVICT_UNUSED_SESSIONS_AFTER: {
-    bound: "a duration of at least 1m, such as 15m",
+    bound: "a duration of at least 1m, such as 15m, or off",
     meaning:
       "The age from which [unused anonymous sessions](memory-pressure.md#evict-unused-sessions) are deleted if Redis stays short of memory. Logins without a `subject` are anonymous too. If unset, no session is deleted to free memory",
   },

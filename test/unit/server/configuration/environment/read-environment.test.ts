@@ -124,6 +124,48 @@ describe("readEnvironment", () => {
       expect(() => readEnvironment({ [name]: text })).toThrow("a duration of at least 1m");
   });
 
+  describe.each([
+    "COATCHECK_EVICT_UNUSED_SESSIONS_AFTER",
+    "COATCHECK_METRICS_LISTEN",
+    "COATCHECK_HEALTH_LISTEN",
+    "COATCHECK_AUDIT_FILE",
+    "COATCHECK_ARCHIVE_FILE",
+    "COATCHECK_JOURNAL_DIR",
+    "COATCHECK_VOTER",
+    "COATCHECK_REDIS_DURABILITY",
+    "COATCHECK_REDIS_TEMPORARY_REPLICAS",
+    "COATCHECK_REDIS_SKIP_CHECKS",
+  ])("the optional feature %s", (name) => {
+    const redis = { COATCHECK_REDIS_URL: "redis://127.0.0.1", COATCHECK_REDIS_REPLICAS: "1" };
+
+    it.each(["off", "OFF", '"off"\r', "false", "no"])("is turned off by %j", (text) => {
+      expect(readEnvironment({ [name]: text })).toEqual(readEnvironment({}));
+      expect(readEnvironment({ ...redis, [name]: text })).toEqual(readEnvironment(redis));
+    });
+
+    it("names off in the error for an invalid value", () => {
+      // An empty list of checks is valid.
+      const text = name.endsWith("CHECKS") ? "all" : "";
+
+      expect(() => readEnvironment({ ...redis, [name]: text })).toThrow(
+        new RegExp(`^Cannot set ${name} to "${text}": it must be .*, or off$`),
+      );
+    });
+  });
+
+  it("does not let off remove a protection or the store", () => {
+    const tls = { COATCHECK_TLS_CERT: "a.pem", COATCHECK_TLS_KEY: "a.key" };
+
+    expect(
+      readEnvironment({ ...tls, COATCHECK_TLS_CLIENT_CA: "off", COATCHECK_CONFIG: "off" }),
+    ).toMatchObject({ tls: { clientCaPath: "off" }, configurationPath: "off" });
+    expect(() => readEnvironment({ COATCHECK_REDIS_URL: "off" })).toThrow("must begin with redis");
+  });
+
+  it("takes ./off as a path", () => {
+    expect(readEnvironment({ COATCHECK_AUDIT_FILE: "./off" }).auditPath).toBe("./off");
+  });
+
   it.each(["499", "60001", "61s", "0", "-1", "3 x", "1e3", ""])(
     "refuses %j as the staleness bound",
     (text) => {
