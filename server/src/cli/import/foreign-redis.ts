@@ -3,7 +3,7 @@ import type { Redis } from "ioredis";
 import { connectOnce, UnreachablePrimaryError } from "../../store/redis/connection/connect-once.js";
 import { createPlainClient } from "../../store/redis/connection/create-client.js";
 import { DatabaseError } from "../../store/redis/connection/database.js";
-import { explainReason, failureReason } from "../../store/redis/connection/failure-reason.js";
+import { explainFailure, failureReason } from "../../store/redis/connection/failure-reason.js";
 import type { RedisCredentials } from "../../store/redis/connection/login.js";
 import type { RedisTarget } from "../../store/redis/connection/redis-url.js";
 import { primariesOf, type ScriptClient } from "../../store/redis/scripts/script-loader.js";
@@ -35,9 +35,8 @@ export class ForeignRedisError extends Error {
     const meaning =
       error instanceof DatabaseError
         ? "cannot select the database in --from; check the database number, and that the Redis user has the +select permission"
-        : replaceVariablesWithFlags(explainReason(reason));
-    const node =
-      error instanceof UnreachablePrimaryError ? `cannot reach ${error.primaries}: ` : "";
+        : replaceVariablesWithFlags(explainFailure(error));
+    const node = error instanceof UnreachablePrimaryError ? `cannot ${error.attempt}: ` : "";
     super(`Cannot read from the source Redis: ${node}${reason}: ${meaning}`);
   }
 }

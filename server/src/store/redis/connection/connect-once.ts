@@ -3,6 +3,7 @@ import { Cluster, type Redis } from "ioredis";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { failureReason } from "./failure-reason.js";
 import type { RedisCredentials } from "./login.js";
+import { replyCode } from "./redis-error.js";
 
 /** Reason codes that only say that a connection has ended, and not why. */
 const UNSPECIFIC_CODES = new Set(["CLOSED", "UNKNOWN"]);
@@ -12,13 +13,15 @@ export class UnreachablePrimaryError extends Error {
   override readonly name = "UnreachablePrimaryError";
   /** The reason code of the first failed connection. */
   readonly code: string;
-  /** Names the primaries by a slot, because errors contain no addresses. */
-  readonly primaries: string;
+  /** What failed, after "cannot". It names the primaries by a slot, because errors contain no addresses. */
+  readonly attempt: string;
 
-  constructor(code: string, primaries: string) {
-    super(`Cannot reach ${primaries} (${code})`);
+  constructor(failure: Error | undefined, primaries: string) {
+    const code = failure === undefined ? "CLOSED" : failureReason(failure);
+    const attempt = `${replyCode(failure) === undefined ? "reach" : "use"} ${primaries}`;
+    super(`Cannot ${attempt} (${code})`);
     this.code = code;
-    this.primaries = primaries;
+    this.attempt = attempt;
   }
 }
 
@@ -31,10 +34,9 @@ export async function connectOnce(
   client: ScriptClient,
   { otherPasswords = [] }: RedisCredentials = {},
 ): Promise<void> {
-  const nodeReasons = new Map<string, string>();
+  const nodeErrors = new Map<string, Error>();
   client.on("node error", (error: Error, address: string) => {
-    const reason = failureReason(error);
-    if (!UNSPECIFIC_CODES.has(reason)) nodeReasons.set(address, reason);
+    if (!UNSPECIFIC_CODES.has(failureReason(error))) nodeErrors.set(address, error);
   });
   await new Promise<void>((resolve, reject) => {
     let attemptsLeft = 1 + otherPasswords.length;
@@ -55,14 +57,14 @@ export async function connectOnce(
   });
   // A cluster client is ready once it has the slot map, but fails commands to a connecting node.
   await Promise.all(primariesOf(client).map(attemptEnded));
-  if (client instanceof Cluster) requirePrimaries(client, nodeReasons);
+  if (client instanceof Cluster) requirePrimaries(client, nodeErrors);
 }
 
 /**
  * Throws unless every primary in the slot map is connected. The driver drops a failed node from its
  * list of primaries, so a caller would otherwise skip that node without noticing.
  */
-function requirePrimaries(cluster: Cluster, reasons: ReadonlyMap<string, string>): void {
+function requirePrimaries(cluster: Cluster, errors: ReadonlyMap<string, Error>): void {
   const connected = primariesOf(cluster)
     .filter(({ status }) => status === "ready")
     .map(({ options: { host = "", port = 0 } }) => `${host}:${port}`);
@@ -73,7 +75,7 @@ function requirePrimaries(cluster: Cluster, reasons: ReadonlyMap<string, string>
   if (first === undefined) return;
   const slot = cluster.slots.findIndex((nodes?: readonly string[]) => nodes?.[0] === first);
   throw new UnreachablePrimaryError(
-    reasons.get(first) ?? "CLOSED",
+    errors.get(first),
     missing.length === 1
       ? `the cluster's primary for slot ${slot}`
       : `${missing.length} of the cluster's ${all.size} primaries, such as the primary for slot ${slot}`,

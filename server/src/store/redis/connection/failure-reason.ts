@@ -1,4 +1,4 @@
-import { driverMessage } from "./redis-error.js";
+import { driverMessage, refusedCommand, replyCode } from "./redis-error.js";
 
 /*
  * Reduces a Redis failure to a one-word reason code, and explains each code for the log.
@@ -30,6 +30,8 @@ const CLIENT_CERTIFICATE_ADVICE =
   "If Redis requires a client certificate, check that COATCHECK_REDIS_CERT and " +
   "COATCHECK_REDIS_KEY are set, and that Redis trusts that certificate";
 
+const REFUSAL_ADVICE = "Check its log, and that the command is supported and not renamed";
+
 /** Explanations of the common reason codes, with the fix if there is one. */
 const EXPLANATIONS: Readonly<Record<string, string>> = {
   ASK: "a slot of the Redis cluster is moving to another node",
@@ -42,6 +44,7 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "the connection was refused. Check that Redis is running at the configured address",
   ECONNRESET: "the connection to Redis was reset",
   ENOTFOUND: "the host name in the Redis URL cannot be resolved",
+  ERR: `Redis refused a command. ${REFUSAL_ADVICE}`,
   ERR_TLS_CERT_ALTNAME_INVALID:
     "the certificate of Redis is not valid for its address. Connect by a name in the " +
     "certificate, or set COATCHECK_REDIS_SERVER_NAME",
@@ -71,6 +74,7 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   READONLY:
     "this Redis node is a read-only replica. Unless a failover is in progress, point the " +
     "Redis URL at the primary",
+  REFUSED_BY_SENTINEL: `a Sentinel replied with an error. ${REFUSAL_ADVICE}`,
   RESET_BEFORE_REPLY:
     "the server reset the connection before its first reply. If Redis requires TLS, use a " +
     "rediss:// URL",
@@ -105,7 +109,8 @@ function findReason(error: unknown): string | undefined {
   const message = driverMessage(error);
   const nested: unknown = Reflect.get(error, "lastNodeError");
   const patternCode = MESSAGE_PATTERNS.find(([part]) => part.test(message))?.[1];
-  return findReason(nested) ?? systemCode(error) ?? patternCode ?? codeIn(message);
+  const reason = findReason(nested) ?? systemCode(error) ?? patternCode ?? codeIn(message);
+  return reason ?? (replyCode(error) === undefined ? undefined : "ERR");
 }
 
 function systemCode(error: Error): string | undefined {
@@ -136,4 +141,13 @@ export function explainReason(reason: string): string {
     ? "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA"
     : "a connection or command to Redis failed. Check the network and the Redis log";
   return EXPLANATIONS[reason] ?? fallback;
+}
+
+/** Explains a failure like `explainReason`, but names a refused command, without its arguments. */
+export function explainFailure(error: unknown): string {
+  const reason = failureReason(error);
+  const command = refusedCommand(error);
+  return command === undefined || (reason !== "ERR" && reason in EXPLANATIONS)
+    ? explainReason(reason)
+    : `Redis refused the command ${command}. ${REFUSAL_ADVICE}`;
 }

@@ -99,6 +99,16 @@ function codeOf(reply: string): string {
   return /^[A-Z]+/.exec(reply)?.[0] ?? "ERR";
 }
 
+/** Returns the name of the command to which Redis replied with this error, if the driver kept it. */
+export function refusedCommand(error: unknown): string | undefined {
+  const { command, lastNodeError } = (error ?? {}) as {
+    command?: { name: string };
+    lastNodeError?: Error;
+  };
+  if (lastNodeError instanceof Error) return refusedCommand(lastNodeError);
+  return replyCode(error) === undefined ? undefined : command?.name.toUpperCase();
+}
+
 /** True if an ACL denies the command, or if the server has removed or restricted it. */
 export function isForbidden(error: unknown): boolean {
   const code = replyCode(error);

@@ -4,6 +4,7 @@ import { systemClock } from "../../../base/clock.js";
 import { connectorTo } from "./connector.js";
 import { failureReason, isTlsFailure } from "./failure-reason.js";
 import type { ReportedPrimary } from "./primary-choice.js";
+import { replyCode } from "./redis-error.js";
 import type { Address } from "./redis-url.js";
 import { CONNECT_TIMEOUT_MS, type OpenSocket } from "./socket.js";
 
@@ -190,5 +191,6 @@ function reasonOf(error: unknown): string {
   if (["NOAUTH", "NOPERM", "WRONGPASS"].includes(reason)) return `SENTINEL_${reason}`;
   if (isTlsFailure(reason)) return "SENTINEL_TLS";
   if (String(error).includes("ERR unknown command")) return "NOT_SENTINEL";
+  if (replyCode(error) !== undefined) return "REFUSED_BY_SENTINEL";
   return ["PROTOCOL", "RESET_BEFORE_REPLY"].includes(reason) ? reason : "NO_SENTINEL";
 }

@@ -2,14 +2,18 @@ import type { ScriptClient } from "../scripts/script-loader.js";
 import { connectOnce, UnreachablePrimaryError } from "./connect-once.js";
 import { createPlainClient } from "./create-client.js";
 import { DatabaseError } from "./database.js";
-import { explainReason } from "./failure-reason.js";
+import { explainFailure, explainReason, failureReason } from "./failure-reason.js";
 import type { RedisCredentials } from "./login.js";
+import { refusedCommand, replyCode } from "./redis-error.js";
 import type { RedisTarget } from "./redis-url.js";
 
-/** Redis is unreachable or rejected the login. The message contains no part of the URL. */
+/** Redis is unreachable or replied with an error. The message contains no part of the URL. */
 export class InspectionError extends Error {
   override readonly name = "InspectionError";
 }
+
+/** The reason codes for a Sentinel's error reply. */
+const SENTINEL_REPLY = /^SENTINEL_(?!TLS)|^(?:NOT|REFUSED_BY)_SENTINEL$/;
 
 /** The time that one request of the doctor may take, in ms. */
 export const INSPECTION_TIMEOUT_MS = 5_000;
@@ -35,29 +39,19 @@ export async function withClient<Result>(
     if (error instanceof UnreachablePrimaryError) {
       throw new InspectionError(`${error.message}: ${explainReason(error.code)}`);
     }
-    throw error instanceof DatabaseError ? error : new InspectionError(reasonOf(codeOf(error)));
+    throw error instanceof DatabaseError ? error : new InspectionError(describeFailure(error));
   } finally {
     client.disconnect();
   }
 }
 
-/**
- * Returns only the code of an error, because a driver error contains host names and command
- * arguments.
- */
-function codeOf(error: unknown): string | undefined {
-  if (!(error instanceof Error)) return undefined;
-  const nested: unknown = Reflect.get(error, "lastNodeError");
-  const code: unknown = Reflect.get(error, "code");
-  const redisCode = /^[A-Z]{4,}/.exec(error.message)?.[0];
-  return redisCode ?? (typeof code === "string" ? `(${code})` : codeOf(nested));
-}
-
-function reasonOf(code = ""): string {
-  if (code === "") {
+/** Omits the driver's message, because it contains host names and command arguments. */
+function describeFailure(error: unknown): string {
+  const reason = failureReason(error);
+  const isReply =
+    (replyCode(error) ?? refusedCommand(error)) !== undefined || SENTINEL_REPLY.test(reason);
+  if (!isReply && ["CLOSED", "TIMEOUT", "UNKNOWN"].includes(reason)) {
     return "Cannot reach Redis: the connection failed or timed out. Check that Redis is running at COATCHECK_REDIS_URL";
   }
-  return code.startsWith("(")
-    ? `Cannot reach Redis ${code}: ${explainReason(code.slice(1, -1))}`
-    : `Cannot inspect Redis (${code}): ${explainReason(code)}`;
+  return `Cannot ${isReply ? "inspect" : "reach"} Redis (${reason}): ${explainFailure(error)}`;
 }

@@ -2,7 +2,7 @@ import type { Clock } from "../../../base/clock.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditLimits } from "../../audit-trail.js";
 import { DatabaseError } from "../connection/database.js";
 import type { RedisCredentials } from "../connection/login.js";
-import { isForbidden } from "../connection/redis-error.js";
+import { isForbidden, refusedCommand } from "../connection/redis-error.js";
 import { parseRedisUrl, type RedisTarget } from "../connection/redis-url.js";
 import { TrustMode } from "../connection/trust-mode.js";
 import { withClient } from "../connection/with-client.js";
@@ -80,8 +80,8 @@ async function inspectAll(
     findings.push(
       refuse(
         "incomplete",
-        "the remaining checks were skipped because Redis refused a command. Fix the other " +
-          "findings, and run the doctor again",
+        `the remaining checks were skipped because Redis refused ${refusedCommand(error) ?? "a command"}. ` +
+          "Fix the other findings, and run the doctor again",
       ),
     );
   }

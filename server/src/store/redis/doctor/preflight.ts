@@ -1,6 +1,6 @@
 import type { Log } from "../../../base/log.js";
 import { StateReporter } from "../../../base/state-reporter.js";
-import { explainReason, failureReason } from "../connection/failure-reason.js";
+import { explainFailure, failureReason } from "../connection/failure-reason.js";
 import {
   CONFIG_UNREADABLE,
   type Finding,
@@ -133,7 +133,7 @@ export class Preflight {
       // `AvailabilityLog` already logs a closed connection.
       if (reason === "CLOSED") return;
       this.#report.record(
-        `Cannot check whether Redis is safe for storing sessions (${reason}): ${explainReason(reason)}`,
+        `Cannot check whether Redis is safe for storing sessions (${reason}): ${explainFailure(error)}`,
       );
     }
   }
