@@ -75,17 +75,17 @@ export const VARIABLES = {
       "Turns the [write streams](../protocol/streams.md) off, so that SDKs send every write as a unary call, which costs more CPU",
   },
   COATCHECK_ARCHIVE_FILE: {
-    bound: "the path of a file, or off",
+    bound: "the path of a file",
     meaning:
       "A file to which ended sessions are appended as JSON lines. If unset, this instance writes no archive",
   },
   COATCHECK_AUDIT_FILE: {
-    bound: "the path of a file, or off",
+    bound: "the path of a file",
     meaning:
       "A file to which the audit trail is exported as JSON lines. If unset, this instance does not export the trail",
   },
   COATCHECK_JOURNAL_DIR: {
-    bound: "the path of a directory, or off",
+    bound: "the path of a directory",
     meaning:
       "A directory for the [revocation journal](../operations/backup.md#keep-a-revocation-journal), from which revocations are replayed after Redis has lost them. If unset, restoring a backup brings revoked sessions back",
   },

@@ -128,9 +128,6 @@ describe("readEnvironment", () => {
     "COATCHECK_EVICT_UNUSED_SESSIONS_AFTER",
     "COATCHECK_METRICS_LISTEN",
     "COATCHECK_HEALTH_LISTEN",
-    "COATCHECK_AUDIT_FILE",
-    "COATCHECK_ARCHIVE_FILE",
-    "COATCHECK_JOURNAL_DIR",
     "COATCHECK_VOTER",
     "COATCHECK_REDIS_DURABILITY",
     "COATCHECK_REDIS_TEMPORARY_REPLICAS",
@@ -162,8 +159,8 @@ describe("readEnvironment", () => {
     expect(() => readEnvironment({ COATCHECK_REDIS_URL: "off" })).toThrow("must begin with redis");
   });
 
-  it("takes ./off as a path", () => {
-    expect(readEnvironment({ COATCHECK_AUDIT_FILE: "./off" }).auditPath).toBe("./off");
+  it("takes off as a path, which may hold the data of an earlier release", () => {
+    expect(readEnvironment({ COATCHECK_AUDIT_FILE: "off" }).auditPath).toBe("off");
   });
 
   it.each(["499", "60001", "61s", "0", "-1", "3 x", "1e3", ""])(
