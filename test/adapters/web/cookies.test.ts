@@ -18,10 +18,10 @@ describe("the cookie options", () => {
       csrf: { ...csrf, exempt: () => true },
     });
 
-    const cookies = [
-      ...(await browser.post((c) => c.login({ subject: "ada", policy: "recoverable" }))).cookies,
-      ...(await browser.post((c) => c.update({ set: { cart: "hat" } }))).cookies,
-    ];
+    const { cookies } = await browser.post(async (c) => {
+      await c.login({ subject: "ada", policy: "recoverable" });
+      await c.update({ set: { cart: "hat" } });
+    });
     expect((await browser.get("user")).is).toBe("200 ada");
     const cleared = (await browser.post((c) => c.logout())).cookies;
 

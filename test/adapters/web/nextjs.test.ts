@@ -59,7 +59,7 @@ describe("a server action", () => {
     });
 
     await expect(acting).rejects.toBe(redirect);
-    expect([...jar.keys()]).toEqual(["__Host-session"]);
+    expect([...jar.keys()].sort()).toEqual(["__Host-session", "__Host-session-version"]);
   });
 
   it("needs its own origin and the CSRF token, unlike a component", async () => {

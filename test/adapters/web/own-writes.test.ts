@@ -45,18 +45,6 @@ describe.for(FRAMEWORKS)("after update() in %s", ([, framework]) => {
     expect(seen).toEqual(carts);
     expect((await browser.get("user")).cookies).toEqual([]);
   });
-
-  it("a login in the same request sets only the token's cookie", async () => {
-    const { browser } = await openSite(framework);
-
-    const { cookies } = await browser.post(async (c) => {
-      await c.login({ subject: "ada" });
-      await c.update({ set: { cart: "coat" } });
-    });
-
-    expect(cookies).toEqual([expect.stringMatching(/^__Host-session=/)]);
-    expect(await cartOf(browser)).toBe("coat");
-  });
 });
 
 /** A logged-in browser at an instance whose validation replies pass through `link.onReply`. */

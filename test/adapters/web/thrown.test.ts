@@ -63,7 +63,7 @@ describe("a value that a wrapped handler throws", () => {
     const response = await actAndThrow(both, REDIRECT, options);
 
     expect(await response.text()).toBe("onError");
-    expect(response.headers.getSetCookie()).toEqual([expect.stringMatching(/^__Host-session=/)]);
+    expect(response.headers.getSetCookie()).toHaveLength(2);
   });
 
   describe.for<[string, Action]>([

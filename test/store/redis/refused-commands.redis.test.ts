@@ -57,6 +57,17 @@ describe("a Redis that refuses a command with ERR", () => {
     );
   });
 
+  it("makes the doctor and the authority name a missing EVALSHA", async () => {
+    const redis = await startWithout("EVALSHA");
+    const message = "does not support the command EVALSHA";
+
+    const findings = await runDoctor(redis);
+    const { log } = await startStore(redis);
+
+    expect(findings.find(({ check }) => check === "scripts")?.detail).toContain(message);
+    await eventually(() => log.entries.some((entry) => entry.message.includes(message)));
+  });
+
   it("makes the authority log a refusal", async () => {
     const { log } = await startStore(await startWithout("EVAL", "EVALSHA"));
 

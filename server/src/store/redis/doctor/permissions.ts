@@ -1,3 +1,5 @@
+import { createHash } from "node:crypto";
+
 import type { Redis } from "ioredis";
 
 import { driverMessage, replyCode } from "../connection/redis-error.js";
@@ -166,6 +168,10 @@ async function missingOn(node: Redis, query: PermissionQuery): Promise<MissingOn
   const failed = probes.flatMap(({ missing }, index) => {
     const result = results[index] ?? "";
     return result === "" ? [] : missing(result.slice(1), result.startsWith("-"));
+  });
+  const digest = createHash("sha1").update(loadScript("check_rights")).digest("hex");
+  await node.evalsha(digest, 0, "[]", "[]").catch((error: unknown) => {
+    if (replyCode(error) === "ERR") failed.push("the command EVALSHA");
   });
   return {
     needs: await narrowDown(node, query.keys, permissionsAt(denied)),
