@@ -156,7 +156,7 @@ class Resolver {
   }
 
   #duplicate(path: readonly string[], first: YamlValue, later: YamlValue): YamlError {
-    const earlier = `which line ${lineAt(this.#text, first.offset)} already has: combine the two`;
+    const earlier = `which line ${lineAt(this.#text, first.offset)} already has: keep one, or combine them`;
     return new YamlError(later.offset, `has a duplicate key ${formatPath(path)}, ${earlier}`);
   }
 
@@ -189,7 +189,7 @@ export function isNull(node: YamlValue): boolean {
 }
 
 function isSameScalar(a: YamlValue, b: YamlValue): boolean {
-  return a.kind === "scalar" && b.kind === "scalar" && (a.text === b.text || a.value === b.value);
+  return a.kind === "scalar" && b.kind === "scalar" && a.text === b.text;
 }
 
 function isMergeKey(key: ParsedNode): key is Scalar.Parsed {

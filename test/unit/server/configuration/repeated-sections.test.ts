@@ -39,7 +39,7 @@ describe("repeated policies sections", () => {
     expect(
       parse(
         "policies: { a: { min_aal: 2, allow_secret_names: true } }",
-        'policies: { a: { min_aal: "2", allow_secret_names: True } }',
+        'policies: { a: { min_aal: "2", allow_secret_names: "true" } }',
       ),
     ).toEqual(parse("policies: { a: { min_aal: 2, allow_secret_names: true } }"));
   });
@@ -82,7 +82,7 @@ describe("repeated policies sections", () => {
     ["{ a: { b: { c: { d: 1 } } } }", "{ a: { b: { c: { e: 1 } } } }", "a.b.c"],
   ])("are refused if %s and %s disagree", (first, second, path) => {
     expect(refusal(`policies: ${first}`, "limits: {}", `policies: ${second}`)).toBe(
-      `line 3 has a duplicate key policies.${path}, which line 1 already has: combine the two`,
+      `line 3 has a duplicate key policies.${path}, which line 1 already has: keep one, or combine them`,
     );
   });
 
@@ -119,7 +119,7 @@ describe("any other duplicate key", () => {
     ["policies", ["x-a:", "  policies: {}", "  policies: {}"], 2],
   ])("is refused with its name, %s, and both lines", (name, lines, first) => {
     expect(refusal(...lines)).toBe(
-      `line 3 has a duplicate key ${name}, which line ${first} already has: combine the two`,
+      `line 3 has a duplicate key ${name}, which line ${first} already has: keep one, or combine them`,
     );
   });
 
@@ -133,10 +133,10 @@ describe("any other duplicate key", () => {
     "is not named if it may be a secret or has control characters: %s",
     (key) => {
       expect(refusal(`${key}: 1`, `${key}: 2`)).toBe(
-        "line 2 has a duplicate key [redacted], which line 1 already has: combine the two",
+        "line 2 has a duplicate key [redacted], which line 1 already has: keep one, or combine them",
       );
       expect(refusal(`policies: { ${key}: 1 }`, `policies: { ${key}: 2 }`)).toBe(
-        "line 2 has a duplicate key policies.[redacted], which line 1 already has: combine the two",
+        "line 2 has a duplicate key policies.[redacted], which line 1 already has: keep one, or combine them",
       );
     },
   );
