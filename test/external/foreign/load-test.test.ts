@@ -110,16 +110,16 @@ describe("coatcheck load-test", () => {
     deployment.adopt(startProcess("redis-server", [join(folder, "redis.conf")], {}));
     deployment.startCli(["serve", "--env", join(folder, "authority-1.env")]);
     await eventually(async () => (await fetch(`http://127.0.0.1:${health}/readyz`)).ok);
-    const caller = ["--env", join(folder, "load-test.env"), `--target=127.0.0.1:${port}`, "--json"];
+    const caller = ["--env", join(folder, "load-test.env"), `--target=127.0.0.1:${port}`];
     const load = ["--concurrency=1000", "--connections=1000", "--duration=20s"];
 
     const child = deployment.startCli([...caller, "load-test", "validate-hot", "--", ...load], {
       PATH,
     });
 
-    const [result] = await resultsOf(child);
-    expect(result?.goodput_per_s).toBeGreaterThan(0);
-    expect(JSON.stringify(result) + child.stderr).not.toMatch(/handshake failed: (?:EOF|read)/);
+    expect((await child.exited).code, child.stderr).toBe(0);
+    expect(child.stdout).toMatch(/^validate-hot +\S+ +[1-9]/m);
+    expect(child.stdout + child.stderr).not.toMatch(/handshake failed: (?:EOF|read)/);
   }, 120_000);
 
   it("loads every address of a target, and adds up their counters", async () => {
