@@ -15,7 +15,11 @@ type OrUndefined<Members> = { [Name in keyof Members]: Members[Name] | undefined
  */
 export type Added<Members> = Partial<Members> extends OrUndefined<infer Read> ? Read : never;
 
-/** A message as an argument. It may have a mapped type, in which added members can be `undefined`. */
+/**
+ * A message as an argument. It may have a mapped type, in which added members can be `undefined`.
+ *
+ * @public
+ */
 export type Input<Message> = Message | Mapped<Message>;
 type Mapped<T> = T extends Uint8Array | Map<unknown, unknown>
   ? T

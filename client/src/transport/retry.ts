@@ -168,7 +168,7 @@ export function isStoreFailure({ reason }: SessionAuthorityError): boolean {
 }
 
 /**
- * Reports a store failure to the ejector, and waits for its search for up to half of the remaining
+ * Reports a store failure to the owner, and waits for its search for up to half of the remaining
  * time. Returns true if the channel now leads to a healthy instance.
  */
 export async function awaitHealthyInstance(

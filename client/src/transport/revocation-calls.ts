@@ -81,7 +81,7 @@ interface WatchContext extends RetryContext {
   readonly streams: Set<OpenWatch>;
 }
 
-/** Opens a watch stream, and reports to the ejector if its instance seems to have lost the store. */
+/** Opens a watch stream, and reports to the owner if its instance seems to have lost the store. */
 export function openWatch(
   { client, clock, ejector, pauses, streams }: WatchContext,
   call: WatchCall,

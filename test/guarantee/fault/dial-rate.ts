@@ -7,7 +7,7 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 /** The dial budget of P-118. */
 const BUDGET = { burst: 10, intervalMs: 4_000 };
 const CHANNELS = 3;
-/** Longer than the ejector's longest pause, so that every channel has noticed the outage. */
+/** Longer than the longest pause after a search, so that every channel has noticed the outage. */
 const BURST_MS = 6_000;
 /** An SDK that dialled for each call would exceed the budget 200 times. */
 const CALL_INTERVAL_MS = 20;
