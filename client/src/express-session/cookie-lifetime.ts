@@ -21,11 +21,21 @@ export class CookieLifetime {
   _expires: Date | null = null;
   readonly #clock: Clock;
   #baseline: Baseline | undefined;
+  #isRestarted = false;
 
   constructor(clock: Clock, attributes: object, maxAge: number | null) {
     this.#clock = clock;
     Object.assign(this, attributes);
     this.maxAge = maxAge;
+    this.#isRestarted = false;
+  }
+
+  /** True if `touch` or an assignment has restarted the lifetime since the last call. */
+  static takeRestart(cookie: unknown): boolean {
+    if (!(cookie instanceof CookieLifetime && #isRestarted in cookie)) return false;
+    const isRestarted = cookie.#isRestarted;
+    cookie.#isRestarted = false;
+    return isRestarted;
   }
 
   /** Records the origin of a session's data in its cookie, which every shallow copy shares. */
@@ -58,6 +68,7 @@ export class CookieLifetime {
     }
     this.originalMaxAge = typeof ms === "number" && Number.isFinite(ms) ? ms : null;
     this._expires = this.originalMaxAge === null ? null : dateAfter(this.originalMaxAge, clock);
+    if (#isRestarted in this) this.#isRestarted = true;
   }
 
   /** @public `JSON.stringify` calls it. */

@@ -34,7 +34,6 @@ export interface Operations {
   reload(done?: Done): void;
   regenerate(done?: Done): void;
   destroy(done?: Done): void;
-  touch?(): void;
 }
 
 /** `req.session`. Only `cookie` and the application's data are enumerable. */
@@ -129,7 +128,6 @@ export class SessionObject {
   resetMaxAge(): this {
     const cookie = SessionObject.cookieOf(this);
     cookie.maxAge = cookie.originalMaxAge;
-    if (#operations in this) this.#operations.touch?.();
     return this;
   }
 }

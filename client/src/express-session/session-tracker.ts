@@ -67,8 +67,8 @@ export class SessionTracker implements Operations {
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
   /** True if a change of a stale session was refused. Callbacks often ignore that error. */
   #mustFail = false;
-  /** True if the application has called `touch` since its last `save`. */
-  #isTouched = false;
+  /** The report of activity in flight. There is only one, so that messages cannot flood the old store. */
+  #report: Promise<void> | undefined;
 
   constructor(loaded: LoadedRequest) {
     const { state, options } = loaded;
@@ -88,13 +88,11 @@ export class SessionTracker implements Operations {
     if (!this.#savesUninitialized()) this.#uninitialized = SessionObject.draftOf(created);
   }
 
-  touch(): void {
-    this.#isTouched = true;
-  }
-
   save(session: SessionObject, done?: Done): void {
-    if (this.#isTouched) this.#reportActivity().catch(() => undefined);
-    this.#isTouched = false;
+    if (CookieLifetime.takeRestart(session.cookie)) {
+      const end = (): undefined => (this.#report = undefined);
+      this.#report ??= this.#reportActivity().then(end, end);
+    }
     this.#run(done, async () => {
       if (session.id !== this.#id) {
         throw new Error("Cannot save a session that has been destroyed or regenerated");
@@ -149,6 +147,7 @@ export class SessionTracker implements Operations {
 
   /** Renews the cookie if needed, and returns its expiry. Call it just before the headers are sent. */
   finishCookie(): Date | null {
+    this.#state.cookies?.omitVersionOfNewToken();
     const { session } = this.#request;
     if (!(session instanceof SessionObject))
       return this.#installed ? this.#touchCookie(this.#installed).expires : null;
@@ -161,6 +160,7 @@ export class SessionTracker implements Operations {
     const settings =
       latest?.kind === "valid" ? decodeSettings(latest.session.attributes) : undefined;
     if (settings && cookie.originalMaxAge === this.#loadedMaxAge) cookie.maxAge = settings.maxAge;
+    CookieLifetime.takeRestart(cookie);
     return cookie.expires;
   }
 
@@ -168,9 +168,8 @@ export class SessionTracker implements Operations {
   #touchCookie(session: SessionObject): CookieLifetime {
     if (Object.hasOwn(session, "touch") || Object.hasOwn(session, "resetMaxAge"))
       this.#warnOfActivity("replaces req.session.touch");
-    const isTouched = this.#isTouched;
     if (typeof session.touch === "function") session.touch();
-    this.#isTouched = isTouched;
+    CookieLifetime.takeRestart(session.cookie);
     return SessionObject.cookieOf(session);
   }
 
@@ -186,9 +185,15 @@ export class SessionTracker implements Operations {
   async #reportActivity(): Promise<void> {
     const { sessions, session, token, binding, isPassive, hasResponded } = this.#state;
     if (session === undefined || isPassive) return;
-    const { kind } = await sessions.validate(token, { binding });
-    // Before the response, a login could replace the session during the old store's call.
-    if (kind === "valid" && hasResponded) await this.#oldSessions.follow(this.#state);
+    const result = await sessions.validate(token, { binding });
+    // Before the response, a login could replace the token, also during the old store's call.
+    if (!hasResponded) return;
+    if (result.kind === "valid") await this.#oldSessions.follow(this.#state);
+    else if (result.kind === "invalid" && result.outcome === "rotated")
+      this.#reporter.warnOnce(
+        "cannot report activity with a token that has been replaced",
+        "reconnect a socket after its token's rotation",
+      );
   }
 
   /** A new lifetime would restart the idle timeout, so a passive request keeps the stored one. */
@@ -206,8 +211,10 @@ export class SessionTracker implements Operations {
     const { originalMaxAge } = SessionObject.cookieOf(session);
     const hasExpiry = originalMaxAge !== null || this.#loadedMaxAge !== null;
     if (this.#options.rolling === true) return true;
-    // A client without a cookie jar would replace its token with a lone version cookie.
-    return this.#stored.hasChanged && (hasExpiry || !isBrowser(this.#state.request.header));
+    // A client without a jar would keep a lone version cookie. A renewal can race with a rotation.
+    const mayLackJar = !this.#options.rotation && !isBrowser(this.#state.request.header);
+    const hasVersion = this.#state.cookies?.hasVersion === true;
+    return (this.#stored.hasChanged && hasExpiry) || (hasVersion && mayLackJar);
   }
 
   #checkToken(): Promise<void> | undefined {

@@ -44,6 +44,11 @@ export class ResponseCookies<Native> {
     return this.#intent === "issue" || this.#intent === "logout";
   }
 
+  /** True if the response sets the version cookie. */
+  get hasVersion(): boolean {
+    return this.#updated !== undefined;
+  }
+
   /** Records that the request's cookie is not valid. */
   recordInvalid(validation: Validation): void {
     this.#presented = { validation, atMs: this.#context.clock.monotonicMs() };
@@ -82,8 +87,12 @@ export class ResponseCookies<Native> {
 
   /** Records an update, so that the next request sees it at any instance of the application. */
   recordUpdate(session: Session): void {
-    // No other process can have cached a new token, unless other requests can obtain it too.
-    if (this.#issued === undefined || this.#follow !== undefined) this.#updated = session;
+    this.#updated = session;
+  }
+
+  /** Omits the version cookie if only this request has the token, which no other process has cached. */
+  omitVersionOfNewToken(): void {
+    if (this.#issued !== undefined && this.#follow === undefined) this.#updated = undefined;
   }
 
   recordLogout(): void {

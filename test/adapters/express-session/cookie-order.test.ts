@@ -11,6 +11,9 @@ const [TOKEN, VERSION] = ["__Host-session", "__Host-session-version"];
 const BROWSER = { headers: { "user-agent": "Mozilla/5.0" } };
 
 const ROUTES: Routes = (app) => {
+  app.get("/update", (request, response, next) => {
+    request.coatcheck.update({ set: { theme: "dark" } }).then(() => response.end(), next);
+  });
   app.get("/welcome", (request, response, next) => {
     request.login({ id: 7 }, (error?: Error) => {
       request.flash("error", "Welcome");
@@ -51,6 +54,7 @@ describe.each([
     await get("/welcome");
     expect(await get("/")).toMatchObject({ user: { id: 7 }, errors: ["Welcome"] });
     await get("/set?cart=hat");
+    await get("/update");
 
     expect(await get("/")).toMatchObject({ user: { id: 7 }, errors: [], cart: "hat" });
   });
@@ -72,6 +76,13 @@ it.each([
 
   expect(namesIn(await visitor.send("/set?cart=hat", BROWSER))).toEqual(names);
   expect(await visitor.open()).toMatchObject({ user: { id: 7 }, cart: "hat" });
+});
+
+it("does not renew the token for a change if a rotation may replace it meanwhile", async () => {
+  const { visitor } = await openShop({ rotation: { everyMs: 600_000 } });
+  await visitor.logIn(7);
+
+  expect(namesIn(await visitor.send("/set?cart=hat"))).toEqual([VERSION]);
 });
 
 it("keeps the version cookie for a moved session, whose token other requests share", async () => {

@@ -20,13 +20,17 @@ async function serveSockets(middleware: RequestHandler): Promise<HttpServer> {
   const io = new Server(server);
   io.engine.use(middleware);
   io.on("connection", (socket) => {
-    socket.on("save", (method: "touch" | "resetMaxAge" | "", reply: (result: string) => void) => {
-      const { session: values } = socket.request as Request;
-      if (method !== "") values[method]();
-      values.save((error?: Error) => {
-        reply(error?.message ?? "saved");
-      });
-    });
+    socket.on(
+      "save",
+      (method: "touch" | "resetMaxAge" | "maxAge" | "", reply: (result: string) => void) => {
+        const { session: values } = socket.request as Request;
+        if (method === "maxAge") values.cookie.maxAge = 600_000;
+        else if (method !== "") values[method]();
+        values.save((error?: Error) => {
+          reply(error?.message ?? "saved");
+        });
+      },
+    );
   });
   return server;
 }
@@ -50,9 +54,10 @@ describe("a user who works only over a WebSocket", () => {
   it.each<[string, string, SessionOptions]>([
     ["stays logged in", "touch", {}],
     ["stays logged in", "resetMaxAge", {}],
+    ["stays logged in", "maxAge", {}],
     ["is logged out", "", {}],
     ["is logged out", "touch", { passive: () => true }],
-  ])("%s if each message calls %j and save, with %o", async (result, method, options) => {
+  ])("%s if each message uses %j and save, with %o", async (result, method, options) => {
     const { visitor, clock, sessions } = await openShop({ cookie });
     await visitor.logIn(7);
     const server = await serveSockets(session(sessions, { cookie, clock, ...options }));
@@ -70,7 +75,7 @@ describe("a user who works only over a WebSocket", () => {
     expect(user === undefined ? "is logged out" : "stays logged in").toBe(result);
   });
 
-  it("reports activity once for each touch, and saves although the report fails or hangs", async () => {
+  it("sends one report at a time, and saves although the report fails or hangs", async () => {
     const { visitor, sessions } = await openShop();
     await visitor.logIn(7);
     const client = open(await serveSockets(session(sessions)), visitor);
@@ -80,10 +85,29 @@ describe("a user who works only over a WebSocket", () => {
       .mockRejectedValueOnce(new Error("Broken"))
       .mockReturnValueOnce(new Promise<never>(() => undefined));
 
-    for (const method of ["touch", "", "touch", ""])
+    // The last two touches find a report in flight.
+    for (const method of ["touch", "", "touch", "", "touch", "touch"])
       expect(await client.emitWithAck("save", method)).toBe("saved");
 
     expect(validate).toHaveBeenCalledTimes(2);
+  });
+
+  it("is the cause of one warning once the socket's token has been replaced", async () => {
+    const { visitor, sessions, clock } = await openShop();
+    await visitor.logIn(7);
+    const logger = { info: vi.fn(), warn: vi.fn() };
+    const client = open(await serveSockets(session(sessions, { logger, clock })), visitor);
+    await client.emitWithAck("save", "");
+    collectWarnings();
+    await sessions.rotate(visitor.token ?? "", { trigger: "privilege-change" });
+
+    for (const method of ["touch", "touch"])
+      expect(await client.emitWithAck("save", method)).toBe("saved");
+
+    await eventually(() => logger.warn.mock.calls.length > 0);
+    expect(logger.warn.mock.calls).toEqual([
+      [expect.stringContaining("has been replaced"), expect.anything()],
+    ]);
   });
 
   it("keeps the old record of a moved session alive", async () => {
