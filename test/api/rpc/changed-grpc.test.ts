@@ -34,7 +34,7 @@ async function createClient(change: readonly string[], extra: object, code = "")
     ${code}
     await client.close();
     console.log("created");`;
-  const flags = [PRELOAD, "--input-type=module"];
+  const flags = ["--conditions=@coatcheck/source", "--import=tsx", PRELOAD, "--input-type=module"];
   const child = startProcess(process.execPath, [...flags, "--eval", program], {
     env: { GRPC_CHANGE: JSON.stringify(change) },
   });

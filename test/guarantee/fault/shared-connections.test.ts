@@ -1,15 +1,16 @@
 // P-31: a connection that several channels share must outlive each of them.
 
 import { promises as dns } from "node:dns";
-import { cpSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { ScheduledChannel } from "#client/transport/scheduled-channel.js";
 import { systemClock } from "@coatcheck/client";
-import { expect, it, vi } from "vitest";
+import { beforeAll, expect, it, vi } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT, startProcess } from "../../kit/process/child.js";
+import { compile, createRoot, createTemporaryFolder } from "../../kit/process/compile.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -25,18 +26,20 @@ const PROGRAM = `
   await clients[0].close();
   setInterval(async () => console.log(await clients[1].create().then(() => "served", () => "failed")), 50);`;
 
+const folder = createRoot(createTemporaryFolder("copies"));
+
+beforeAll(() => {
+  for (const [copy, workspace] of Object.entries({ proto: "proto", a: "client", b: "client" })) {
+    compile(`${ROOT}${workspace}/src`, join(folder, copy, "dist"));
+    cpSync(`${ROOT}${workspace}/package.json`, join(folder, copy, "package.json"));
+  }
+  writeFileSync(join(folder, "main.mjs"), PROGRAM);
+});
+
 it.each([
   { name: "one copy of the SDK", copies: ["a", "a"], connections: 1 },
   { name: "two copies of the SDK", copies: ["a", "b"], connections: 2 },
 ])("a client recovers after another has closed, with $name", async ({ copies, connections }) => {
-  const folder = deployment.folder();
-  symlinkSync(`${ROOT}node_modules`, join(folder, "node_modules"));
-  for (const copy of new Set(copies)) {
-    for (const entry of ["dist", "package.json"]) {
-      cpSync(`${ROOT}client/${entry}`, join(folder, copy, entry), { recursive: true });
-    }
-  }
-  writeFileSync(join(folder, "main.mjs"), PROGRAM);
   const listen = { host: "127.0.0.1", port: await freePort() };
   const authority = await deployment.startAuthority({ listen });
   const path = await deployment.startProxy(authority);
