@@ -18,7 +18,12 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>;
 }
 
-/** One of the Express applications in `bench/compare`. */
+interface AppOptions extends BuildOptions, Pick<ChildOptions, "args" | "env"> {
+  /** The name of the CPU profile. @default the application's name */
+  readonly profile?: string;
+}
+
+/** One of the applications in `bench/compare`. */
 export interface App {
   readonly child: Child;
   readonly origin: string;
@@ -57,11 +62,11 @@ function readManifest(path: string): Manifest {
 export async function startApp(
   bench: Bench,
   name: string,
-  { args = [], build, env: variables }: BuildOptions & Pick<ChildOptions, "args" | "env">,
+  { args = [], build, env: variables, profile = name }: AppOptions,
 ): Promise<App> {
   installLibraries();
   const env = { NODE_ENV: "production", ...variables };
-  const nodeArgs = profileFlags(bench, name);
+  const nodeArgs = profileFlags(bench, profile);
   const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env, nodeArgs, build });
   // Node writes a profile only at an orderly exit.
   if (nodeArgs.length > 0) bench.defer(() => child.kill("SIGTERM"));

@@ -6,16 +6,17 @@ import {
   startSite,
   userCount,
 } from "../../compare/express-rounds.js";
+import { FRAMEWORKS, measureRoutes, ROUTES_TABLE } from "../../compare/guarded-routes.js";
 import { SETUP_NOTE } from "../../load/setup.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
-import type { Figure, Scenario, Target } from "../../runner/scenario.js";
+import type { Bench, Figure, Findings, Scenario, Target } from "../../runner/scenario.js";
 import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Express pages and logins",
   question:
-    "How many pages and logins per second does an Express application serve with each session library?",
+    "How many pages and logins per second does an Express application serve with each session library, and what does a cache hit cost behind each adapter?",
   tables: [
     {
       heading: "Library",
@@ -30,53 +31,65 @@ export const scenario: Scenario = {
         "Logins per second": "logins with *",
       },
     },
+    ROUTES_TABLE,
   ],
+  parts: ["libraries", ...Object.keys(FRAMEWORKS)],
   async run(bench) {
-    const adapter = await startSite(bench, "express-adapter");
-    const expressSession = await startSite(bench, "express-session");
-    const nodeRedis = await startSite(bench, "node-redis");
-    const bare = { app: await startApp(bench, "no-sessions", {}) };
-    const bareTuned = {
-      app: await startApp(bench, "no-sessions", { args: ["", "dictionary-mode"] }),
-    };
-    const cookies = await logUsersIn(bench, adapter);
-    const rounds = {
-      ...(await interleave(bench, 5, {
-        "pages with no sessions": pagesOf(bench, bare, cookies),
-        "pages with the adapter": pagesOf(bench, adapter, cookies),
-        "pages with no sessions in dictionary mode": pagesOf(bench, bareTuned, cookies),
-        "pages with express-session": pagesOf(
-          bench,
-          expressSession,
-          await logUsersIn(bench, expressSession),
-        ),
-        "pages with the node-redis cache": pagesOf(
-          bench,
-          nodeRedis,
-          await logUsersIn(bench, nodeRedis),
-        ),
-      })),
-      ...(await interleave(bench, 3, {
-        "logins with the adapter": loginsOf(bench, adapter),
-        "logins with express-session": loginsOf(bench, expressSession),
-      })),
-    };
-    function compare(side: keyof typeof rounds, other: typeof side, target?: Target): Figure {
-      return ratio(`Rate of ${side}, relative to ${other}`, rates(rounds, side, other), target);
-    }
+    const results = bench.parts.includes("libraries") ? [await compareLibraries(bench)] : [];
+    // This part comes last, because it pins this process to a core.
+    results.push(await measureRoutes(bench));
     return {
-      figures: [
-        compare("pages with the adapter", "pages with no sessions", { atLeast: 0.85 }),
-        compare("pages with the adapter", "pages with express-session", { atLeast: 1 }),
-        compare("pages with the adapter", "pages with no sessions in dictionary mode", {}),
-        compare("pages with the adapter", "pages with the node-redis cache"),
-        compare("logins with the adapter", "logins with express-session", {}),
-        ...throughputFigures(rounds),
-      ],
-      notes: [
-        `The same application runs with each library and its own Redis. With Coatcheck, the middleware has default options and \`require()\` guards the page. The page is only a status line, so a real page dilutes the cost of every library. wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn, also to the baseline. No request failed, each library rejected a page request without a cookie, and every login stored a session. ${SETUP_NOTE}`,
-        "Before Node 24, the adapter switches Express's request and response objects to V8's dictionary mode, which there also speeds up Express itself. On those versions, the ratio to the baseline in dictionary mode shows the cost of sessions alone.",
-      ],
+      figures: results.flatMap(({ figures }) => figures),
+      notes: [...results.flatMap(({ notes = [] }) => notes), SETUP_NOTE],
     };
   },
 };
+
+async function compareLibraries(bench: Bench): Promise<Findings> {
+  const adapter = await startSite(bench, "express-adapter");
+  const expressSession = await startSite(bench, "express-session");
+  const nodeRedis = await startSite(bench, "node-redis");
+  const bare = { app: await startApp(bench, "no-sessions", {}) };
+  const bareTuned = {
+    app: await startApp(bench, "no-sessions", { args: ["", "dictionary-mode"] }),
+  };
+  const cookies = await logUsersIn(bench, adapter);
+  const rounds = {
+    ...(await interleave(bench, 5, {
+      "pages with no sessions": pagesOf(bench, bare, cookies),
+      "pages with the adapter": pagesOf(bench, adapter, cookies),
+      "pages with no sessions in dictionary mode": pagesOf(bench, bareTuned, cookies),
+      "pages with express-session": pagesOf(
+        bench,
+        expressSession,
+        await logUsersIn(bench, expressSession),
+      ),
+      "pages with the node-redis cache": pagesOf(
+        bench,
+        nodeRedis,
+        await logUsersIn(bench, nodeRedis),
+      ),
+    })),
+    ...(await interleave(bench, 3, {
+      "logins with the adapter": loginsOf(bench, adapter),
+      "logins with express-session": loginsOf(bench, expressSession),
+    })),
+  };
+  function compare(side: keyof typeof rounds, other: typeof side, target?: Target): Figure {
+    return ratio(`Rate of ${side}, relative to ${other}`, rates(rounds, side, other), target);
+  }
+  return {
+    figures: [
+      compare("pages with the adapter", "pages with no sessions", { atLeast: 0.85 }),
+      compare("pages with the adapter", "pages with express-session", { atLeast: 1 }),
+      compare("pages with the adapter", "pages with no sessions in dictionary mode", {}),
+      compare("pages with the adapter", "pages with the node-redis cache"),
+      compare("logins with the adapter", "logins with express-session", {}),
+      ...throughputFigures(rounds),
+    ],
+    notes: [
+      `The same application runs with each library and its own Redis. With Coatcheck, the middleware has default options and \`require()\` guards the page. The page is only a status line, so a real page dilutes the cost of every library. wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn, also to the baseline. No request failed, each library rejected a page request without a cookie, and every login stored a session.`,
+      "Before Node 24, the adapter switches Express's request and response objects to V8's dictionary mode, which there also speeds up Express itself. On those versions, the ratio to the baseline in dictionary mode shows the cost of sessions alone.",
+    ],
+  };
+}
