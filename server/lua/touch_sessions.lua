@@ -9,8 +9,8 @@
 -- ARGV[3…]  the age of each use, in ms, and after a space the digest of the tenant that
 --           the session must belong to; without one it may be any
 --
--- Returns a string with one byte for each use: its outcome, as lib/session.lua
--- numbers them. If it is short, the caller sends the remaining touches again.
+-- Returns a string with nine bytes for each use: its outcome, as lib/session.lua
+-- numbers them, and `touch_due_in`. If it is short, the caller sends the remaining touches again.
 --
 -- A session that has died since stays dead: the use would be answered differently now.
 
@@ -50,7 +50,7 @@ for position, s in ipairs(load_sessions(ids, true)) do
   else
     touched = record_use(s, now - tonumber(age)) or touched
   end
-  outcomes[position] = string.char(outcome_code(outcome))
+  outcomes[position] = struct.pack('<Bd', outcome_code(outcome), outcome == 'valid' and touch_due_in(s, true) or 0)
 end
 if touched then
   redis.call('HSET', head_key, 'now', text(now))

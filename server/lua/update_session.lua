@@ -17,7 +17,8 @@
 --
 -- Returns {status, …} for each item
 --   "UPDATED"    revision, the packed record; and if `presented` is the current token and the call
---                is no retry, the time of authentication and the token family, each empty if unknown
+--                is no retry, the time of authentication and the token family, each empty if unknown,
+--                and `touch_due_in`
 --   "CONFLICT"   the version; nothing written. Also if the held facts are outdated
 --   "NOT_LIVE"   the packed record; nothing written
 --   "NOT_FOUND"  no such session, or it does not meet the precondition
@@ -78,7 +79,7 @@ end
 local function updated(s, e, revision, presented)
   local reply = { 'UPDATED', revision, pack_record(s, e) }
   if presented == s.token then
-    reply[4], reply[5] = s.auth and text(s.auth) or '', find_family(s) or ''
+    reply[4], reply[5], reply[6] = s.auth and text(s.auth) or '', find_family(s) or '', text(touch_due_in(s))
   end
   return reply
 end

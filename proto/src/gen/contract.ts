@@ -809,6 +809,11 @@ export interface ValidateSessionResponse {
    * token's result no longer than this, and no longer than 60 s.
    */
   delegationValidFor?: Duration | undefined;
+  /**
+   * The time until the authority next records activity for a VALID session, counted from when the
+   * request was sent. A client need not report cache hits before then. Unset means zero.
+   */
+  touchDueIn?: Duration | undefined;
 }
 export const ValidateSessionResponse = coatcheck_v1_session_service.ValidateSessionResponse as MessageFns<ValidateSessionResponse>;
 
@@ -1113,8 +1118,17 @@ export interface TouchSessionsResponse {
    * it.
    */
   outcomes: coatcheck_v1_session.ValidationOutcome[];
+  /** When each session's next touch is due. If unset, every touch is due. */
+  schedule?: TouchSchedule | undefined;
 }
 export const TouchSessionsResponse = coatcheck_v1_session_service.TouchSessionsResponse as MessageFns<TouchSessionsResponse>;
+
+/** The times until the authority next records activity for some sessions. */
+export interface TouchSchedule {
+  /** One duration per item, in order, with the meaning of `ValidateSessionResponse.touch_due_in`. */
+  touchDueIn: Duration[];
+}
+export const TouchSchedule = coatcheck_v1_session_service.TouchSchedule as MessageFns<TouchSchedule>;
 
 /** The tokens that a client rejected from its cache since its last report. */
 export interface ReportRefusalsRequest {

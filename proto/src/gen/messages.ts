@@ -9873,7 +9873,14 @@ export interface ValidateSessionResponse {
    * The time until a VALID `delegation_token` expires, which `valid_for` does not reflect. Cache the
    * token's result no longer than this, and no longer than 60 s.
    */
-  delegationValidFor?: Duration | undefined;
+  delegationValidFor?:
+    | Duration
+    | undefined;
+  /**
+   * The time until the authority next records activity for a VALID session, counted from when the
+   * request was sent. A client need not report cache hits before then. Unset means zero.
+   */
+  touchDueIn?: Duration | undefined;
 }
 
 /** The session to delegate, and the terms. */
@@ -10237,7 +10244,17 @@ export interface TouchSessionsResponse {
    * One outcome per item, in order. VALID means that the session is active and the token belongs to
    * it.
    */
-  outcomes?: ValidationOutcome[] | undefined;
+  outcomes?:
+    | ValidationOutcome[]
+    | undefined;
+  /** When each session's next touch is due. If unset, every touch is due. */
+  schedule?: TouchSchedule | undefined;
+}
+
+/** The times until the authority next records activity for some sessions. */
+export interface TouchSchedule {
+  /** One duration per item, in order, with the meaning of `ValidateSessionResponse.touch_due_in`. */
+  touchDueIn?: Duration[] | undefined;
 }
 
 /** The tokens that a client rejected from its cache since its last report. */
@@ -12709,6 +12726,7 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
     tokenFamily: undefined,
     recoverableFor: undefined,
     delegationValidFor: undefined,
+    touchDueIn: undefined,
   };
 }
 
@@ -12757,6 +12775,9 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     }
     if (message.delegationValidFor !== undefined) {
       Duration.encode(message.delegationValidFor, writer.uint32(114).fork()).join();
+    }
+    if (message.touchDueIn !== undefined) {
+      Duration.encode(message.touchDueIn, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -12889,6 +12910,14 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
             message.delegationValidFor = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.touchDueIn = Duration.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12937,6 +12966,9 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
       : undefined;
     message.delegationValidFor = (object.delegationValidFor !== undefined && object.delegationValidFor !== null)
       ? Duration.fromPartial(object.delegationValidFor)
+      : undefined;
+    message.touchDueIn = (object.touchDueIn !== undefined && object.touchDueIn !== null)
+      ? Duration.fromPartial(object.touchDueIn)
       : undefined;
     return message;
   },
@@ -14957,7 +14989,7 @@ export const TouchSessionsRequest_Item: MessageFns<TouchSessionsRequest_Item> = 
 };
 
 function createBaseTouchSessionsResponse(): TouchSessionsResponse {
-  return { outcomes: [] };
+  return { outcomes: [], schedule: undefined };
 }
 
 export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
@@ -14968,6 +15000,9 @@ export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
         writer.int32(v);
       }
       writer.join();
+    }
+    if (message.schedule !== undefined) {
+      TouchSchedule.encode(message.schedule, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -15003,6 +15038,14 @@ export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
 
             break;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.schedule = TouchSchedule.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -15021,6 +15064,69 @@ export const TouchSessionsResponse: MessageFns<TouchSessionsResponse> = {
   fromPartial(object: DeepPartial<TouchSessionsResponse>): TouchSessionsResponse {
     const message = createBaseTouchSessionsResponse();
     message.outcomes = object.outcomes?.map((e) => e) || [];
+    message.schedule = (object.schedule !== undefined && object.schedule !== null)
+      ? TouchSchedule.fromPartial(object.schedule)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseTouchSchedule(): TouchSchedule {
+  return { touchDueIn: [] };
+}
+
+export const TouchSchedule: MessageFns<TouchSchedule> = {
+  encode(message: TouchSchedule, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.touchDueIn !== undefined && message.touchDueIn.length !== 0) {
+      for (const v of message.touchDueIn) {
+        Duration.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TouchSchedule {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTouchSchedule();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = Duration.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.touchDueIn!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TouchSchedule>): TouchSchedule {
+    return TouchSchedule.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TouchSchedule>): TouchSchedule {
+    const message = createBaseTouchSchedule();
+    message.touchDueIn = object.touchDueIn?.map((e) => Duration.fromPartial(e)) || [];
     return message;
   },
 };

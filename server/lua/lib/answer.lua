@@ -3,7 +3,7 @@
 -- A reply is one string: outcome, flags (1 authenticated_at, 2 grace, 4 end; 8, 16
 -- and 32 are warnings for ip, agent and device; 64 the two numbers of the token family;
 -- 128 the ms for which a followed session can still be recovered),
--- the head's two numbers, the values that the flags announce, and for VALID the packed
+-- the head's two numbers, the values that the flags announce, and for VALID `touch_due_in` and the packed
 -- record. Outcome 255 has no more
 -- than its header: the log ends before the revision that the caller has seen.
 
@@ -90,7 +90,8 @@ local function answer(s, digest, tenant, touch, options)
   flags = flags + (s.auth and 1 or 0) + (kind == 'previous' and 2 or 0) + (family and 64 or 0)
   return header(0, flags) .. (s.auth and struct.pack('<d', s.auth) or '')
     .. (kind == 'previous' and struct.pack('<d', left) or '')
-    .. (family and struct.pack('<dd', parse_revision(family)) or '') .. pack_record(s, nil)
+    .. (family and struct.pack('<dd', parse_revision(family)) or '')
+    .. struct.pack('<d', touch_due_in(s, touch)) .. pack_record(s, nil)
 end
 
 -- Answers the questions behind those that `replies` has, and returns all replies. If the list is

@@ -71,7 +71,9 @@ do
     end
     if is_in_doubt then break end
 
-    if touch == '1' and now > last and (now - last >= interval + 0 or (idle > 0 and now - last >= idle / 4)) then
+    interval = interval + 0
+    if idle > 0 and idle / 4 < interval then interval = idle / 4 end
+    if touch == '1' and now > last and now - last >= interval then
       local now_text = string.format('%.0f', now)
       last, uses = now, (uses or 0) + 1
       call('HSET', key, 'last', now_text, 'uses', uses)
@@ -79,6 +81,8 @@ do
     elseif subject == '' and touch == '1' and not uses then
       call('HSETNX', key, 'used', '1')
     end
+    local due_in = last + interval - interval % 1 - now -- `touch_due_in` of lib/liveness.lua
+    if due_in < 0 or (subject == '' and touch ~= '1' and not uses) then due_in = 0 end
 
     version = version == '1' and 1 or tonumber(version) or sub(version, 2) -- see lib/version.lua
     if updated == created then
@@ -86,11 +90,11 @@ do
       updated = created
     end
     if auth then
-      replies[position] = pack('<BBdddddBdddddddddd', 0, 65, head_gen, head_seq, auth, family_gen, family_seq,
-        0, created, last, idle, absolute, updated, version, gen, seq, now, uses or 0) .. facts
+      replies[position] = pack('<BBddddddBdddddddddd', 0, 65, head_gen, head_seq, auth, family_gen, family_seq,
+        due_in, 0, created, last, idle, absolute, updated, version, gen, seq, now, uses or 0) .. facts
     else
-      replies[position] = pack('<BBddddBdddddddddd', 0, 64, head_gen, head_seq, family_gen, family_seq,
-        0, created, last, idle, absolute, updated, version, gen, seq, now, uses or 0) .. facts
+      replies[position] = pack('<BBdddddBdddddddddd', 0, 64, head_gen, head_seq, family_gen, family_seq,
+        due_in, 0, created, last, idle, absolute, updated, version, gen, seq, now, uses or 0) .. facts
     end
     unread = unread - #facts
     if unread <= 0 then break end

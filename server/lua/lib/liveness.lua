@@ -26,15 +26,22 @@ local function find_expiry(s)
   return expiry(outcome, at)
 end
 
+local function touch_interval(s)
+  return s.idle > 0 and math.min(s.touch, s.idle / 4) or s.touch
+end
+
+-- Returns the whole ms until a touch would be written. An anonymous session's first touch sets
+-- `used`, so it is due at once unless this call has touched the session.
+local function touch_due_in(s, is_touched)
+  if s.subject == '' and not (is_touched or s.uses) then return 0 end
+  return math.max(0, math.floor(s.last + touch_interval(s) - now))
+end
+
 -- Writes a use at `used_at`, at most once in the touch interval and at least four
 -- times in an idle timeout (S-17). Returns true if it did.
 local function record_use(s, used_at)
-  local interval = s.touch
-  if s.idle > 0 then
-    interval = math.min(interval, s.idle / 4)
-  end
   local elapsed = used_at - s.last
-  if elapsed <= 0 or elapsed < interval then
+  if elapsed <= 0 or elapsed < touch_interval(s) then
     if s.subject == '' and not s.uses then
       redis.call('HSETNX', s.key, 'used', '1') -- for evict_sessions.lua
     end

@@ -1,4 +1,3 @@
-import type { ValidationOutcome } from "../session/outcome.js";
 import type { EraseResult, SweepResult } from "./commands/cleanup.js";
 import type { Precondition } from "./commands/common.js";
 import type { CreateCommand, CreateResult } from "./commands/create-session.js";
@@ -39,7 +38,8 @@ import type {
   UpdateCommand,
   UpdateResult,
 } from "./commands/update-session.js";
-import type { SessionTouch, ValidateCommand, ValidateReply } from "./commands/validate-session.js";
+import type { SessionTouch, TouchResult } from "./commands/touch-sessions.js";
+import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
 
 /**
  * The storage interface for sessions.
@@ -77,7 +77,7 @@ export interface SessionStore {
     partition: number,
     touches: readonly SessionTouch[],
     tenantIds?: readonly string[],
-  ): Promise<readonly ValidationOutcome[]>;
+  ): Promise<readonly TouchResult[]>;
   /**
    * Reads a live or ended session without changing it. Returns undefined if it does not exist or
    * does not meet the precondition.

@@ -17,6 +17,7 @@ import type {
 } from "#server/store/commands/revoke-sessions.js";
 import type { RotateCommand, RotateResult } from "#server/store/commands/rotate-session.js";
 import type { UpdateCommand, UpdateResult } from "#server/store/commands/update-session.js";
+import type { SessionTouch } from "#server/store/commands/touch-sessions.js";
 import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
 import type { Store, StoreOptions } from "#server/store/store.js";
 import { expect, it } from "vitest";
@@ -244,6 +245,12 @@ export class World {
   /** Validates the token in touch mode, which records activity. */
   async touch(credential: SessionCredential): Promise<ValidateReply> {
     return await this.validate(credential, { touch: true });
+  }
+
+  /** Reports cache hits, and returns their outcomes. */
+  async report(touches: readonly SessionTouch[], tenantIds?: readonly string[]): Promise<string[]> {
+    const results = await this.store.sessions.touch(PARTITION, touches, tenantIds);
+    return results.map(({ outcome }) => outcome);
   }
 
   rotateCommand(

@@ -62,7 +62,9 @@ it("ends each script after 1 MiB of sessions, and leaves none of them out", asyn
     expect(replies.map(({ outcome }) => outcome)).toEqual(times(32, () => "valid"));
   }
   const touches = all.map((each) => ({ ...each, idleForMs: 0 }));
-  expect(await store.sessions.touch(PARTITION, touches)).toEqual(times(32, () => "valid"));
+  expect(await store.sessions.touch(PARTITION, touches)).toMatchObject(
+    times(32, () => ({ outcome: "valid" })),
+  );
   const page = await store.sessions.list({
     tenantId: TENANT,
     subject: SUBJECT,

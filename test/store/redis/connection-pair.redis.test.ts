@@ -330,7 +330,8 @@ describe("a request about many sessions", () => {
         expect(replies.map(({ outcome }) => outcome)).toEqual(expected);
       },
       async () => {
-        expect(await store.touch(PARTITION, touches)).toEqual(expected);
+        const results = await store.touch(PARTITION, touches);
+        expect(results.map(({ outcome }) => outcome)).toEqual(expected);
       },
       async () => {
         const page = await store.list({ ...query, limit: 69 });

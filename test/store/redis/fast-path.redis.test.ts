@@ -39,7 +39,7 @@ const sessions = fc.record({
   familyAt: fc.option(fc.constantFrom(...REVISIONS), { freq: 2 }),
   familyOf: mostly(TOKEN.slice(0, 16), "b".repeat(16), undefined),
   absolute: mostly(NOW + 90_000, NOW - 1, NOW, NOW + 1),
-  idle: fc.constantFrom(0, 400, 60_000),
+  idle: fc.constantFrom(0, 400, 403, 60_000),
   last: fc.constantFrom(...[-1, 0, 1, 99, 100, 199, 200, 399, 400].map((ago) => NOW - ago)),
   touch: fc.constantFrom(0, 200),
   version: fc.constantFrom("1", "3", "e4"),

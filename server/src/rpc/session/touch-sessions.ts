@@ -1,9 +1,9 @@
 import type { TouchSessionsRequest, TouchSessionsResponse } from "@coatcheck/proto";
 
 import { allowedTenantIds, type Caller } from "../../configuration/callers/caller.js";
-import { ceilMillis, toWireOutcome } from "../../session/codec/convert.js";
+import { ceilMillis, millisToDuration, toWireOutcome } from "../../session/codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
-import type { SessionTouch } from "../../store/commands/validate-session.js";
+import type { SessionTouch } from "../../store/commands/touch-sessions.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { TOUCH_ITEM_RULES, TOUCH_RULES } from "../validation/session-rules.js";
 import type { SessionContext } from "./session-context.js";
@@ -26,16 +26,19 @@ export async function touchSessions(
   const groups = groupByPartition(request);
   const tenantIds = allowedTenantIds(caller);
   const outcomes = request.items.map(() => toWireOutcome("not-found"));
+  const touchDueIn = request.items.map(() => millisToDuration(0));
   await Promise.all(
     [...groups].map(async ([partition, { indexes, touches }]) => {
       const results = await context.store.touch(partition, touches, tenantIds);
-      results.forEach((outcome, position) => {
+      results.forEach(({ outcome, touchDueInMs }, position) => {
         const index = indexes[position];
-        if (index !== undefined) outcomes[index] = toWireOutcome(outcome);
+        if (index === undefined) return;
+        outcomes[index] = toWireOutcome(outcome);
+        touchDueIn[index] = millisToDuration(touchDueInMs);
       });
     }),
   );
-  return { outcomes };
+  return { outcomes, schedule: { touchDueIn } };
 }
 
 function groupByPartition(request: TouchSessionsRequest): Map<number, Group> {

@@ -55,6 +55,7 @@ const TAG_MAX_STALENESS = 0x4a;
 const TAG_BINDING_WARNINGS = 0x5a;
 const TAG_TOKEN_FAMILY = 0x62;
 const TAG_DELEGATION_VALID_FOR = 0x72;
+const TAG_TOUCH_DUE_IN = 0x7a;
 
 // Tags of Session.
 const TAG_SESSION_STATE = 0x20;
@@ -76,8 +77,8 @@ const TAG_SEQUENCE = 0x18;
 
 /**
  * The buffer size for all fields except the stored session data. 5 timestamps of at most 19 bytes,
- * state and version, 3 revisions of at most 24, 4 durations, 3 scalars and 3 warnings of at most 12
- * bytes total less than 400.
+ * state and version, 3 revisions of at most 24, 5 durations, 3 scalars and 3 warnings of at most 12
+ * bytes total less than 420.
  */
 const SCRATCH_BUFFER_BYTES = 512;
 
@@ -131,6 +132,7 @@ export function validationAfterUpdate(
     bindingWarnings: [],
     tokenFamily: tokenFamily && toWireRevision(tokenFamily),
     recoverableFor: undefined,
+    touchDueIn: millisToDuration(currentToken.touchDueInMs),
   };
 }
 
@@ -228,6 +230,7 @@ function writeFieldsAfterSession(
   if (reply.tokenFamily !== undefined) scratch.writeRevision(TAG_TOKEN_FAMILY, reply.tokenFamily);
   if (caching.delegationValidForMs !== undefined)
     scratch.writeTime(TAG_DELEGATION_VALID_FOR, caching.delegationValidForMs);
+  scratch.writeTime(TAG_TOUCH_DUE_IN, reply.touchDueInMs);
 }
 
 /** Writes small fields into a shared buffer, which is overwritten for the next response. */

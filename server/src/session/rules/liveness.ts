@@ -19,6 +19,8 @@ export interface Lifetime {
   readonly absoluteDeadlineMs: number;
 }
 
+type TouchedLifetime = Lifetime & Pick<SessionPolicy, "touchIntervalMs">;
+
 /** The kind of an expiry, with its time in `end.atMs`. */
 interface Expiry {
   readonly outcome: "expired-absolute" | "expired-idle";
@@ -63,14 +65,14 @@ export function findExpiry(lifetime: Lifetime, nowMs: number): Expiry | undefine
  * or a quarter of the idle timeout if that is shorter. A session may therefore expire up to one
  * interval early, but never late (S-17).
  */
-export function isTouchDue(
-  lifetime: Lifetime & Pick<SessionPolicy, "touchIntervalMs">,
-  usedAtMs: number,
-): boolean {
-  const quarterMs =
-    lifetime.idleTimeoutMs === 0 ? Number.POSITIVE_INFINITY : lifetime.idleTimeoutMs / 4;
+export function isTouchDue(lifetime: TouchedLifetime, usedAtMs: number): boolean {
   const elapsedMs = usedAtMs - lifetime.lastSeenAtMs;
-  return elapsedMs > 0 && elapsedMs >= Math.min(lifetime.touchIntervalMs, quarterMs);
+  return elapsedMs > 0 && elapsedMs >= touchIntervalOf(lifetime);
+}
+
+/** Returns the minimum time between two written touches, in ms. */
+export function touchIntervalOf(lifetime: TouchedLifetime): number {
+  return Math.min(lifetime.touchIntervalMs, idleLimitMs(lifetime) / 4);
 }
 
 function expiredAt(atMs: number): SessionEnd {

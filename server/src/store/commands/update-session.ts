@@ -47,7 +47,7 @@ export type UpdateResult =
       readonly record: SessionRecord;
       readonly revision: Revision;
       /** Set if `tokenDigest` is that of the current token, unless the call is a retry. */
-      readonly currentToken?: Pick<ValidateReply, "authenticatedAtMs" | "tokenFamily"> | undefined;
+      readonly currentToken?: CurrentToken | undefined;
     }
   | { readonly kind: "version-conflict"; readonly version: number }
   | { readonly kind: "not-live"; readonly record: SessionRecord }
@@ -121,3 +121,8 @@ export interface RewriteCommand {
  * was read.
  */
 export type RewriteResult = "rewritten" | "overtaken";
+
+export type CurrentToken = Pick<
+  ValidateReply,
+  "authenticatedAtMs" | "tokenFamily" | "touchDueInMs"
+>;

@@ -61,16 +61,6 @@ export interface ValidateReply {
    */
   readonly recoverableForMs?: number | undefined;
   readonly bindingWarnings: readonly BindingField[];
-}
-
-/** A touch: a client's report that it validated a session from its cache. */
-export interface SessionTouch {
-  readonly sessionId: string;
-  /**
-   * The tenant that the session must belong to. If undefined, any tenant that the caller may access
-   * is accepted.
-   */
-  readonly tenantId?: string | undefined;
-  readonly tokenDigest: string;
-  readonly idleForMs: number;
+  /** The whole ms until a touch would change the session. It is 0 unless the outcome is `valid`. */
+  readonly touchDueInMs: number;
 }

@@ -1,5 +1,6 @@
 import { awaitsSuccessor } from "../../session/outcome.js";
 import { keyDigest } from "../../session/partition.js";
+import type { Revision } from "../../session/revision.js";
 import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
 import { findToken } from "../../session/rules/token-slots.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
@@ -14,7 +15,12 @@ import {
   type UpdateResult,
 } from "../commands/update-session.js";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
-import { failsPrecondition, isRecoverable, type MemoryRecord } from "./partition/memory-record.js";
+import {
+  failsPrecondition,
+  isRecoverable,
+  type MemoryRecord,
+  touchDueInMs,
+} from "./partition/memory-record.js";
 
 /** Must match `ORDER_TTL_MS` in `lua/lib/change_order.lua`. */
 const ORDER_TTL_MS = 1_200_000;
@@ -57,11 +63,13 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   const { tokenFamily, tokens } = record;
   const { authenticatedAtMs } = record.authentication;
   const isCurrent = findToken(tokens, command.tokenDigest ?? "", nowMs).kind === "current";
-  const currentToken = isCurrent ? { authenticatedAtMs, tokenFamily } : undefined;
-  if (command.data === undefined && command.idleTimeoutMs === undefined) {
-    const revision = partition.log.head;
+  const updated = (revision: Revision): UpdateResult => {
+    const token = { authenticatedAtMs, tokenFamily, touchDueInMs: touchDueInMs(record, nowMs) };
+    const currentToken = isCurrent ? token : undefined;
     return { kind: "updated", record: partition.snapshot(record, nowMs), revision, currentToken };
-  }
+  };
+  if (command.data === undefined && command.idleTimeoutMs === undefined)
+    return updated(partition.log.head);
   const { eventId, data, idleTimeoutMs } = command;
   const isShorter =
     idleTimeoutMs !== undefined && setIdleTimeout(partition, record, { idleTimeoutMs, nowMs });
@@ -75,7 +83,7 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   if (subjectChange) recordOrder(partition, record.sessionId, subjectChange);
   record.updatedAtMs = nowMs;
   partition.requests.save(command.request, { kind: "update", revision }, nowMs);
-  return { kind: "updated", record: partition.snapshot(record, nowMs), revision, currentToken };
+  return updated(revision);
 }
 
 function replaceData(

@@ -2,7 +2,8 @@ import type { ValidationOutcome } from "../../session/outcome.js";
 import { compareRevisions } from "../../session/revision.js";
 import { evaluateBinding, evaluateRequirements } from "../../session/rules/checks.js";
 import { findToken, type TokenStatus } from "../../session/rules/token-slots.js";
-import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/validate-session.js";
+import type { SessionTouch, TouchResult } from "../commands/touch-sessions.js";
+import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
 import { StoreBehindError } from "../store-error.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import {
@@ -11,6 +12,7 @@ import {
   type MemoryRecord,
   recordTouch,
   retainedUntilMs,
+  touchDueInMs,
 } from "./partition/memory-record.js";
 
 /** The fields of a validation result that describe a rejection. */
@@ -57,6 +59,7 @@ export function validateSession(
     end: undefined,
     recoverableForMs: undefined,
     bindingWarnings: binding.warnings,
+    touchDueInMs: touchDueInMs(record, nowMs, command.touch),
   };
 }
 
@@ -131,6 +134,7 @@ function refuse(
     end,
     recoverableForMs,
     bindingWarnings: [],
+    touchDueInMs: 0,
   };
 }
 
@@ -142,15 +146,18 @@ export function touchSessions(
   partition: MemoryPartition,
   touches: readonly SessionTouch[],
   tenantIds: readonly string[] | undefined,
-): readonly ValidationOutcome[] {
-  return touches.map((touch) => touchSession(partition, touch, tenantIds));
+): readonly TouchResult[] {
+  return touches.map((touch) => {
+    const result = touchSession(partition, touch, tenantIds);
+    return typeof result === "string" ? { outcome: result, touchDueInMs: 0 } : result;
+  });
 }
 
 function touchSession(
   partition: MemoryPartition,
   touch: SessionTouch,
   tenantIds: readonly string[] | undefined,
-): ValidationOutcome {
+): TouchResult | ValidationOutcome {
   const nowMs = partition.now();
   const record = partition.records.get(touch.sessionId);
   if (failsPrecondition(record, tenantIds && { tenantIds }) || isTenantMismatch(record, touch)) {
@@ -168,7 +175,7 @@ function touchSession(
     return "rotated";
   }
   recordTouch(record, nowMs - Math.max(touch.idleForMs, 0));
-  return "valid";
+  return { outcome: "valid", touchDueInMs: touchDueInMs(record, nowMs, true) };
 }
 
 function isTenantMismatch(record: MemoryRecord | undefined, { tenantId }: SessionTouch): boolean {

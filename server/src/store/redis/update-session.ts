@@ -3,6 +3,7 @@ import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type {
   AnnounceCommand,
   AnnounceResult,
+  CurrentToken,
   RewriteCommand,
   RewriteResult,
   UpdateCommand,
@@ -84,14 +85,12 @@ function decodeUpdate(reply: ReplyList, { sessionId }: UpdateCommand): UpdateRes
   }
 }
 
-function decodeCurrentToken(
-  sessionId: string,
-  reply: ReplyList,
-): Extract<UpdateResult, { kind: "updated" }>["currentToken"] {
+function decodeCurrentToken(sessionId: string, reply: ReplyList): CurrentToken {
   const [authenticatedAt, family] = [reply.text(3), reply.text(4)];
   return {
     authenticatedAtMs: authenticatedAt === "" ? undefined : Number(authenticatedAt),
     tokenFamily: family === "" ? undefined : decodeRevision(partitionOf(sessionId), family),
+    touchDueInMs: reply.number(5),
   };
 }
 

@@ -1,7 +1,7 @@
-import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, partitionOf } from "../../session/partition.js";
 import type { BindingField } from "../../session/rules/checks.js";
-import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/validate-session.js";
+import type { SessionTouch, TouchResult } from "../commands/touch-sessions.js";
+import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
 import { inSteps } from "../steps.js";
 import { StoreBehindError } from "../store-error.js";
 import { isRefusal } from "./connection/redis-error.js";
@@ -25,6 +25,7 @@ import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./
 type QueuedValidation = Queued<ValidateCommand, ValidateReply>;
 
 const DIGEST_CHARS = 64;
+const TOUCH_RESULT_BYTES = 9;
 
 /** A placeholder digest that matches no token. */
 const PLACEHOLDER_DIGEST = "0".repeat(DIGEST_CHARS);
@@ -189,6 +190,7 @@ function decodeResult(sessionId: string, packedResult: Buffer): ValidateReply {
   return {
     outcome,
     asOf: asOfRevision,
+    touchDueInMs: outcome === "valid" ? reader.number() : 0,
     record: outcome === "valid" ? readRecord(sessionId, reader) : undefined,
     authenticatedAtMs,
     graceLeftMs,
@@ -214,7 +216,7 @@ interface TouchBatch {
 export async function touchSessions(
   runner: ScriptRunner,
   { touches, ...call }: TouchBatch,
-): Promise<readonly ValidationOutcome[]> {
+): Promise<readonly TouchResult[]> {
   return await inSteps(
     touches,
     async (batch) => await sendTouchBatch(runner, { ...call, touches: batch }),
@@ -224,7 +226,7 @@ export async function touchSessions(
 async function sendTouchBatch(
   runner: ScriptRunner,
   { partition, touches, tenantIds }: TouchBatch,
-): Promise<readonly ValidationOutcome[]> {
+): Promise<readonly TouchResult[]> {
   const { keys } = runner;
   const reply = await runner.run("touch_sessions", {
     partition,
@@ -244,10 +246,11 @@ async function sendTouchBatch(
       }),
     ],
   });
-  const outcomes = toBytes(reply);
+  const results = toBytes(reply);
+  const reader = new PackedReader(results);
   const done = touches
-    .slice(0, Math.max(1, outcomes.length))
-    .map((_, index) => decodeOutcome(outcomes[index]));
+    .slice(0, Math.max(1, results.length / TOUCH_RESULT_BYTES))
+    .map(() => ({ outcome: decodeOutcome(reader.byte()), touchDueInMs: reader.number() }));
   const rest = { partition, tenantIds, touches: touches.slice(done.length) };
   return [...done, ...(await touchSessions(runner, rest))];
 }

@@ -91,5 +91,5 @@ async function touched(
   { sessionId, tokenDigest }: SessionCredential,
 ): Promise<unknown> {
   const uses = [{ sessionId, tokenDigest, idleForMs: 0 }];
-  return (await world.store.sessions.touch(PARTITION, uses))[0];
+  return (await world.store.sessions.touch(PARTITION, uses))[0]?.outcome;
 }

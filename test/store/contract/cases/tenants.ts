@@ -23,7 +23,7 @@ export function describeTenants(test: ContractCase): void {
     tenantIds: readonly string[] | undefined,
   ): Promise<readonly string[]> {
     const uses = [{ sessionId, tokenDigest, idleForMs: 0 }];
-    return await world.store.sessions.touch(PARTITION, uses, tenantIds);
+    return await world.report(uses, tenantIds);
   }
 
   async function read(
@@ -193,7 +193,7 @@ export function describeTenants(test: ContractCase): void {
         idleForMs: 0,
       }));
 
-      const outcomes = await world.store.sessions.touch(PARTITION, uses, ["globex"]);
+      const outcomes = await world.report(uses, ["globex"]);
 
       expect(outcomes).toEqual(["valid", "not-found"]);
     });
@@ -209,20 +209,17 @@ export function describeTenants(test: ContractCase): void {
         activity,
       ];
 
-      expect(await world.store.sessions.touch(PARTITION, touches.slice(0, 2))).toEqual([
-        "not-found",
-        "not-found",
-      ]);
+      expect(await world.report(touches.slice(0, 2))).toEqual(["not-found", "not-found"]);
       // Neither touch recorded activity.
       expect((await world.store.sessions.read(sessionId))?.lastSeenAtMs).toBe(START_MS);
       const own = { ...activity, tenantId: TENANT };
-      expect(await world.store.sessions.touch(PARTITION, [own, ...touches])).toEqual([
+      expect(await world.report([own, ...touches])).toEqual([
         "valid",
         "not-found",
         "not-found",
         "valid",
       ]);
-      expect(await world.store.sessions.touch(PARTITION, [own], ["globex"])).toEqual(["not-found"]);
+      expect(await world.report([own], ["globex"])).toEqual(["not-found"]);
     });
   });
 

@@ -21,7 +21,7 @@ export function describeTouch(test: ContractCase): void {
   ): Promise<ValidationOutcome | undefined> {
     const { sessionId, tokenDigest } = credential;
     const uses = [{ sessionId, tokenDigest, idleForMs }];
-    return (await world.store.sessions.touch(PARTITION, uses))[0];
+    return (await world.store.sessions.touch(PARTITION, uses))[0]?.outcome;
   }
 
   async function lastSeenMs(world: World, credential: SessionCredential): Promise<number> {
@@ -93,8 +93,7 @@ export function describeTouch(test: ContractCase): void {
       const third = await world.rotate(second, "periodic");
       await world.setTime(20_000);
 
-      const outcomes = await world.store.sessions.touch(
-        PARTITION,
+      const outcomes = await world.report(
         [first, second, third, { ...third, tokenDigest: freshDigest() }, world.createCommand()].map(
           ({ sessionId, tokenDigest }) => ({ sessionId, tokenDigest, idleForMs: 0 }),
         ),
@@ -116,6 +115,77 @@ export function describeTouch(test: ContractCase): void {
 
     test("an empty batch of touches returns an empty result", async (world) => {
       expect(await world.store.sessions.touch(PARTITION, [])).toEqual([]);
+    });
+  });
+
+  describeDueTime(test);
+}
+
+/** Returns `touchDueInMs` as a peek and an update report it. Neither changes the session. */
+async function dueIn(world: World, session: SessionCredential): Promise<number> {
+  const { touchDueInMs } = await world.validate(session);
+  const { tokenDigest } = session;
+  const update = await world.update(session, { tokenDigest, data: undefined });
+  expect(update).toMatchObject({ currentToken: { touchDueInMs } });
+  return touchDueInMs;
+}
+
+function describeDueTime(test: ContractCase): void {
+  describe("the time until the next touch is due, P-82", () => {
+    for (const [idleTimeoutMs, intervalMs] of [
+      [0, 60_000],
+      [600_000, 60_000],
+      [40_000, 10_000],
+      [40_003, 10_000],
+    ] as const) {
+      test(`counts down from ${intervalMs} ms with an idle timeout of ${idleTimeoutMs} ms`, async (world) => {
+        const session = await world.create({ policy: { idleTimeoutMs, touchIntervalMs: 60_000 } });
+        await world.setTime(1_000);
+        expect(await dueIn(world, session)).toBe(intervalMs - 1_000);
+        expect((await world.touch(session)).touchDueInMs).toBe(intervalMs - 1_000);
+
+        await world.setTime(intervalMs + 5);
+        expect(await dueIn(world, session)).toBe(0);
+        expect((await world.touch(session)).touchDueInMs).toBe(intervalMs);
+      });
+    }
+
+    test("counts from the stored activity, whether or not a reported touch was written", async (world) => {
+      const session = await world.create({ policy: { touchIntervalMs: 60_000 } });
+      await world.setTime(70_000);
+
+      const results = await world.store.sessions.touch(PARTITION, [
+        { ...session, idleForMs: 20_000 },
+        { ...session, idleForMs: 4_000 },
+        { ...session, idleForMs: 0 },
+        { ...session, tokenDigest: freshDigest(), idleForMs: 0 },
+      ]);
+
+      expect(results.map(({ touchDueInMs }) => touchDueInMs)).toEqual([0, 56_000, 56_000, 0]);
+    });
+
+    test("reflects the idle timeout that the same update sets", async (world) => {
+      const session = await world.create({ policy: { touchIntervalMs: 60_000 } });
+      await world.setTime(1_000);
+
+      const { tokenDigest } = session;
+      const update = await world.update(session, { tokenDigest, idleTimeoutMs: 20_000 });
+
+      expect(update).toMatchObject({ currentToken: { touchDueInMs: 5_000 } });
+    });
+
+    test("is zero for an anonymous session whose first touch may be missing", async (world) => {
+      const session = await world.create({ subject: "", policy: { touchIntervalMs: 60_000 } });
+      expect(await dueIn(world, session)).toBe(0);
+
+      expect(await world.store.sessions.touch(PARTITION, [{ ...session, idleForMs: 0 }])).toEqual([
+        { outcome: "valid", touchDueInMs: 60_000 },
+      ]);
+      expect((await world.touch(session)).touchDueInMs).toBe(60_000);
+
+      await world.setTime(60_000);
+      await world.touch(session);
+      expect(await dueIn(world, session)).toBe(60_000);
     });
   });
 }

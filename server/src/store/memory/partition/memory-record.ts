@@ -2,7 +2,7 @@ import type { SessionEnd, ValidationOutcome } from "../../../session/outcome.js"
 import type { SessionPolicy } from "../../../session/policy.js";
 import type { Revision } from "../../../session/revision.js";
 import type { StoredAuthentication } from "../../../session/rules/checks.js";
-import { idleDeadlineMs, isTouchDue } from "../../../session/rules/liveness.js";
+import { idleDeadlineMs, isTouchDue, touchIntervalOf } from "../../../session/rules/liveness.js";
 import type { TokenSlots } from "../../../session/rules/token-slots.js";
 import type { Precondition } from "../../commands/common.js";
 import type { CreateCommand } from "../../commands/create-session.js";
@@ -156,6 +156,12 @@ function stateOf(verdict: Verdict): SessionRecord["state"] {
   }
   const hasExpired = verdict.outcome === "expired-idle" || verdict.outcome === "expired-absolute";
   return hasExpired ? "expired" : "revoked";
+}
+
+/** Returns `ValidateReply.touchDueInMs`. `isTouched` is true if this call has touched the session. */
+export function touchDueInMs(record: MemoryRecord, nowMs: number, isTouched = false): number {
+  if (record.subject === "" && !isTouched && record.recordedUses === 0) return 0;
+  return Math.max(0, Math.floor(record.lastSeenAtMs + touchIntervalOf(record) - nowMs));
 }
 
 /** Records activity in the session, unless the last touch was written too recently. */

@@ -58,6 +58,7 @@ const reply = fc
     graceLeftMs: fc.option(fc.integer({ min: 0, max: 600_000 }), { nil: undefined }),
     bindingWarnings: fc.subarray(["ip_address", "user_agent", "device_id"] as const),
     tokenFamily: fc.option(revision, { nil: undefined }),
+    touchDueInMs: fc.nat(600_000),
   })
   .map((fields): ValidateReply => ({ ...fields, outcome: "valid", end: undefined }));
 
@@ -84,6 +85,7 @@ describe("a spliced reply", () => {
           ended: undefined,
           bindingWarnings: input.bindingWarnings,
           tokenFamily: input.tokenFamily && toWireRevision(input.tokenFamily),
+          touchDueIn: millisToDuration(input.touchDueInMs),
         });
       }),
       { numRuns: repetitions(2_000) },
@@ -121,6 +123,7 @@ describe("a refusal", () => {
         record: sample(),
         authenticatedAtMs: NOW_MS,
         graceLeftMs: 1,
+        touchDueInMs: 1,
         bindingWarnings: [],
         tokenFamily: revision,
         outcome: "revoked",
