@@ -47,14 +47,17 @@ describe("the capacity page", () => {
     const hundreds = Object.fromEntries(Object.keys(SYMBOLS).map((name) => [name, 100]));
     const constants = { ...hundreds, pulls: 0.5, redisPulls: 0.25 } as Constants;
 
+    // Of 19,000 cache hits per second, 8 in 60 are touches.
+    const touchCores = (19_000 * (8 / 60) * 100) / 1e6;
+
     expect(
       sizeDeployment(constants, { sessions: 3_600_000, services: 1_000, processes: 1 }),
     ).toEqual({
       calls: 2_450,
       syncs: 1_000,
-      cores: 2.645,
-      instances: 10,
-      redisCores: 4.625,
+      cores: expect.closeTo(0.745 + touchCores, 9) as number,
+      instances: 5,
+      redisCores: expect.closeTo(1.475 + touchCores, 9) as number,
     });
     expect(redisBytes(constants, 3_600)).toEqual({
       live: 360e3,

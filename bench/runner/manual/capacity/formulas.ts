@@ -5,6 +5,10 @@ import type { Constants } from "./constants.js";
 const SESSION_SECONDS = 3_600;
 /** The SDK's default `touchFlushMs`. */
 const REPORT_SECONDS = 5;
+/** The default `touch_interval`. */
+const TOUCH_SECONDS = 60;
+/** The time between two requests of an active user. */
+const CLICK_SECONDS = 8;
 const REVOKED_SHARE = 0.25;
 const MESSAGES_PER_SECOND = 4;
 const UTILISATION = 0.6;
@@ -51,7 +55,9 @@ export function sizeDeployment(
   const logins = sessions / SESSION_SECONDS;
   const requests = logins * REQUESTS_PER_SESSION;
   const misses = logins * missesPerSession(processes);
-  const touches = requests - misses;
+  // Each process learns of another's touch only from its own next report.
+  const dueShare = Math.min(1, (processes * CLICK_SECONDS) / TOUCH_SECONDS);
+  const touches = (requests - misses) * dueShare;
   const reports = Math.min(touches, services / REPORT_SECONDS);
   const revocations = logins * REVOKED_SHARE;
   const syncs = (3 * services) / BOUND_SECONDS;
@@ -60,7 +66,8 @@ export function sizeDeployment(
     (misses + reports) * c.miss + touches * c.touch + logins * c.create + revocations * c.revoke;
   const cores = (callsUs + syncs * c.sync + messages * c.message) / 1e6;
   const instances = Math.ceil(cores / (UTILISATION * (1 - c.pulls))) + 1;
-  const redisUs = requests * c.redisValidate + logins * c.redisCreate + revocations * c.redisRevoke;
+  const redisUs =
+    (misses + touches) * c.redisValidate + logins * c.redisCreate + revocations * c.redisRevoke;
   const redisCores = redisUs / 1e6 + instances * c.redisPulls;
   return { calls: misses + reports + logins + revocations, syncs, cores, instances, redisCores };
 }
