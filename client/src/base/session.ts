@@ -274,6 +274,8 @@ export interface ValidationReply {
   readonly recoverableForMs?: number | undefined;
   /** The remaining lifetime of a valid delegation token, in milliseconds. */
   readonly delegationValidForMs?: number | undefined;
+  /** How long until the authority next records activity, in milliseconds. Defaults to 0. */
+  readonly touchDueInMs?: number | undefined;
   /** When and why the session ended, if it has. */
   readonly ended: SessionEnd | undefined;
 }

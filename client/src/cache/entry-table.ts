@@ -36,6 +36,8 @@ export interface CacheEntry {
   readonly isInDoubt?: true;
   /** Set if a discarded response has rejected the token. No adapter then gets a stale result. */
   isContradicted?: true;
+  /** The entry's age from which a cache hit must be reported as a touch, in ms (P-82). */
+  touchDueAtAgeMs: number;
   /** The wall-clock time of the last cache hit; -Infinity if there was none. */
   lastHitWallMs: number;
   /**

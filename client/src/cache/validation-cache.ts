@@ -152,9 +152,9 @@ export class ValidationCache {
     return this.#verifications.get(digest)?.sessionId;
   }
 
-  /** Returns the digest of the token for which a session is cached, if it is. */
-  digestOf(sessionId: string): string | undefined {
-    return this.#entries.get(sessionId)?.digest;
+  /** Finds a session's entry, without checking whether it may be used. */
+  findById(sessionId: string): CacheEntry | undefined {
+    return this.#entries.get(sessionId);
   }
 
   /**
@@ -364,6 +364,7 @@ export class ValidationCache {
       sentAt: request.sentAt,
       sendSequence: request.sendSequence,
       leaseDurationMs: verdict.leaseDurationMs,
+      touchDueAtAgeMs: reply.touchDueInMs ?? 0,
       lastHitWallMs: Number.NEGATIVE_INFINITY,
       lastLruPromotion: 0,
     });

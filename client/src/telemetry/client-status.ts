@@ -115,8 +115,8 @@ type AddedCounters = Readonly<
 /** A client's totals since it was created. */
 export interface StatusCounters<Form extends Partial<Model> = Partial<Model>>
   extends
-    Readonly<Omit<ValidationCounters, keyof AddedCounters | "unsavedSessions">>,
-    Added<Readonly<Pick<ValidationCounters, "unsavedSessions">>>,
+    Readonly<Omit<ValidationCounters, keyof AddedCounters | "unsavedSessions" | "touchesSkipped">>,
+    Added<Readonly<Pick<ValidationCounters, "unsavedSessions" | "touchesSkipped">>>,
     OptionalAsIn<Form, keyof AddedCounters, AddedCounters> {
   /** The number of Sync requests (polls for missed revocations) sent, including failed ones. */
   readonly syncs: number;

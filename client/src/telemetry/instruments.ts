@@ -188,9 +188,10 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{use}",
     label: "result",
     meaning:
-      "Activity on cached sessions that was `reported` to the authority, or `dropped` because the queue was full or the client closed",
+      "Activity on cached sessions that was `reported` to the authority, `skipped` because no touch was due, or `dropped` because the queue was full or the client closed",
     read: ({ counters }) => [
       [counters.touchesReported, "reported"],
+      [counters.touchesSkipped, "skipped"],
       [counters.touchesDropped, "dropped"],
     ],
   },

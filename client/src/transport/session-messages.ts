@@ -122,6 +122,7 @@ function toValidationReply(
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     delegationValidForMs:
       response.delegationValidFor && fromDuration(response.delegationValidFor, 0),
+    touchDueInMs: response.touchDueIn && fromDuration(response.touchDueIn, 0),
     ended: fromSessionEnd(response.ended),
   };
 }

@@ -19,6 +19,7 @@ import {
 import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
 import { type CallContext, callOnce, callWithRetries, type SendArguments } from "./unary-call.js";
 import { fromOutcome } from "./wire-enums.js";
+import { fromDuration } from "./wire-values.js";
 
 /*
  * Turns validations and writes into the items of their streams.
@@ -90,7 +91,10 @@ export const METHODS = {
     request: wire.TouchSessionsRequest,
     response: wire.TouchSessionsResponse,
     send: (client, ...rest) => client.touchSessions(...rest),
-    read: ({ outcomes }) => outcomes.map(fromOutcome),
+    read: ({ outcomes, schedule }) =>
+      Object.assign(outcomes.map(fromOutcome), {
+        touchDueInMs: schedule?.touchDueIn.map((dueIn) => fromDuration(dueIn, 0)),
+      }),
   }),
 };
 

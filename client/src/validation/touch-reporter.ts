@@ -138,9 +138,9 @@ export class TouchReporter {
     await Promise.all([...this.#flushesInFlight, this.flush()]);
   }
 
-  /** Sends one report. Returns true if it arrived. */
+  /** Sends one report and applies its response to the cache (P-84). Returns true if it arrived. */
   async #sendBatch(touches: readonly (readonly [string, PendingTouch])[]): Promise<boolean> {
-    const { transport, clock, counters, deadlineMs } = this.#options;
+    const { transport, cache, clock, counters, deadlineMs } = this.#options;
     const now = instantOf(clock);
     const items = touches.map(([sessionId, touch]): SessionUse => {
       const { tenantId } = touch;
@@ -149,22 +149,24 @@ export class TouchReporter {
       const idleForMs = Number.isFinite(touchAgeMs) ? touchAgeMs : 0;
       return { tenantId, sessionId, digest: toHexDigest(touch.digest), idleForMs };
     });
+    // An entry that is cached later may have a shorter idle timeout than the response reflects.
+    const entries = items.map(({ sessionId }) => cache.findById(sessionId));
     try {
       const outcomes = await transport.touch(items, { deadlineMs });
       counters.touchesReported += items.length;
-      this.#evictEndedSessions(items, outcomes);
+      for (const [index, { sessionId }] of items.entries()) {
+        const entry = entries[index];
+        const dueInMs = outcomes.touchDueInMs?.[index] ?? 0;
+        if (outcomes[index] !== "valid") cache.drop(sessionId);
+        // Unlike `ageMs`, the monotonic clock never overstates the entry's age.
+        else if (entry && dueInMs > 0)
+          entry.touchDueAtAgeMs = now.monotonicMs - entry.sentAt.monotonicMs + dueInMs;
+      }
       return true;
     } catch (thrown) {
       this.#earliestRetryAtMs =
         clock.monotonicMs() + retryAfterMsOf(toSessionAuthorityError(thrown));
       return false;
-    }
-  }
-
-  /** Evicts the cache entries of sessions that the authority did not report as valid. */
-  #evictEndedSessions(items: readonly SessionUse[], outcomes: readonly string[]): void {
-    for (const [index, { sessionId }] of items.entries()) {
-      if (outcomes[index] !== "valid") this.#options.cache.drop(sessionId);
     }
   }
 

@@ -20,6 +20,8 @@ export interface ValidationCounters {
   discarded: Partial<Record<"too-old" | "behind" | "unusable", number>>;
   /** The number of session activity records that were sent to the authority. */
   touchesReported: number;
+  /** The number of validations that needed no report, because no touch was due yet. */
+  touchesSkipped: number;
   /**
    * The number of activity records that were lost because the queue was full or the client closed.
    */
@@ -70,6 +72,7 @@ export function createValidationCounters(): ValidationCounters {
     fillsRefused: {},
     discarded: {},
     touchesReported: 0,
+    touchesSkipped: 0,
     touchesDropped: 0,
     refusalsReported: 0,
     refusalsDropped: 0,

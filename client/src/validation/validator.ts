@@ -155,7 +155,7 @@ export class Validator {
   /** Starts the validation for an update that is sent now; undefined if nothing is cached. */
   beginCarried(tenantId: string, sessionId: string): CarriedValidation | undefined {
     const { cache } = this.#context;
-    const digest = cache.digestOf(sessionId);
+    const digest = cache.findById(sessionId)?.digest;
     if (digest === undefined) return undefined;
     const request = cache.beginValidation(sessionId, instantOf(this.#clock));
     return {
@@ -199,7 +199,8 @@ export class Validator {
       return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
     const verdict = checkConditions(snapshot, input.conditions, elapsedMs);
     if (verdict.kind === "refused") return this.#refuseLiveSession(snapshot, verdict);
-    if (input.touch) this.#context.touchReporter.record(snapshot.session, input.digest, now);
+    if (input.touch && !this.#skipsTouch(elapsedMs, lookup.entry.touchDueAtAgeMs))
+      this.#context.touchReporter.record(snapshot.session, input.digest, now);
     return {
       validation: {
         kind: "valid",
@@ -291,7 +292,8 @@ export class Validator {
     const conditionVerdict = checkConditions(snapshot, input.conditions, verdict.ageMs);
     if (conditionVerdict.kind === "refused")
       return this.#refuseLiveSession(snapshot, conditionVerdict);
-    if (input.touch && !flight.countsAsTouch) {
+    const isUnreported = input.touch && !flight.countsAsTouch;
+    if (isUnreported && !this.#skipsTouch(verdict.ageMs, reply.touchDueInMs)) {
       touchReporter.record(snapshot.session, input.digest, now);
       if (this.#isNearIdleExpiry(snapshot, verdict.ageMs)) touchReporter.flushSoon();
     }
@@ -484,6 +486,13 @@ export class Validator {
     if (outcome === "binding-mismatch") refusalReporter?.recordMismatch(sessionId, mismatches);
     else refusalReporter?.recordRoutine(outcome);
     return { validation: { kind: "invalid", outcome } };
+  }
+
+  /** True, and counted, if the authority would not record activity at this age of its response. */
+  #skipsTouch(elapsedMs: number, dueAtAgeMs = 0): boolean {
+    const isSkipped = elapsedMs < dueAtAgeMs;
+    if (isSkipped) this.#context.counters.touchesSkipped += 1;
+    return isSkipped;
   }
 
   #isNearIdleExpiry(

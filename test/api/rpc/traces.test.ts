@@ -20,7 +20,9 @@ const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags
 
 describe("the traces of a client", () => {
   it("include neither cache hits nor background work that a request started", async () => {
-    const authority = await deployment.startAuthority();
+    const authority = await deployment.startAuthority({
+      policies: { default: { touchIntervalMs: 0 } },
+    });
     using traces = traceService();
     // The key callback runs inside each call, in the context that a gRPC instrumentation would see.
     const callsInTrace: unknown[] = [];

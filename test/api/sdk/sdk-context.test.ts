@@ -12,6 +12,8 @@ let report: ContextReport;
 beforeAll(async () => {
   await using deployment = new Deployment();
   const authority = await deployment.startAuthority({
+    // Every cache hit is then reported.
+    policies: { default: { touchIntervalMs: 0 } },
     createStore: wrappedStore({
       before: (method) => {
         if (method === "list") throw new StoreUnavailableError("one partition", "no");

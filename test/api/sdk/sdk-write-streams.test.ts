@@ -107,7 +107,8 @@ describe("the SDK's writes (P-111)", () => {
 
   it("include activity reports", async () => {
     const { sdk, proxy } = await start({ touchFlushMs: 100 });
-    const { token } = await sdk.create({ subject: "ada" });
+    // A touch is due after a quarter of the idle timeout.
+    const { token } = await sdk.create({ subject: "ada", idleTimeoutMs: 4_000 });
     await eventually(async () => {
       await sdk.validate(token);
       return sdk.status().counters.touchesReported > 0;

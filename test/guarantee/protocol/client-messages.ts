@@ -232,6 +232,7 @@ export function parseValidationReply(
     asOf: inPartition(asOf, input),
     issued: inPartition(directive.revision("issued") ?? parseRevision("0"), input),
     validForMs: directive.time("valid-for") ?? 1_800_000,
+    touchDueInMs: directive.time("due-in"),
     authenticationAgeMs: directive.time("authenticated"),
     cacheable: directive.option("cacheable") !== "no",
     maxStalenessMs: directive.time("grants") ?? L_MS,

@@ -182,6 +182,7 @@ export class ServiceRunner {
   /** Sets the outcome of later touches. */
   #answerUses(directive: Directive): Output {
     this.#transport.touchOutcome = directive.next("the outcome") as ValidationOutcome;
+    this.#transport.touchDueInMs = directive.time("due-in");
     return [];
   }
 

@@ -246,7 +246,7 @@ export class ClientCalls {
     const { sessionId, partition } = session;
     const tenantIds = [this.#tenantFor(session)];
     const { cache } = this.client;
-    const tokenDigest = cache.digestOf(sessionId);
+    const tokenDigest = cache.findById(sessionId)?.digest;
     const request = cache.beginValidation(sessionId, this.client.now());
     this.#exchange(
       call,
@@ -269,7 +269,7 @@ export class ClientCalls {
         const validatedBy = request.sendSequence;
         this.#applyOwnMutations([{ kind: "changed", sessionId, revision, validatedBy }]);
         this.client.changed(sessionId, { revision, version: record.version });
-        if (cache.digestOf(sessionId) !== undefined) seen.add("an own update cached");
+        if (cache.findById(sessionId)?.digest !== undefined) seen.add("an own update cached");
       },
     );
   }

@@ -7,6 +7,8 @@
 const IGNORED_FIELDS = new Set<string>([
   // Diagnostics.
   ...["$lastContactAt", "$lateAccepts", "lastHitWallMs", "counters", "identity"],
+  // Only the touch reporter, which the model omits, depends on when a touch is due.
+  ...["touchDueAtAgeMs", "touchDueInMs"],
   // The LRU order of a cache that never fills, and an index that only token parsing uses.
   ...["lastLruPromotion", "$lruPromotionCount", "$byDigest"],
   // Ids and timestamps that events and sessions only carry along.

@@ -16,6 +16,7 @@ function entry(name: string, { digest = name, tenantId = "acme", value = "" } = 
     sentAt: at(0),
     sendSequence: 0,
     leaseDurationMs: L_MS,
+    touchDueAtAgeMs: 0,
     lastHitWallMs: 0,
     lastLruPromotion: 0,
   };

@@ -194,7 +194,7 @@ describe("a response for a delegation token (P-151)", () => {
   ])("forgets the session token if %s", (_, prepare, sequence) => {
     const cache = sharedCache();
     prepare(cache);
-    expect(cache.digestOf(SESSION_ID)).toBe(DIGEST);
+    expect(cache.findById(SESSION_ID)?.digest).toBe(DIGEST);
     const now = at(LATE_MS);
     const response = { digest: DELEGATED, reply: reply({ ...VERIFIED, asOf: rev(sequence) }) };
     cache.cacheResponse(cache.beginValidation(SESSION_ID, now), response, now);

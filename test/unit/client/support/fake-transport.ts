@@ -78,6 +78,8 @@ export class FakeTransport implements Transport {
   readonly revokeDeadlines: number[] = [];
   isClosed = false;
   touchOutcome: ValidationOutcome | Error = "valid";
+  /** Undefined as with an older authority. */
+  touchDueInMs: number | undefined;
   createReply: CreateReply | undefined;
   rotateReply: RotateReply | Error = authorityError("internal");
   readonly recoveries: RecoverCall[] = [];
@@ -97,10 +99,13 @@ export class FakeTransport implements Transport {
     return await reply.promise;
   }
 
-  async touch(uses: readonly SessionUse[]): Promise<readonly ValidationOutcome[]> {
+  async touch(uses: readonly SessionUse[]): ReturnType<Transport["touch"]> {
     this.touches.push([...uses]);
     const outcome = await resolveOrReject(this.touchOutcome);
-    return uses.map(() => outcome);
+    const outcomes = uses.map(() => outcome);
+    const dueInMs = this.touchDueInMs;
+    if (dueInMs === undefined) return outcomes;
+    return Object.assign(outcomes, { touchDueInMs: uses.map(() => dueInMs) });
   }
 
   async reportRefusals(call: ReportCall): Promise<void> {

@@ -1,8 +1,16 @@
 import { describe, expect, it } from "vitest";
 
-import { createHarness, SESSION_ID, TOKEN, validReply } from "../support/client-harness.js";
+import {
+  batch,
+  createHarness,
+  ended,
+  PARTITION,
+  SESSION_ID,
+  TOKEN,
+  validReply,
+} from "../support/client-harness.js";
 import { fakeToken } from "../support/fake-token.js";
-import { authorityError } from "../support/fake-transport.js";
+import { authorityError, deferred } from "../support/fake-transport.js";
 import { rev, session } from "../support/fixtures.js";
 
 const MANY = Array.from({ length: 1_500 }, (_, index) => fakeToken(index));
@@ -122,5 +130,102 @@ describe("touches", () => {
     await harness.clock.advanceAsync(5_000);
 
     expect(harness.client.status().entries).toBe(0);
+  });
+});
+
+describe("touches that are not due, P-82", () => {
+  /** Returns a client whose cached session has its next touch due in a minute. */
+  async function start(touchDueInMs = 60_000) {
+    const harness = await createHarness();
+    const validation = harness.validate();
+    await harness.respond(validReply({ touchDueInMs }));
+    await validation;
+    return harness;
+  }
+
+  it("are skipped and counted until the due time", async () => {
+    await using harness = await start();
+    const { client, clock, transport } = harness;
+    await clock.advanceAsync(59_999);
+    client.peek(TOKEN);
+    client.peek(TOKEN, { touch: false });
+    await clock.advanceAsync(1);
+    client.peek(TOKEN);
+    await clock.advanceAsync(5_000);
+
+    expect(transport.touches).toMatchObject([[{ idleForMs: 5_000 }]]);
+    expect(client.status().counters).toMatchObject({ touchesSkipped: 1, touchesReported: 1 });
+  });
+
+  it("do not exist with an older authority, which states no due time", async () => {
+    await using harness = await createHarness();
+    await harness.warm();
+    for (let clicks = 0; clicks < 5; clicks += 1) {
+      harness.client.peek(TOKEN);
+      await harness.clock.advanceAsync(8_000);
+    }
+
+    const { counters } = harness.client.status();
+    expect(counters).toMatchObject({ touchesSkipped: 0, touchesReported: 5 });
+  });
+
+  it("include the time for which the machine was suspended", async () => {
+    await using harness = await start();
+    harness.clock.stepWall(60_000);
+    await harness.clock.advanceAsync(2_000);
+    harness.client.peek(TOKEN);
+    await harness.clock.advanceAsync(5_000);
+
+    expect(harness.transport.touches).toHaveLength(1);
+  });
+
+  it("are not postponed by a wall clock that was ahead during a report", async () => {
+    await using harness = await start(0);
+    const { client, clock, transport } = harness;
+    transport.touchDueInMs = 10_000;
+    client.peek(TOKEN);
+    clock.stepWall(120_000);
+    await clock.advanceAsync(5_000);
+    clock.stepWall(-120_000);
+    await clock.advanceAsync(10_000);
+
+    expect(client.peek(TOKEN)?.kind).toBe("valid");
+    expect(client.status().counters.touchesSkipped).toBe(0);
+  });
+
+  it("are still reported for a stale result", async () => {
+    await using harness = await start();
+    const { clock, transport } = harness;
+    transport.syncAt = undefined;
+    await clock.advanceAsync(4_000);
+    const validation = harness.validate({ maxStaleOnErrorMs: 30_000 });
+    transport.lastValidation.reply.reject(authorityError("unreachable"));
+
+    expect((await validation).kind).toBe("stale");
+    await clock.advanceAsync(5_000);
+    expect(transport.touches).toHaveLength(1);
+  });
+
+  it("follow a refilled entry's own due time, not that of an earlier report", async () => {
+    await using harness = await start(0);
+    const { client, clock, transport } = harness;
+    const touch = transport.touch.bind(transport);
+    const response = deferred<undefined>();
+    transport.touchDueInMs = 60_000;
+    transport.touch = (uses) => response.promise.then(() => touch(uses));
+    client.peek(TOKEN);
+    await clock.advanceAsync(5_000);
+
+    // The idle timeout is shortened while the report's response is on its way.
+    const asOf = rev(1, 1, PARTITION);
+    transport.emit(batch(0, 1, { ...ended(1), kind: "changed" }));
+    const validation = harness.validate();
+    await harness.respond(validReply({ asOf, touchDueInMs: 1_000 }));
+    expect(await validation).toMatchObject({ source: "authority" });
+    response.resolve(undefined);
+    await clock.advanceAsync(1_000);
+
+    expect(client.peek(TOKEN)?.kind).toBe("valid");
+    expect(client.status().counters.touchesSkipped).toBe(0);
   });
 });
