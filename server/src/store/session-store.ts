@@ -30,6 +30,7 @@ import type {
   RotateResult,
 } from "./commands/rotate-session.js";
 import type { HeldRecord, ReadOptions, SessionRecord } from "./commands/session-record.js";
+import type { SessionTouch, TouchResult } from "./commands/touch-sessions.js";
 import type {
   AnnounceCommand,
   AnnounceResult,
@@ -38,7 +39,6 @@ import type {
   UpdateCommand,
   UpdateResult,
 } from "./commands/update-session.js";
-import type { SessionTouch, TouchResult } from "./commands/touch-sessions.js";
 import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
 
 /**

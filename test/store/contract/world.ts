@@ -16,8 +16,8 @@ import type {
   RevokeScopeResult,
 } from "#server/store/commands/revoke-sessions.js";
 import type { RotateCommand, RotateResult } from "#server/store/commands/rotate-session.js";
-import type { UpdateCommand, UpdateResult } from "#server/store/commands/update-session.js";
 import type { SessionTouch } from "#server/store/commands/touch-sessions.js";
+import type { UpdateCommand, UpdateResult } from "#server/store/commands/update-session.js";
 import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
 import type { Store, StoreOptions } from "#server/store/store.js";
 import { expect, it } from "vitest";

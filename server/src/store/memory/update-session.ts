@@ -63,13 +63,13 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   const { tokenFamily, tokens } = record;
   const { authenticatedAtMs } = record.authentication;
   const isCurrent = findToken(tokens, command.tokenDigest ?? "", nowMs).kind === "current";
-  const updated = (revision: Revision): UpdateResult => {
-    const token = { authenticatedAtMs, tokenFamily, touchDueInMs: touchDueInMs(record, nowMs) };
+  function updated(current: MemoryRecord, revision: Revision): UpdateResult {
+    const token = { authenticatedAtMs, tokenFamily, touchDueInMs: touchDueInMs(current, nowMs) };
     const currentToken = isCurrent ? token : undefined;
-    return { kind: "updated", record: partition.snapshot(record, nowMs), revision, currentToken };
-  };
+    return { kind: "updated", record: partition.snapshot(current, nowMs), revision, currentToken };
+  }
   if (command.data === undefined && command.idleTimeoutMs === undefined)
-    return updated(partition.log.head);
+    return updated(record, partition.log.head);
   const { eventId, data, idleTimeoutMs } = command;
   const isShorter =
     idleTimeoutMs !== undefined && setIdleTimeout(partition, record, { idleTimeoutMs, nowMs });
@@ -83,7 +83,7 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   if (subjectChange) recordOrder(partition, record.sessionId, subjectChange);
   record.updatedAtMs = nowMs;
   partition.requests.save(command.request, { kind: "update", revision }, nowMs);
-  return updated(revision);
+  return updated(record, revision);
 }
 
 function replaceData(
