@@ -1,4 +1,5 @@
 import type { Added } from "./base/added.js";
+import { type Awaitable, isPending } from "./base/awaitable.js";
 import { SessionAuthorityError } from "./base/errors.js";
 import type { RevocationEvent } from "./base/event.js";
 import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
@@ -57,7 +58,7 @@ import { readArgument, readOptions } from "./options/read-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
 import type { ClientStatus, CompleteStatus } from "./telemetry/client-status.js";
 import type { DelegateOptions, Delegation } from "./validation/delegator.js";
-import type { ValidateOptions } from "./validation/validate-options.js";
+import { VALIDATE_BODIES, type ValidateOptions } from "./validation/validate-options.js";
 import { type AdapterCounter, COUNT } from "./validation/validation-counters.js";
 import type { TenantScope } from "./validation/validation-input.js";
 import type { CompleteValidation, Validation } from "./validation/validation.js";
@@ -365,6 +366,14 @@ class AuthorityClient implements SessionClient {
   readonly #core: ClientCore;
   readonly #scope: TenantScope;
 
+  static {
+    // oxlint-disable-next-line typescript/unbound-method -- It is only a key
+    VALIDATE_BODIES.set(this.prototype.validate, (client, ...[token, options, isChecked]) => {
+      const own = client as AuthorityClient;
+      return own.#validate(token, options, { tenantIds: own.#scope.tenantIds, isChecked });
+    });
+  }
+
   constructor(core: ClientCore, tenantIds: readonly string[]) {
     this.#core = core;
     this.#scope = { tenantIds };
@@ -401,22 +410,24 @@ class AuthorityClient implements SessionClient {
     token: TokenLike | null | undefined,
     options?: ValidateOptions,
   ): Promise<Validation> {
+    const validation = this.#validate(token, options);
+    return isPending(validation) ? await validation : validation;
+  }
+
+  #validate(token: unknown, options?: ValidateOptions, scope = this.#scope): Awaitable<Validation> {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
     this.#core.synchronizer.start();
-    const result = this.#core.validator.validate(token, options, this.#scope);
+    const result = this.#core.validator.validate(token, options, scope);
     // Not `instanceof`: a service may have replaced the global Promise, as zone.js does.
-    return ("validation" in result ? result : await result).validation;
+    return "validation" in result ? result.validation : result.then((late) => late.validation);
   }
 
   async validateAnyTenant(
     token: TokenLike | null | undefined,
     options?: ValidateOptions,
   ): Promise<Validation> {
-    if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
-    this.#core.synchronizer.start();
     const { tenantIds } = this.#scope;
-    const scope = { tenantIds, isAny: tenantIds.length !== 1 };
-    return (await this.#core.validator.validate(token, options, scope)).validation;
+    return await this.#validate(token, options, { tenantIds, isAny: tenantIds.length !== 1 });
   }
 
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined {

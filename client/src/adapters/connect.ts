@@ -8,6 +8,7 @@ import {
   type UnaryRequest,
 } from "@connectrpc/connect";
 
+import { isPending, recover } from "../base/awaitable.js";
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
 import type { ClientLike } from "../session-client.js";
@@ -16,10 +17,9 @@ import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions, Rule } from "../web/gate-options.js";
 import { SessionRefusal } from "../web/refusal.js";
-import { Reporter } from "../web/reporter.js";
 import type { RequestSession } from "../web/request-session.js";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
-import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
 
@@ -76,24 +76,27 @@ export function coatcheck(
   sessions: ClientLike,
   { rules = {}, ...options }: ConnectOptions = {},
 ): Interceptor {
-  const gate = new SessionGate(sessions, options);
-  const reporter = new Reporter(options.logger);
+  const gate = createGate(sessions, options);
   const ruleOf = readMethodRules(rules);
+
+  function logAndThrow(error: unknown): never {
+    const details = { error: errorClassOf(error) };
+    gate.reporter.log("the session check of a Connect call threw an error", details);
+    throw error;
+  }
 
   return (next) => async (request) => {
     const rule = ruleOf(`/${request.service.typeName}/${request.method.name}`);
     const incoming = describeCall(request);
-    const visit = await inCallerTrace(incoming, () => gate.open(incoming)).catch(
-      (error: unknown) => {
-        reporter.log("the session check of a Connect call threw an error", {
-          error: errorClassOf(error),
-        });
-        throw error;
-      },
+    const opened = recover(
+      () => inCallerTrace(incoming, () => openVisit(gate, incoming)),
+      logAndThrow,
     );
+    const visit = isPending(opened) ? await opened : opened;
     const call: Call = { visit };
     try {
-      const refusal = await inCallerTrace(incoming, () => refusalOf(visit, rule));
+      const checked = inCallerTrace(incoming, () => refusalOf(visit, rule));
+      const refusal = isPending(checked) ? await checked : checked;
       if (refusal !== undefined) throw refusal;
       request.contextValues.set(CALL, call);
       const isFollowed = request.stream && visit.coatcheck.session !== undefined;

@@ -1,16 +1,18 @@
 import type { NextFunction, Request, Response } from "express";
 
+import { andThen, attempt, type Awaitable } from "../base/awaitable.js";
 import type { ClientLike } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
-  describeExpressRequest,
+  describeRoutedRequest,
   refuseRequest,
   useDictionaryMode,
   writeHeadersInTime,
 } from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
-import { isKnownToPass, refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+import { RequestSlot } from "../web/request-slot.js";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
 
 export { relayFormPost } from "../web/node-http.js";
 export * from "./common.js";
@@ -33,9 +35,6 @@ export interface ExpressOptions extends GateOptions<Request> {
    */
   readonly onRefusal?: (refusal: SessionRefusal, request: Request, response: Response) => unknown;
 }
-
-/** A request with its visit, and itself as the owner, which keeps a copy from inheriting the visit. */
-type Marked = Request & Partial<Record<symbol, Visit | Request>>;
 
 /** An Express middleware that preserves the types of a route's parameters. */
 type Middleware = <Params>(
@@ -66,18 +65,15 @@ export function coatcheck(
   sessions: ClientLike,
   { onRefusal, ...options }: ExpressOptions = {},
 ): ExpressSessions {
-  const gate = new SessionGate(sessions, options);
-  // Not a WeakMap: its values refer to their keys, which makes every garbage collection slower.
-  const key = Symbol("coatcheck visit");
-  const ownerKey = Symbol("coatcheck owner");
+  const gate = createGate(sessions, options);
+  const visits = new RequestSlot<Visit>();
 
-  async function open(request: Marked, response: Response): Promise<Visit> {
+  function open(request: Request, response: Response): Awaitable<Visit> {
     useDictionaryMode(request, response);
-    const visit = await gate.open(describeExpressRequest(request, response));
-    request[key] = visit;
-    request[ownerKey] = request;
-    writeHeadersInTime(visit, response);
-    return visit;
+    return andThen(openVisit(gate, describeRoutedRequest(request, request, response)), (visit) => {
+      writeHeadersInTime(visit, response);
+      return visits.set(request, visit);
+    });
   }
 
   async function refuse(refusal: SessionRefusal, request: Request, response: Response) {
@@ -87,17 +83,20 @@ export function coatcheck(
   }
 
   function guard(rule?: Rule): Middleware {
-    async function pass(request: Marked, response: Response, next: NextFunction) {
-      const visit =
-        request[ownerKey] === request ? (request[key] as Visit) : await open(request, response);
-      request.coatcheck = visit.coatcheck;
-      const refusal = isKnownToPass(visit, rule) ? undefined : await refusalOf(visit, rule);
-      if (refusal === undefined) next();
-      else await refuse(refusal, request, response);
+    function pass(request: Request, response: Response, next: NextFunction): Awaitable<void> {
+      const checked = andThen(visits.get(request) ?? open(request, response), (visit) => {
+        request.coatcheck = visit.coatcheck;
+        return refusalOf(visit, rule);
+      });
+      return andThen(checked, (refusal) => {
+        if (refusal !== undefined) return refuse(refusal, request, response);
+        next();
+        return undefined;
+      });
     }
     // Express 4 ignores a promise that a middleware returns, so pass errors to `next`.
     return (request, response, next) => {
-      pass(request as Request as Marked, response, next).catch(next);
+      attempt(() => pass(request as Request, response, next), next);
     };
   }
 

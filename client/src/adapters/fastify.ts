@@ -1,14 +1,19 @@
+import type { ServerResponse } from "node:http";
+
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 
+import { andThen, type Awaitable, isPending } from "../base/awaitable.js";
 import type { ClientLike } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
+import { isHeaderRecord, withHeadersOf } from "../web/header-record.js";
 import {
-  describeRequest,
+  describeRoutedRequest,
   relayFormPost as relayRaw,
   writeHeadersInTime,
 } from "../web/node-http.js";
 import type { RequestSession } from "../web/request-session.js";
-import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+import { RequestSlot } from "../web/request-slot.js";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
 
@@ -43,39 +48,41 @@ export function coatcheck(
   sessions: ClientLike,
   options?: GateOptions<FastifyRequest>,
 ): FastifySessions {
-  const gate = new SessionGate(sessions, options);
-  const visits = new WeakMap<FastifyRequest, Visit>();
-  const passedRules = new WeakMap<FastifyRequest, readonly Rule[]>();
+  const gate = createGate(sessions, options);
+  const checks = new RequestSlot<Checks>();
 
-  async function open(request: FastifyRequest, reply: FastifyReply): Promise<Visit> {
-    const visit = await gate.open({
-      ...describeRequest(request.raw, reply.raw),
-      native: request,
-      ipAddress: request.ip,
-      form: () => request.body,
+  function open(request: FastifyRequest, reply: FastifyReply): Awaitable<Checks> {
+    const described = describeRoutedRequest(request, request.raw, reply.raw);
+    return andThen(openVisit(gate, described), (visit) => {
+      // `onSend` would miss event streams, which are written directly to the raw response.
+      addHeaders(visit, reply);
+      return checks.set(request, new Checks(visit));
     });
-    visits.set(request, visit);
-    // `onSend` would miss event streams, which are written directly to the raw response.
-    writeHeadersInTime(visit, reply.raw);
-    return visit;
   }
 
-  function guard(rule?: Rule): Hook {
+  function enforce(request: FastifyRequest, reply: FastifyReply, rule?: Rule): Awaitable<void> {
+    return andThen(checks.get(request) ?? open(request, reply), (opened) => {
+      request.coatcheck = opened.visit.coatcheck;
+      return rule === undefined ? opened.repeat() : opened.add(rule);
+    });
+  }
+
+  function guard(rule: Rule): Hook {
     return async (request, reply) => {
-      const visit = visits.get(request) ?? (await open(request, reply));
-      request.coatcheck = visit.coatcheck;
-      await enforce(visit, rule);
-      const passed = passedRules.get(request) ?? [];
-      // Recheck earlier rules after the body is read, because a sender can delay it past a
-      // revocation.
-      if (rule === undefined) for (const early of passed) await enforce(visit, early);
-      else passedRules.set(request, [...passed, rule]);
+      const enforced = enforce(request, reply, rule);
+      if (isPending(enforced)) await enforced;
     };
   }
 
   const plugin: FastifyPluginCallback = (app, _options, done) => {
     if (!app.hasRequestDecorator("coatcheck")) app.decorateRequest("coatcheck");
-    app.addHook("preValidation", guard());
+    app.addHook("preValidation", (request, reply, next) => {
+      const enforced = enforce(request, reply);
+      // Fastify accepts either a promise or a call of `next`.
+      if (isPending(enforced)) return enforced;
+      next();
+      return undefined;
+    });
     done();
   };
 
@@ -101,7 +108,46 @@ export function relayFormPost(
   relayRaw(request.raw, reply.raw, done);
 }
 
-async function enforce(visit: Visit, rule?: Rule): Promise<void> {
-  const refusal = await refusalOf(visit, rule);
-  if (refusal !== undefined) throw refusal;
+/** Like `writeHeadersInTime`, but leaves Fastify's headers in their object if no cookie is set. */
+function addHeaders(visit: Visit, reply: FastifyReply): void {
+  const methods = reply.raw as { writeHead: (...args: unknown[]) => unknown };
+  const original = methods.writeHead;
+  writeHeadersInTime(visit, reply.raw);
+  const general = methods.writeHead;
+  function writeHead(this: ServerResponse, ...args: unknown[]): unknown {
+    const [status, given] = args;
+    const isPlain = args.length === 2 && isHeaderRecord(given) && !this.hasHeader("cache-control");
+    const headers = isPlain ? withHeadersOf(visit, given) : undefined;
+    if (headers === undefined) return general.apply(this, args);
+    // Later hooks can read it there.
+    if ("cache-control" in headers) reply.header("cache-control", headers["cache-control"]);
+    return original.call(this, status, headers);
+  }
+  if (general !== original) methods.writeHead = writeHead;
+}
+
+/** A request's visit, and the rules that it must satisfy. Both methods throw the refusal. */
+class Checks {
+  readonly visit: Visit;
+  #rules: Rule[] | undefined;
+
+  constructor(visit: Visit) {
+    this.visit = visit;
+  }
+
+  add(rule: Rule): Awaitable<void> {
+    return andThen(refusalOf(this.visit, rule), (refusal) => {
+      if (refusal !== undefined) throw refusal;
+      (this.#rules ??= []).push(rule);
+    });
+  }
+
+  /** Checks earlier rules again, because a sender can delay the body past a revocation. */
+  repeat(index = 0): Awaitable<void> {
+    const rule = this.#rules?.[index];
+    return andThen(refusalOf(this.visit, rule), (refusal) => {
+      if (refusal !== undefined) throw refusal;
+      return rule && this.repeat(index + 1);
+    });
+  }
 }

@@ -1,20 +1,17 @@
 import type { Added } from "../base/added.js";
+import { isPending } from "../base/awaitable.js";
 import type { ClientLike } from "../session-client.js";
-import {
-  approximateResponse,
-  copyResponse,
-  headerReader,
-  peekForm,
-  thrownResponse,
-} from "../web/fetch-messages.js";
+import { approximateResponse, headerReader, thrownResponse } from "../web/fetch-messages.js";
+import { FetchRequest } from "../web/fetch-request.js";
 import { needsRelay, relayResponse } from "../web/form-post.js";
+import type { GateContext } from "../web/gate-context.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import { type NextHeaders, type NextSessions, nextSessions } from "../web/next-sessions.js";
-import { nodeAddressOf, onNodeEnd } from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
+import { RequestSlot } from "../web/request-slot.js";
 import { SessionActions } from "../web/session-actions.js";
-import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
 
 export type { NextCall, NextHeaders, NextSessions } from "../web/next-sessions.js";
 export * from "./common.js";
@@ -92,77 +89,90 @@ export interface FetchSessions extends Middleware, Added<NextSupport> {
  * or invalid option.
  */
 export function coatcheck(sessions: ClientLike, given: FetchOptions = {}): FetchSessions {
-  const {
-    onRefusal = (refusal: SessionRefusal) => refusal.getResponse(),
-    onError,
-    ...options
-  } = given;
-  const gate = new SessionGate(sessions, options);
-  const visits = new WeakMap<Context, Visit>();
+  const { onRefusal = defaultResponse, onError, ...options } = given;
+  const gate = createGate(sessions, options);
+  const visits = new RequestSlot<Visit>();
 
-  async function serve(
-    request: Request,
-    env: unknown,
-    response: (visit: Visit) => Answer,
-  ): Promise<Response> {
-    const { visit, deliver, end } = await open(gate, request, env);
-    try {
-      return deliver(await response(visit));
-    } catch (error) {
-      end();
-      if (error instanceof SessionRefusal) return deliver(await onRefusal(error, request));
-      const change = cookieChangeOf(visit);
-      if (change === "none") throw error;
-      if (onError !== undefined) return deliver(await onError(error, request));
-      const exact = thrownResponse(error);
-      if (exact === undefined && change !== "token") throw error;
-      return deliver(exact ?? approximateResponse(error) ?? logAndFail(error));
-    }
+  /** Returns the response for a value that a handler threw, or throws it again. */
+  function responseFor(error: unknown, incoming: FetchRequest, visit: Visit): Answer {
+    const request = incoming.native;
+    incoming.end();
+    if (error instanceof SessionRefusal) return onRefusal(error, request);
+    const change = cookieChangeOf(visit);
+    if (change === "none") throw error;
+    if (onError !== undefined) return onError(error, request);
+    const exact = thrownResponse(error);
+    if (exact === undefined && change !== "token") throw error;
+    return exact ?? approximateResponse(error) ?? logAndFail(error);
   }
 
   function guard(rule?: Rule): Middleware {
-    return async (context, next) => {
-      const request = context.req.raw;
-      const existing = visits.get(context);
-      async function result(visit: Visit): Promise<Response> {
-        visits.set(context, visit);
-        context.set("coatcheck", visit.coatcheck);
-        const refusal = await refusalOf(visit, rule);
-        if (refusal === undefined) await next();
-        else context.res = await onRefusal(refusal, request);
-        // Hono has already caught the handler's error. Only the outermost middleware responds to
-        // it.
-        if (existing === undefined && context.error instanceof SessionRefusal) {
+    async function pass(visit: Visit, context: Context, next: () => Promise<void>): Promise<void> {
+      context.set("coatcheck", visit.coatcheck);
+      const checked = refusalOf(visit, rule);
+      const refusal = isPending(checked) ? await checked : checked;
+      if (refusal === undefined) await next();
+      else context.res = await onRefusal(refusal, context.req.raw);
+    }
+    async function open(context: Context, next: () => Promise<void>): Promise<void> {
+      const incoming = new FetchRequest(context.req.raw, context.env);
+      const opened = openVisit(gate, incoming);
+      const visit = visits.set(context, isPending(opened) ? await opened : opened);
+      let response: Response;
+      try {
+        await pass(visit, context, next);
+        // Hono has already caught the handler's error.
+        if (context.error instanceof SessionRefusal) {
           context.res?.headers.delete("content-length");
-          context.res = await onRefusal(context.error, request);
+          context.res = await onRefusal(context.error, incoming.native);
         }
-        return context.res ?? Response.error();
+        response = incoming.deliver(visit, context.res ?? Response.error());
+      } catch (error) {
+        response = incoming.deliver(visit, await responseFor(error, incoming, visit));
       }
-      const response = await (existing === undefined
-        ? serve(request, context.env, result)
-        : result(existing));
       // Clear `res` first, or Hono would copy the previous response's headers over the new ones.
       context.res = undefined;
       context.res = response;
+    }
+    return (context, next) => {
+      const visit = visits.get(context);
+      return visit === undefined ? open(context, next) : pass(visit, context, next);
     };
   }
 
   const wrap: FetchSessions["wrap"] =
     (handler) =>
-    async (request, ...rest) =>
-      await serve(request, rest[0], ({ refusal, coatcheck }) =>
-        refusal === undefined ? handler(request, coatcheck, ...rest) : onRefusal(refusal, request),
-      );
+    async (request, ...rest) => {
+      const incoming = new FetchRequest(request, rest[0]);
+      const visit = await openVisit(gate, incoming);
+      const { refusal, coatcheck } = visit;
+      try {
+        const answer = refusal ? onRefusal(refusal, request) : handler(request, coatcheck, ...rest);
+        return incoming.deliver(visit, await answer);
+      } catch (error) {
+        return incoming.deliver(visit, await responseFor(error, incoming, visit));
+      }
+    };
 
-  function forNext(next: NextHeaders): NextSessions {
-    // A component cannot set cookies, so a token from these options would never reach the browser.
-    // eslint-disable-next-line @typescript-eslint/no-unused-vars -- They are named to omit them
-    const { rotation, imported, guardLogin, ...reading } = options;
-    const reader = new SessionGate(sessions, reading);
-    return nextSessions(next, (request) => open(request.method === "GET" ? reader : gate, request));
-  }
+  return Object.assign(guard(), {
+    require: (rule?: Rule) => guard(readRule(rule)),
+    wrap,
+    forNext: (next: NextHeaders) => forNext(gate, next),
+  });
+}
 
-  return Object.assign(guard(), { require: (rule?: Rule) => guard(readRule(rule)), wrap, forNext });
+function defaultResponse(refusal: SessionRefusal): Response {
+  return refusal.getResponse();
+}
+
+function forNext(gate: GateContext<Request>, next: NextHeaders): NextSessions {
+  // A component cannot set cookies, so a token from these options would never reach the browser.
+  // eslint-disable-next-line @typescript-eslint/no-unused-vars -- They are named to omit them
+  const { rotation, imported, guardLogin, ...reading } = gate.options;
+  const reader = createGate(gate.sessions, reading);
+  return nextSessions(next, (request) =>
+    openVisit(request.method === "GET" ? reader : gate, request),
+  );
 }
 
 /**
@@ -179,44 +189,6 @@ export async function relayFormPost(request: Request): Promise<Response | undefi
     (request.body as ReadableStream<Uint8Array> | null) ?? [],
   );
   return new Response(body, init);
-}
-
-/**
- * Checks a request with the gate. The request counts as ended when the response body has been sent.
- */
-async function open(gate: SessionGate<Request>, request: Request, env?: unknown) {
-  let listeners: (() => void)[] | undefined = [];
-  function end(): void {
-    for (const listener of listeners ?? []) listener();
-    listeners = undefined;
-  }
-  const visit = await gate.open({
-    native: request,
-    method: request.method,
-    ipAddress: nodeAddressOf(env),
-    isEncrypted: request.url.startsWith("https:"),
-    header: headerReader(request),
-    form: async () => await peekForm(request),
-    onEnd: (listener) => {
-      if (listeners === undefined) listener();
-      // The body of a pipelined response is never read or cancelled if its connection closes first.
-      else if (listeners.push(listener) === 1) onNodeEnd(env, end);
-    },
-  });
-  function deliver(response: Response): Response {
-    // The response to a WebSocket handshake cannot be copied.
-    if (response.status < 200) return response;
-    // A WebSocket outlives Hono's placeholder response, so the end of that response ends nothing.
-    const isUpgraded =
-      request.headers.has("upgrade") && response.status === 200 && response.body === null;
-    const mayFollow = visit.coatcheck.session !== undefined || listeners?.length !== 0;
-    const copy = copyResponse(response, mayFollow && !isUpgraded ? end : undefined);
-    // The body of a HEAD response may never be read, so end the request now.
-    if (request.method === "HEAD") end();
-    visit.writeHeaders(copy.headers);
-    return copy;
-  }
-  return { visit, deliver, end };
 }
 
 /**

@@ -10,18 +10,20 @@ import {
 } from "@grpc/grpc-js";
 
 import type { Added } from "../base/added.js";
+import { andThen, attempt, type Awaitable } from "../base/awaitable.js";
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
 import type { ClientLike } from "../session-client.js";
 import { inCallerTrace } from "../tracing/spans.js";
-import { interruptions, onAbort } from "../web/follow-stream.js";
+import { interruptions } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions, Rule } from "../web/gate-options.js";
 import { SessionRefusal } from "../web/refusal.js";
-import { Reporter } from "../web/reporter.js";
+import { RequestEnd } from "../web/request-end.js";
 import type { RequestSession } from "../web/request-session.js";
+import { RequestSlot } from "../web/request-slot.js";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
-import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
 
 export * from "./common.js";
 
@@ -61,7 +63,7 @@ const CODES = {
 const MARKER = "coatcheck-call-bin";
 
 /** The sessions of admitted calls, by their metadata and by their marker. */
-const admitted = new WeakMap<object, RequestSession>();
+const admitted = new RequestSlot<RequestSession>();
 
 /** The functions that fail response streams, until `coatcheckOf` has seen the handler's call. */
 const unwatched = new WeakMap<RequestSession, (refusal: SessionRefusal) => void>();
@@ -79,7 +81,7 @@ function watchDestruction(call: Writable & { cancelled?: boolean }, caller: Requ
 function attach(metadata: Metadata, caller: RequestSession): void {
   const marker = Buffer.alloc(0);
   metadata.set(MARKER, marker);
-  admitted.set(metadata, caller).set(marker, caller);
+  admitted.set(metadata, admitted.set(marker, caller));
 }
 
 /**
@@ -90,7 +92,8 @@ function attach(metadata: Metadata, caller: RequestSession): void {
 export function coatcheckOf(call: {
   readonly metadata: { get(key: string): unknown };
 }): RequestSession {
-  const found = admitted.get(call.metadata) ?? admitted.get(call.metadata.get(MARKER) as object);
+  const found =
+    admitted.get(call.metadata) ?? admitted.get(Object(call.metadata.get(MARKER)) as object);
   if (found === undefined)
     throw argumentError(
       "call",
@@ -121,46 +124,46 @@ export function coatcheck(
   sessions: ClientLike,
   { rules = {}, ...options }: GrpcOptions = {},
 ): ServerInterceptor {
-  const gate = new SessionGate(sessions, options);
-  const reporter = new Reporter(options.logger);
+  const gate = createGate(sessions, options);
   const ruleOf = readMethodRules(rules);
 
   return ({ path, requestStream, responseStream }, call) => {
     const rule = ruleOf(path);
-    const ended = new AbortController();
-    let unavailableVisit: Visit | undefined;
+    const ended = new RequestEnd();
+    /** The visit, until its headers have been sent. */
+    let unanswered: Visit | undefined;
     let caller: RequestSession | undefined;
 
     function withCookies(metadata: Metadata): Metadata {
-      const copy = metadata.clone();
-      unavailableVisit?.writeHeaders({
-        has: (name) => copy.get(name).length > 0,
-        keys: () => Object.keys(copy.getMap()),
-        set: copy.set.bind(copy),
-        append: copy.add.bind(copy),
-      });
-      unavailableVisit = undefined;
-      return copy;
+      const visit = unanswered;
+      unanswered = undefined;
+      return visit === undefined ? metadata : withHeadersOf(visit, metadata);
     }
 
-    async function admit(metadata: Metadata, next: (metadata: Metadata) => void): Promise<void> {
-      const incoming = describeCall({ path, metadata }, call, ended.signal);
-      const visit = await inCallerTrace(incoming, () => gate.open(incoming));
-      unavailableVisit = visit;
-      const refusal = await inCallerTrace(incoming, () => refusalOf(visit, rule));
-      if (refusal !== undefined) fail(refusal);
-      else if (!ended.signal.aborted) {
-        caller = visit.coatcheck;
+    function admit(metadata: Metadata, next: (metadata: Metadata) => void): Awaitable<void> {
+      const incoming = describeCall({ path, metadata }, call, ended);
+      const checked = inCallerTrace(incoming, () =>
+        andThen(openVisit(gate, incoming), (visit) => {
+          unanswered = visit;
+          return andThen(refusalOf(visit, rule), (refusal) => {
+            if (refusal !== undefined) throw refusal;
+            return visit.coatcheck;
+          });
+        }),
+      );
+      return andThen(checked, (coatcheck) => {
+        if (ended.hasEnded) return;
+        caller = coatcheck;
         attach(metadata, caller);
         if (responseStream) unwatched.set(caller, fail);
         next(metadata);
-      }
+      });
     }
 
     function fail(error: unknown): void {
       intercepted.sendStatus(toStatus(error));
       if (error instanceof SessionRefusal) return;
-      reporter.log(
+      gate.reporter.log(
         "the session check of a gRPC call threw an error; the call failed with INTERNAL",
         { error: errorClassOf(error) },
       );
@@ -170,16 +173,15 @@ export function coatcheck(
       start: (listen) => {
         listen({
           onReceiveMetadata: (metadata, next) => {
-            admit(metadata, next).catch(fail);
+            attempt(() => admit(metadata, next), fail);
           },
           onReceiveHalfClose: (next) => {
-            if (requestStream || caller?.session === undefined) next();
-            else requireAgain(caller, rule).then(next).catch(fail);
+            const known = caller;
+            if (requestStream || known?.session === undefined) next();
+            else attempt(() => andThen(requireAgain(known, rule), next), fail);
           },
           // grpc-js calls this whenever a call ends, not only on cancellation.
-          onCancel: () => {
-            ended.abort();
-          },
+          onCancel: ended.end,
         });
       },
       sendMetadata: (metadata, next) => {
@@ -187,26 +189,36 @@ export function coatcheck(
       },
       // A call that fails immediately sends only trailers, so the cookies go there.
       sendStatus: (response, next) => {
-        next({ ...response, metadata: withCookies(response.metadata ?? new Metadata()) });
+        const metadata = withCookies(response.metadata ?? new Metadata());
+        next(metadata === response.metadata ? response : { ...response, metadata });
       },
     });
     return intercepted;
   };
 }
 
+function withHeadersOf(visit: Visit, metadata: Metadata): Metadata {
+  const copy = metadata.clone();
+  visit.writeHeaders({
+    has: (name) => copy.get(name).length > 0,
+    keys: () => Object.keys(copy.getMap()),
+    set: copy.set.bind(copy),
+    append: copy.add.bind(copy),
+  });
+  return copy;
+}
+
 function describeCall(
-  native: IncomingCall,
+  { path, metadata }: IncomingCall,
   call: ServerInterceptingCallInterface,
-  ended: AbortSignal,
+  ended: RequestEnd,
 ): GateRequest<IncomingCall> {
   const peer = call.getPeer();
   return {
-    native: { ...native, getAuthContext: () => call.getAuthContext() },
+    native: { path, metadata, getAuthContext: () => call.getAuthContext() },
     method: "POST",
     ipAddress: peer.includes(":") ? peer.slice(0, peer.lastIndexOf(":")) : undefined,
-    header: (name) => (name === "host" ? call.getHost() : native.metadata.get(name)[0]?.toString()),
-    onEnd: (listener) => {
-      onAbort(ended, listener);
-    },
+    header: (name) => (name === "host" ? call.getHost() : metadata.get(name)[0]?.toString()),
+    onEnd: ended.onEnd.bind(ended),
   };
 }

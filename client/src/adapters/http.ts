@@ -11,9 +11,8 @@ import {
   refuseRequest,
   writeHeadersInTime,
 } from "../web/node-http.js";
-import { Reporter } from "../web/reporter.js";
 import type { RequestSession } from "../web/request-session.js";
-import { refusalOf, SessionGate } from "../web/session-gate.js";
+import { createGate, openVisit, refusalOf } from "../web/session-gate.js";
 
 export type { GateRequest } from "../web/gate-context.js";
 export { relayFormPost, sendRefusal } from "../web/node-http.js";
@@ -77,22 +76,21 @@ export function coatcheck(
   sessions: ClientLike,
   options?: GateOptions<IncomingMessage>,
 ): NodeSessions {
-  const gate = new SessionGate(sessions, options);
-  const reporter = new Reporter(options?.logger);
+  const gate = createGate(sessions, options);
   // Describing a handshake adds a listener to its socket, so its operations share one description.
   const described = new WeakMap<IncomingMessage, GateRequest<IncomingMessage>>();
   return {
     async check(request, response, rule) {
       const description = described.get(request) ?? describeRequest(request, response);
       described.set(request, description);
-      const visit = await gate.open(description);
+      const visit = await openVisit(gate, description);
       writeHeadersInTime(visit, response as ServerResponse);
       const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal !== undefined) throw refusal;
       return visit.coatcheck;
     },
     async open(request, response, rule) {
-      const visit = await gate.open(describeRequest(request, response));
+      const visit = await openVisit(gate, describeRequest(request, response));
       writeHeadersInTime(visit, response);
       const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal === undefined) return visit.coatcheck;
@@ -101,7 +99,7 @@ export function coatcheck(
     },
     async upgrade(request, socket, rule = {}) {
       try {
-        const visit = await gate.open(describeRequest(request, socket));
+        const visit = await openVisit(gate, describeRequest(request, socket));
         // The WebSocket library writes the response, so no cookie can be set after this point.
         visit.writeHeaders(new Headers());
         const refusal = await refusalOf(visit, readRule(rule));
@@ -112,7 +110,7 @@ export function coatcheck(
         // throw.
         refuseHandshake(socket, 500, {});
         const error = errorClassOf(thrown);
-        reporter.log(
+        gate.reporter.log(
           "the session check of a WebSocket handshake threw an error; responded with 500",
           { error },
         );

@@ -59,14 +59,15 @@ export class HeldResponse {
     this.#hold = hold;
     this.#onError = onError;
     this.#original = new OriginalMethods(methods);
-    methods.writeHead = (...args) => this.#call("writeHead", args);
-    methods.flushHeaders = (...args) => this.#call("flushHeaders", args);
-    methods.write = (...args) => this.#call("write", args);
-    methods.end = (...args) => this.#call("end", args);
+    // These are not function literals, for the reason that `OpenVisit` gives.
+    methods.writeHead = this.#call.bind(this, "writeHead");
+    methods.flushHeaders = this.#call.bind(this, "flushHeaders");
+    methods.write = this.#call.bind(this, "write");
+    methods.end = this.#call.bind(this, "end");
     response.on("pipe", (source) => this.#sources.push(source));
   }
 
-  #call(output: Output, args: unknown[]): unknown {
+  #call(output: Output, ...args: unknown[]): unknown {
     if (output === "flushHeaders" && this.#phase === "unsent" && !this.#response.headersSent) {
       // Later middleware such as `compression` must see the head before it sees the body.
       this.#response.writeHead(this.#response.statusCode);

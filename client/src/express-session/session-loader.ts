@@ -8,7 +8,7 @@ import { tokenDigest } from "../base/token.js";
 import type { SessionClient } from "../session-client.js";
 import type { GateRequest } from "../web/gate-context.js";
 import type { GateOptions } from "../web/gate-options.js";
-import { describeExpressRequest } from "../web/node-http.js";
+import { describeRoutedRequest } from "../web/node-http.js";
 import { SessionActions } from "../web/session-actions.js";
 import { forPlainHttp, SessionCookies } from "../web/session-cookies.js";
 import { SessionGate, type Visit } from "../web/session-gate.js";
@@ -202,7 +202,7 @@ export class SessionLoader {
 
 /** Describes a request, or the Socket.IO handshake that express-socket.io-session passes as one. */
 function describe(request: Request, response: ServerResponse): GateRequest<Request> {
-  if ("socket" in (request as object)) return describeExpressRequest(request, response);
+  if ("socket" in (request as object)) return describeRoutedRequest(request, request, response);
   const { headers, address, secure } = request as Request & { address?: string };
   return {
     native: request,

@@ -188,7 +188,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{use}",
     label: "result",
     meaning:
-      "Activity on cached sessions that was `reported` to the authority, `skipped` because no touch was due, or `dropped` because the queue was full or the client closed",
+      "Activity on cached sessions that was `reported` to the authority, `skipped` because no touch was due, or `dropped` because the queue was full or the client closed. The hits of one report count once",
     read: ({ counters }) => [
       [counters.touchesReported, "reported"],
       [counters.touchesSkipped, "skipped"],

@@ -1,14 +1,14 @@
 import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 
+import { storableAddress, storableUserAgent } from "../base/device-limits.js";
 import type { BindingField, BindingMode, ValidationOutcome } from "../base/session.js";
 import type { SessionSnapshot } from "../cache/entry-table.js";
+import type { PresentedBinding } from "./validate-options.js";
 
 /** The conditions of a call with every default filled in. */
 export interface ResolvedConditions {
   readonly audienceClientIds: readonly string[];
-  readonly binding:
-    | { readonly ipAddress: string; readonly userAgent: string; readonly deviceId: string }
-    | undefined;
+  readonly binding: PresentedBinding | undefined;
   readonly minAal: number;
   readonly maxAuthAgeMs: number | undefined;
   readonly requiredAmr: readonly string[];
@@ -78,14 +78,14 @@ function compareBinding(
     [
       "ip_address",
       bindingPolicy.ipAddress,
-      () => isSameClientAddress(presented.ipAddress, session),
+      () => isSameClientAddress(storableAddress(presented.ipAddress ?? ""), session),
     ],
     [
       "user_agent",
       bindingPolicy.userAgent,
-      () => isSameString(presented.userAgent, device.userAgent),
+      () => isSameString(storableUserAgent(presented.userAgent ?? ""), device.userAgent),
     ],
-    ["device_id", bindingPolicy.deviceId, () => isSameString(presented.deviceId, device.id)],
+    ["device_id", bindingPolicy.deviceId, () => isSameString(presented.deviceId ?? "", device.id)],
   ];
   const differing = fields.filter(([, mode, isSame]) => mode !== "off" && !isSame());
   return {

@@ -1,3 +1,4 @@
+import type { Awaitable } from "../base/awaitable.js";
 import type { Revision } from "../base/revision.js";
 import {
   flag,
@@ -11,6 +12,7 @@ import {
   numberInRange,
 } from "../options/option-validators.js";
 import { nested, type Schema } from "../options/read-options.js";
+import type { Validation } from "./validation.js";
 
 /** The upper limit of `maxStaleOnErrorMs` (S-22). */
 const STALE_MAX_MS = 30_000;
@@ -32,6 +34,18 @@ export const OUTAGE_MAX_MS = Symbol("an adapter's maxStaleOnErrorMs");
 export interface AdapterValidateOptions extends ValidateOptions {
   readonly [OUTAGE_MAX_MS]?: number;
 }
+
+/** `isChecked` skips the validation of options that the SDK itself has built. */
+type ValidateBody = (
+  client: object,
+  ...given: [token: string, options: ValidateOptions, isChecked: boolean]
+) => Awaitable<Validation>;
+
+/**
+ * Maps the client's `validate` method to its body, which returns a cache hit without a promise. The
+ * `validate` of a wrapper, spy or fake is another function, so it is not found here.
+ */
+export const VALIDATE_BODIES = new WeakMap<object, ValidateBody>();
 
 export const REQUIREMENTS: Schema<Requirements> = {
   minAal: notUndefined(integer(0, 3)),

@@ -1,4 +1,3 @@
-import { storableAddress, storableUserAgent } from "../base/device-limits.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 import {
@@ -33,6 +32,8 @@ export interface TenantScope {
   readonly tenantIds: readonly string[];
   /** True if a call without a tenant accepts any of these tenants instead of being an error. */
   readonly isAny?: boolean;
+  /** True if the SDK itself has built the call's options from checked values. */
+  readonly isChecked?: boolean;
 }
 
 /** The parsed arguments of one validation. */
@@ -73,7 +74,10 @@ export function parseValidationInput(
   input: AdapterValidateOptions | undefined,
   { scope, cache }: { readonly scope: TenantScope; readonly cache: ValidationCache },
 ): ValidationInput | Validation {
-  const options = input === undefined ? NO_OPTIONS : readOptions(input, VALIDATE);
+  const options =
+    input === undefined || scope.isChecked === true
+      ? (input ?? NO_OPTIONS)
+      : readOptions<ValidateOptions>(input, VALIDATE);
   const isAny = scope.isAny === true && options.tenantId === undefined;
   const tenantId = isAny ? undefined : chooseTenant(scope.tenantIds, options.tenantId);
   if (token === undefined || token === null) return { kind: "invalid", outcome: "no-token" };
@@ -159,11 +163,7 @@ function conditionsOf(input: Conditions, isDelegated: boolean): ResolvedConditio
   }
   return {
     audienceClientIds,
-    binding: binding && {
-      ipAddress: storableAddress(binding.ipAddress ?? ""),
-      userAgent: storableUserAgent(binding.userAgent ?? ""),
-      deviceId: binding.deviceId ?? "",
-    },
+    binding,
     minAal: requirements?.minAal ?? 0,
     maxAuthAgeMs: requirements?.maxAuthAgeMs,
     requiredAmr: requirements?.requiredAmr ?? [],

@@ -1,3 +1,4 @@
+import { andThen, type Awaitable } from "../base/awaitable.js";
 import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
 import { countOn } from "../validation/validation-counters.js";
 import { isSocket } from "./cookie-reach.js";
@@ -11,48 +12,75 @@ import { NO_TOKEN, type VisitState } from "./visit-state.js";
  * validation, CSRF token check and periodic rotation. Returns a refusal if the request must stop. A
  * request without a valid session is let through, because each route decides whether it needs one.
  */
-export async function admit<Native>(
-  state: VisitState<Native>,
-): Promise<SessionRefusal | undefined> {
+export function admit<Native>(state: VisitState<Native>): Awaitable<SessionRefusal | undefined> {
   const { request, context, cookies } = state;
-  const { csrf, whenUnavailable } = context.options;
+  const { csrf } = context.options;
   // A WebSocket handshake is a GET that can lead to state changes, and its response cannot set
   // cookies.
-  const isHandshake = isSocket(request);
+  const isHandshake = cookies !== undefined && isSocket(request);
   const isUnsafe = request.isTransport !== true && !isSafeMethod(request.method);
   const isForgeable =
     cookies !== undefined && (isUnsafe || isHandshake) && csrf?.exempt?.(request.native) !== true;
   if (isForgeable && isCrossOrigin(request.header, csrf?.trustedOrigins ?? [])) {
     return new SessionRefusal("cross-origin");
   }
+  const csrfTokens = isForgeable && isUnsafe ? context.csrfTokens : undefined;
+  if (!csrfTokens) return andThen(identify(state, isHandshake), () => proceed(state, isHandshake));
   // Read the form before validating, so that a slow body cannot outlast the validation.
-  const needsToken = isForgeable && isUnsafe && context.csrfTokens !== undefined;
-  const submitted = needsToken ? await submittedCsrfToken(state) : undefined;
+  return andThen(submittedCsrfToken(state), (submitted) =>
+    andThen(identify(state, isHandshake), () => {
+      const { session } = state;
+      if (session && !csrfTokens.verify(session.sessionId, submitted)) {
+        return new SessionRefusal("csrf-token");
+      }
+      return proceed(state, isHandshake);
+    }),
+  );
+}
 
+/** Finds the request's session. */
+function identify<Native>(state: VisitState<Native>, isHandshake: boolean): Awaitable<void> {
   // Any truthy value selects the request, such as the result of `match`.
-  const isLogin = Boolean(context.options.guardLogin?.(request.native));
-  if (isLogin) await takeMarker(state);
-  const { importedId } = state;
-  if (importedId !== undefined && !isHandshake) await exchange(state, importedId);
-  if (state.token !== undefined) await state.validate();
-  // Keep an unknown imported cookie if the old store is still in use.
-  const ownsCookie = state.token !== undefined || context.options.imported?.keep !== true;
-  if (state.validation.kind === "invalid" && ownsCookie) cookies?.recordInvalid(state.validation);
+  const isLogin = Boolean(state.context.options.guardLogin?.(state.request.native));
+  if (isLogin) return takeMarker(state).then(() => validate(state, isHandshake));
+  return validate(state, isHandshake);
+}
 
-  const { session } = state;
-  if (session && needsToken && !context.csrfTokens.verify(session.sessionId, submitted)) {
-    return new SessionRefusal("csrf-token");
-  }
-  if (!isHandshake && claimRotation(state)) await rotate(state);
+function validate<Native>(state: VisitState<Native>, isHandshake: boolean): Awaitable<void> {
+  if (state.token !== undefined) return state.validate();
+  const { importedId } = state;
+  if (importedId === undefined || isHandshake) return undefined;
+  return exchange(state, importedId).then(() =>
+    state.token === undefined ? undefined : state.validate(),
+  );
+}
+
+/** Records an invalid cookie, and rotates the token if that is due. */
+function proceed<Native>(
+  state: VisitState<Native>,
+  isHandshake: boolean,
+): Awaitable<SessionRefusal | undefined> {
+  const { token, validation, cookies, context } = state;
+  // Keep an unknown imported cookie if the old store is still in use.
+  const ownsCookie = token !== undefined || context.options.imported?.keep !== true;
+  if (validation.kind === "invalid" && ownsCookie) cookies?.recordInvalid(state.validation);
+  if (isHandshake || !claimRotation(state)) return refuseIfUnknown(state);
+  return rotate(state).then(() => refuseIfUnknown(state));
+}
+
+function refuseIfUnknown<Native>(state: VisitState<Native>): SessionRefusal | undefined {
+  const { whenUnavailable } = state.context.options;
   const isUnknown = state.validation.kind === "unavailable";
   return isUnknown && whenUnavailable !== "continue" ? state.refuse() : undefined;
 }
 
-async function submittedCsrfToken<Native>({ request }: VisitState<Native>): Promise<unknown> {
-  const inHeader = request.header("x-csrf-token");
-  if (inHeader !== undefined) return inHeader;
-  const form = await request.form?.();
-  return typeof form === "object" && form !== null ? Reflect.get(form, "_csrf") : undefined;
+function submittedCsrfToken<Native>({ request }: VisitState<Native>): Awaitable<unknown> {
+  return (
+    request.header("x-csrf-token") ??
+    Promise.resolve(request.form?.()).then((form): unknown =>
+      typeof form === "object" && form !== null ? Reflect.get(form, "_csrf") : undefined,
+    )
+  );
 }
 
 /** If this fails, the handler still runs, and only its login is refused. */

@@ -73,27 +73,3 @@ export async function peekForm(request: Request): Promise<Record<string, string>
   reader?.cancel().catch(() => undefined);
   return Object.fromEntries(new URLSearchParams(form));
 }
-
-/**
- * Copies a response, because its headers may be immutable, or shared with other requests. `onEnd`
- * is called when its body has been sent, has failed or is no longer wanted.
- */
-export function copyResponse(response: Response, onEnd?: () => void): Response {
-  const { body, status, statusText } = response;
-  const init = { status, statusText, headers: new Headers(response.headers) };
-  if (body === null || onEnd === undefined) {
-    onEnd?.();
-    return new Response(body, init);
-  }
-  const reader = (body as ReadableStream<Uint8Array>).getReader();
-  reader.closed.then(onEnd, onEnd);
-  const watched = new ReadableStream<Uint8Array>({
-    async pull(stream) {
-      const { done, value } = await reader.read();
-      if (done) stream.close();
-      else stream.enqueue(value);
-    },
-    cancel: reader.cancel.bind(reader),
-  });
-  return new Response(watched, init);
-}

@@ -1,4 +1,5 @@
 import type { Clock } from "../base/clock.js";
+import type { SessionClient } from "../session-client.js";
 import type { CsrfTokens } from "./csrf.js";
 import type { GateOptions } from "./gate-options.js";
 import type { Reporter } from "./reporter.js";
@@ -60,6 +61,7 @@ export interface ResponseHeaders {
 
 /** The parts that all requests of a gate share. */
 export interface GateContext<Native> {
+  readonly sessions: SessionClient;
   readonly options: GateOptions<Native>;
   readonly clock: Clock;
   readonly cookies: SessionCookies;

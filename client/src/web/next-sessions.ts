@@ -1,9 +1,9 @@
 import { parseSetCookie } from "cookie";
 
+import type { Awaitable } from "../base/awaitable.js";
+import { FetchRequest } from "./fetch-request.js";
 import type { RequestSession } from "./request-session.js";
 import type { Visit } from "./session-gate.js";
-
-type Awaitable<Value> = Value | Promise<Value>;
 
 /** The functions of `next/headers`. */
 export interface NextHeaders {
@@ -38,12 +38,13 @@ export interface NextSessions {
 /** `open` receives a GET request for a component, and a POST request for an action. */
 export function nextSessions(
   next: NextHeaders,
-  open: (request: Request) => Promise<{ visit: Visit; end: () => void }>,
+  open: (request: FetchRequest) => Awaitable<Visit>,
 ): NextSessions {
   function runAs(method: "GET" | "POST"): NextSessions["withSession"] {
     return async (body, call = {}) => {
       const jar = await next.cookies();
-      const { visit, end } = await open(await requestOf(next, method, call));
+      const request = new FetchRequest(await requestOf(next, method, call));
+      const visit = await open(request);
       try {
         if (visit.refusal !== undefined) throw visit.refusal;
         return await body(visit.coatcheck);
@@ -51,7 +52,7 @@ export function nextSessions(
         // From here on, the session's methods refuse to issue a token.
         const response = new Headers();
         visit.writeHeaders(response);
-        end();
+        request.end();
         // Next.js sends only the last cookie of a name, and the first has the likeliest scope.
         for (const line of method === "POST" ? response.getSetCookie().reverse() : []) {
           const { name, value = "", ...attributes } = parseSetCookie(line);

@@ -32,43 +32,52 @@ export function useDictionaryMode(request: object, response: object): void {
 }
 
 /** A Node request as a `GateRequest`. It is a class for the same reason as `OpenVisit`. */
-class NodeRequest<Native extends IncomingMessage> implements GateRequest<Native> {
+class NodeRequest<Native> implements GateRequest<Native> {
   readonly native: Native;
   readonly method: string;
   ipAddress: string | undefined;
   readonly isTransport: boolean;
   readonly isEncrypted: boolean;
-  readonly header: GateRequest<Native>["header"];
-  readonly onEnd: GateRequest<Native>["onEnd"];
   declare form?: () => unknown;
+  readonly #socket: Duplex;
+  readonly #headers: IncomingMessage["headers"];
+  readonly #end: ServerResponse | Duplex;
 
-  constructor(request: Native, end: ServerResponse | Duplex) {
-    const { headers, socket } = request;
+  constructor(native: Native, request: IncomingMessage, end: ServerResponse | Duplex) {
+    const { socket } = request;
     // Node removes its error listener on an upgrade, and an unhandled error would crash the process.
     if (!isHttpResponse(end)) socket.on("error", () => socket.destroy());
-    this.native = request;
+    this.native = native;
     this.method = request.method ?? "";
     this.ipAddress = socket.remoteAddress;
     // Engine.IO, the transport of Socket.IO, adds this property before it runs its middleware.
-    this.isTransport = typeof Reflect.get(request, "_query") === "object";
-    this.isEncrypted = Reflect.get(socket, "encrypted") === true;
-    this.header = (name) =>
-      (headers[name] ?? (name === "host" ? headers[":authority"] : undefined))?.toString();
-    this.onEnd = (listener) => {
-      // A connection that starts with long polling outlives its first request.
-      if (this.isTransport && headers.upgrade === undefined) return;
-      const watched = end instanceof EventEmitter ? end : socket;
-      // Watch the socket as well as the response. An HTTP/2 response is never `destroyed`, and a
-      // pipelined response that is still queued never emits `close`.
-      function onClose(): void {
-        watched.off("close", onClose);
-        socket.off("close", onClose);
-        listener();
-      }
-      if (watched.destroyed || socket.destroyed) listener();
-      else for (const closing of new Set([watched, socket])) closing.once("close", onClose);
-    };
+    this.isTransport = typeof (request as { _query?: unknown })._query === "object";
+    this.isEncrypted = (socket as { encrypted?: unknown }).encrypted === true;
+    this.#socket = socket;
+    this.#headers = request.headers;
+    this.#end = end;
   }
+
+  readonly header = (name: string): string | undefined =>
+    (
+      this.#headers[name] ?? (name === "host" ? this.#headers[":authority"] : undefined)
+    )?.toString();
+
+  readonly onEnd = (listener: () => void): void => {
+    // A connection that starts with long polling outlives its first request.
+    if (this.isTransport && this.#headers.upgrade === undefined) return;
+    const socket = this.#socket;
+    const watched = this.#end instanceof EventEmitter ? this.#end : socket;
+    // Watch the socket as well as the response. An HTTP/2 response is never `destroyed`, and a
+    // pipelined response that is still queued never emits `close`.
+    function onClose(): void {
+      watched.off("close", onClose);
+      socket.off("close", onClose);
+      listener();
+    }
+    if (watched.destroyed || socket.destroyed) listener();
+    else for (const closing of new Set([watched, socket])) closing.once("close", onClose);
+  };
 }
 
 /**
@@ -79,17 +88,20 @@ export function describeRequest(
   request: IncomingMessage,
   end: ServerResponse | Duplex,
 ): GateRequest<IncomingMessage> {
-  return new NodeRequest(request, end);
+  return new NodeRequest(request, request, end);
 }
 
-/** Like `describeRequest`, with the address and the form that Express has determined. */
-export function describeExpressRequest<
-  Native extends IncomingMessage & { readonly ip?: string | undefined; readonly body?: unknown },
->(request: Native, response: ServerResponse): GateRequest<Native> {
-  const described = new NodeRequest(request, response);
+/** Like `describeRequest`, with the address and the form that Express or Fastify has determined. */
+export function describeRoutedRequest<
+  Native extends { readonly ip?: string | undefined; readonly body?: unknown },
+>(request: Native, raw: IncomingMessage, response: ServerResponse): GateRequest<Native> {
+  const described = new NodeRequest(request, raw, response);
   // Socket.IO runs middleware outside Express, on a request that has no `ip`.
   described.ipAddress = request.ip ?? described.ipAddress;
-  described.form = () => request.body;
+  function form(): unknown {
+    return request.body;
+  }
+  described.form = form;
   return described;
 }
 

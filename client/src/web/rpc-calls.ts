@@ -1,11 +1,15 @@
 // The parts that the gRPC and Connect interceptors share.
 
+import type { Awaitable } from "../base/awaitable.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import { inCallerTrace } from "../tracing/spans.js";
 import { readRule, type Rule } from "./gate-options.js";
 import type { SessionRefusal } from "./refusal.js";
 import type { RequestSession } from "./request-session.js";
 import { SessionActions } from "./session-actions.js";
+
+const ANY_USER: Rule = {};
+const ANY_SESSION: Rule = { allowAnonymous: true };
 
 /** Validates the `rules` option. The result returns a method's rule, or undefined if it has none. */
 export function readMethodRules(
@@ -21,13 +25,13 @@ export function readMethodRules(
       );
     byPath.set(path, rule === "optional" ? undefined : readRule(rule));
   }
-  return (path) => (byPath.has(path) ? byPath.get(path) : {});
+  return (path) => (byPath.has(path) ? byPath.get(path) : ANY_USER);
 }
 
 /** Validates before the handler of a single-message call, which a caller can delay past a revocation. */
-export async function requireAgain(caller: RequestSession, rule?: Rule): Promise<void> {
+export function requireAgain(caller: RequestSession, rule = ANY_SESSION): Awaitable<unknown> {
   const { request } = SessionActions.stateOf(caller);
-  await inCallerTrace(request, () => caller.require(rule ?? { allowAnonymous: true }));
+  return inCallerTrace(request, () => SessionActions.of(caller).check(rule));
 }
 
 /** Returns the metadata that accompanies the status of a refused call. */

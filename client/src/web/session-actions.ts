@@ -1,3 +1,4 @@
+import { andThen, type Awaitable } from "../base/awaitable.js";
 import { SessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOfRecoveryToken, sessionIdOf } from "../base/token.js";
@@ -73,9 +74,7 @@ export class SessionActions<Native> implements RequestSession {
   static isKnownToSatisfy(coatcheck: RequestSession, rule: Rule): boolean {
     const session = #state in coatcheck ? coatcheck.#state.justValidated : undefined;
     return (
-      session !== undefined &&
-      !Object.keys(rule).some((key) => key in REQUIREMENTS) &&
-      mismatchOf(session, rule) === undefined
+      session !== undefined && !hasRequirements(rule) && mismatchOf(session, rule) === undefined
     );
   }
 
@@ -98,16 +97,16 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   async require(rule?: Rule): Promise<Session> {
-    const {
-      allowAnonymous,
-      audienceClientIds,
-      allowStale = true,
-      ...requirements
-    } = readRule(rule);
-    const mismatch = mismatchOf(this.#validSession(), { allowAnonymous, audienceClientIds });
+    return await this.check(readRule(rule));
+  }
+
+  /** Like `require`, but a cache hit does not wait. `rule` must come from `readRule`. */
+  check(rule: Rule): Awaitable<Session> {
+    const mismatch = mismatchOf(this.#validSession(), rule);
     if (mismatch !== undefined) throw this.#state.refusal(mismatch);
-    const hasRequirements = Object.keys(requirements).length > 0;
-    return await this.#revalidate(requirements, allowStale && !hasRequirements);
+    if (!hasRequirements(rule)) return this.#revalidate({}, rule.allowStale ?? true);
+    const requirements = Object.entries(rule).filter(([key]) => key in REQUIREMENTS);
+    return this.#revalidate(Object.fromEntries(requirements), false);
   }
 
   async ensure(options: WithMaps<StartOptions> = {}): Promise<Session> {
@@ -289,19 +288,20 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   /** Validates again, because a slow request body may have arrived since the first validation. */
-  async #revalidate(requirements: Requirements = {}, allowsStale = false): Promise<Session> {
+  #revalidate(requirements: Requirements = {}, allowsStale = false): Awaitable<Session> {
     const state = this.#state;
     const { validation } = state;
-    const result = await state.revalidate(requirements, allowsStale);
-    const isAccepted = result.kind === "valid" || (result.kind === "stale" && allowsStale);
-    if (!isAccepted) throw state.refuse(result);
-    // The cache may still hold an older version than the one that this request has reread.
-    const isOlder =
-      validation.kind === "valid" && result.session.version < validation.session.version;
-    const latest = isOlder ? { ...result, session: validation.session } : result;
-    // Do not overwrite the result of a change that the handler made in the meantime.
-    if (state.validation === validation) state.validation = latest;
-    return latest.session;
+    return andThen(state.revalidate(requirements, allowsStale), (result) => {
+      const isAccepted = result.kind === "valid" || (result.kind === "stale" && allowsStale);
+      if (!isAccepted) throw state.refuse(result);
+      // The cache may still hold an older version than the one that this request has reread.
+      const isOlder =
+        validation.kind === "valid" && result.session.version < validation.session.version;
+      const latest = isOlder ? { ...result, session: validation.session } : result;
+      // Do not overwrite the result of a change that the handler made in the meantime.
+      if (state.validation === validation) state.validation = latest;
+      return latest.session;
+    });
   }
 
   #expectNoResponse(): void {
@@ -352,10 +352,15 @@ export class SessionActions<Native> implements RequestSession {
   }
 }
 
+function hasRequirements(rule: Rule): boolean {
+  for (const key in rule) if (key in REQUIREMENTS) return true;
+  return false;
+}
+
 /** Checks the parts of a rule that depend only on the session's subject and client id. */
 function mismatchOf(
   { subject, clientId }: Session,
-  { allowAnonymous, audienceClientIds }: { readonly [Key in keyof Rule]: Rule[Key] | undefined },
+  { allowAnonymous, audienceClientIds }: Rule,
 ): "anonymous" | "wrong-client" | undefined {
   if (subject === "" && allowAnonymous !== true) return "anonymous";
   return audienceClientIds?.includes(clientId) === false ? "wrong-client" : undefined;

@@ -259,7 +259,14 @@ export function forPlainHttp<Result>(create: () => Result): Result {
 
 /** Returns the first cookie of a name; undefined if it is missing or empty. */
 export function readCookie(header: string | null | undefined, name: string): string | undefined {
-  const value = header?.includes(name) === true ? parseCookie(header)[name] : undefined;
+  const at = header?.indexOf(name) ?? -1;
+  if (typeof header !== "string" || at < 0) return undefined;
+  const start = at + name.length + 1;
+  const end = header.indexOf(";", start);
+  let value: string | undefined = header.slice(start, end < 0 ? undefined : end);
+  // Parse all cookies only if the first occurrence of the name is not a pair as browsers send it.
+  const isPair = header[start - 1] === "=" && (at === 0 || header.startsWith("; ", at - 2));
+  if (!isPair || value.includes("%") || value.trim() !== value) value = parseCookie(header)[name];
   return value === "" ? undefined : value;
 }
 

@@ -1,3 +1,4 @@
+import { andThen, type Awaitable, recover } from "../base/awaitable.js";
 import { type Clock, systemClock } from "../base/clock.js";
 import { withMethods } from "../options/option-validators.js";
 import { readArgument, readOptions } from "../options/read-options.js";
@@ -63,29 +64,11 @@ export interface Visit {
  * framework.
  */
 export class SessionGate<Native> {
-  readonly #sessions: SessionClient;
-  readonly #context: GateContext<Native>;
+  readonly #gate: GateContext<Native>;
 
   /** Throws an `InvalidArgumentError` for an unknown or invalid option. */
   constructor(sessions: ClientLike, given: GateOptions<Native> = {}) {
-    const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
-    this.#sessions = readArgument(sessions, "sessions", client);
-    const options = readOptions(given, gateOptionSchema<Native>());
-    const { csrf, rotation, imported, cookie } = options;
-    if (imported?.keep === true && imported.domain !== undefined && cookie?.domain === undefined) {
-      process.emitWarning(
-        "Coatcheck: imported.domain and imported.keep are set without cookie.domain. Only the first host that exchanges a cookie gets its session, and a stolen cookie is not detected",
-      );
-    }
-    const clock = withWallClock(options.clock ?? systemClock);
-    this.#context = {
-      options,
-      clock,
-      cookies: new SessionCookies(options.cookie),
-      csrfTokens: csrf?.secrets === undefined ? undefined : new CsrfTokens(csrf.secrets),
-      reporter: new Reporter(options.logger),
-      schedule: rotation === undefined ? undefined : new RotationSchedule(rotation.everyMs, clock),
-    };
+    this.#gate = createGate(sessions, given);
   }
 
   /**
@@ -93,38 +76,78 @@ export class SessionGate<Native> {
    * callback throws or returns an invalid value.
    */
   async open(request: GateRequest<Native>): Promise<Visit> {
-    const { tenantId } = this.#context.options;
-    const sessions =
-      tenantId === undefined ? this.#sessions : this.#sessions.tenant(tenantId(request.native));
-    const state = new VisitState(this.#context, request, sessions);
-    return new OpenVisit(state, await admit(state));
+    return await openVisit(this.#gate, request);
   }
 }
 
+/** Throws an `InvalidArgumentError` for an unknown or invalid option. */
+export function createGate<Native>(
+  clientLike: ClientLike,
+  given: GateOptions<Native> = {},
+): GateContext<Native> {
+  const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
+  const sessions = readArgument(clientLike, "sessions", client);
+  const options = readOptions(given, gateOptionSchema<Native>());
+  const { csrf, rotation, imported, cookie } = options;
+  if (imported?.keep === true && imported.domain !== undefined && cookie?.domain === undefined) {
+    process.emitWarning(
+      "Coatcheck: imported.domain and imported.keep are set without cookie.domain. Only the first host that exchanges a cookie gets its session, and a stolen cookie is not detected",
+    );
+  }
+  const clock = withWallClock(options.clock ?? systemClock);
+  return {
+    sessions,
+    options,
+    clock,
+    cookies: new SessionCookies(options.cookie),
+    csrfTokens: csrf?.secrets === undefined ? undefined : new CsrfTokens(csrf.secrets),
+    reporter: new Reporter(options.logger),
+    schedule: rotation === undefined ? undefined : new RotationSchedule(rotation.everyMs, clock),
+  };
+}
+
+/** Like {@link SessionGate.open}, but a cache hit does not wait, and an error may be thrown. */
+export function openVisit<Native>(
+  gate: GateContext<Native>,
+  request: GateRequest<Native>,
+): Awaitable<Visit> {
+  const { tenantId } = gate.options;
+  const sessions =
+    tenantId === undefined ? gate.sessions : gate.sessions.tenant(tenantId(request.native));
+  const state = new VisitState(gate, request, sessions);
+  return andThen(admit(state), (refusal) => new OpenVisit(state, refusal));
+}
+
 /**
- * An object that lives as long as a request and refers to it must not be a literal. Once a literal's
- * objects have survived a garbage collection, as during slow requests, V8 allocates all later ones in
- * the old generation. Each then retains its whole request until a full collection, which can double
- * the CPU time of a request. V8 never does that for instances of a class.
+ * Nothing that refers to a request may be allocated in V8's old generation. It would retain the whole
+ * request until a full collection, which can double the CPU time of a request. V8 allocates there:
+ *
+ * - the objects of a literal, once some have survived a garbage collection, as during slow requests;
+ * - a function literal that is assigned to a property, as in `this.name = () => {}`.
+ *
+ * It never does so for the instances of a class, or for their fields' initializers.
  */
 class OpenVisit<Native> implements Visit {
   readonly refusal: Visit["refusal"];
   readonly coatcheck: RequestSession;
-  readonly writeHeaders: Visit["writeHeaders"];
+  readonly #state: VisitState<Native>;
 
   constructor(state: VisitState<Native>, refusal: Visit["refusal"]) {
     this.refusal = state.gateRefusal = refusal;
     this.coatcheck = new SessionActions(state);
-    this.writeHeaders = (headers) => {
-      state.hasResponded = true;
-      const cookies = state.cookies?.take(state) ?? [];
-      for (const cookie of cookies) headers.append("set-cookie", cookie);
-      // Keep HTTP caches from serving a token to other users, or a private page after a logout.
-      if (cookies.length > 0) forbidStoring(headers);
-      else if (state.token !== undefined && !headers.has("cache-control"))
-        headers.set("cache-control", "no-store");
-    };
+    this.#state = state;
   }
+
+  readonly writeHeaders = (headers: ResponseHeaders): void => {
+    const state = this.#state;
+    state.hasResponded = true;
+    const cookies = state.cookies?.take(state) ?? [];
+    for (const cookie of cookies) headers.append("set-cookie", cookie);
+    // Keep HTTP caches from serving a token to other users, or a private page after a logout.
+    if (cookies.length > 0) forbidStoring(headers);
+    else if (state.token !== undefined && !headers.has("cache-control"))
+      headers.set("cache-control", "no-store");
+  };
 }
 
 /** The option `clock` accepts an object that has only `monotonicMs`. */
@@ -133,23 +156,19 @@ function withWallClock(clock: Clock): Clock {
   return { ...systemClock, monotonicMs: () => clock.monotonicMs() };
 }
 
-/** True if a request may proceed without another validation. `rule` must come from `readRule`. */
-export function isKnownToPass({ refusal, coatcheck }: Visit, rule?: Rule): boolean {
-  if (refusal !== undefined) return false;
-  return rule === undefined || SessionActions.isKnownToSatisfy(coatcheck, rule);
-}
-
 /**
  * Returns the refusal for a request, from the gate's own checks or from `rule`; undefined if it may
  * proceed. `rule` must come from `readRule`.
  */
-export async function refusalOf(visit: Visit, rule?: Rule): Promise<SessionRefusal | undefined> {
-  if (visit.refusal !== undefined || isKnownToPass(visit, rule)) return visit.refusal;
-  try {
-    await visit.coatcheck.require(rule);
-    return undefined;
-  } catch (error) {
-    if (error instanceof SessionRefusal) return error;
-    throw error;
-  }
+export function refusalOf(visit: Visit, rule?: Rule): Awaitable<SessionRefusal | undefined> {
+  const { refusal, coatcheck } = visit;
+  if (refusal !== undefined || rule === undefined) return refusal;
+  if (SessionActions.isKnownToSatisfy(coatcheck, rule)) return undefined;
+  return recover(
+    () => andThen(SessionActions.of(coatcheck).check(rule), () => undefined),
+    (error) => {
+      if (error instanceof SessionRefusal) return error;
+      throw error;
+    },
+  );
 }

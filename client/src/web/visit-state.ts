@@ -1,3 +1,4 @@
+import { andThen, type Awaitable } from "../base/awaitable.js";
 import {
   type FailureReason,
   SessionAuthorityError,
@@ -8,12 +9,14 @@ import type { Session } from "../base/session.js";
 import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.js";
 import type { FollowOptions } from "../follow/attribute-listener.js";
 import type { Follow } from "../follow/followers.js";
+import { untrustedString } from "../options/option-validators.js";
 import type { TenantSessions } from "../session-client.js";
 import {
   type AdapterValidateOptions,
   OUTAGE_MAX_MS,
   type PresentedBinding,
   type Requirements,
+  VALIDATE_BODIES,
 } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
 import { type CookieReach, cookieReach, reachBySite } from "./cookie-reach.js";
@@ -87,6 +90,7 @@ export class VisitState<Native> {
   /** The label of the sessions that this request starts. */
   label: string | undefined;
   login: RequestLogin | undefined;
+  readonly #cookieHeader: string | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
@@ -99,17 +103,18 @@ export class VisitState<Native> {
     request: GateRequest<Native>,
     sessions: TenantSessions,
   ) {
-    const delegation = readDelegation(context, request);
+    const authorization = request.header("authorization");
+    const delegation = authorization === undefined ? undefined : readDelegation(context, request);
     this.isDelegated = delegation !== undefined;
-    const bearer = delegation ?? readBearerToken(request.header("authorization"));
-    const cookie = request.header("cookie");
+    const bearer = delegation ?? readBearerToken(authorization);
     this.context = context;
     this.request = request;
     this.sessions = sessions;
     const { maxStaleOnErrorMs: limit = 0 } = context.options;
     this.staleMaxMs =
       typeof limit === "number" ? limit : staleLimit(limit(request.native), "maxStaleOnErrorMs");
-    this.token = bearer ?? readToken(context, cookie);
+    this.#cookieHeader = bearer === undefined ? request.header("cookie") : undefined;
+    this.token = bearer ?? readToken(context, this.#cookieHeader);
     this.cookies = bearer === undefined ? new ResponseCookies(context, request) : undefined;
     const header = bearer === undefined ? undefined : request.header(FORWARDED_HEADER);
     const forwarded = header === undefined ? undefined : decodeForwarded(header);
@@ -119,11 +124,7 @@ export class VisitState<Native> {
     this.binding =
       forwarded !== undefined && context.options.trustForwardedBinding?.(request.native) === true
         ? forwarded.binding
-        : {
-            ipAddress: request.ipAddress ?? null,
-            userAgent: request.header("user-agent") ?? null,
-            ...context.options.binding?.(request.native),
-          };
+        : bindingOf(request, context.options.binding?.(request.native));
   }
 
   get session(): Session | undefined {
@@ -188,39 +189,49 @@ export class VisitState<Native> {
   }
 
   /** Validates the token with the request's binding. This is activity, unless the request is passive. */
-  async validate(): Promise<void> {
+  validate(): Awaitable<void> {
     const calledAt = instantOf(this.context.clock);
     const { token = "", binding } = this;
     const versionHint =
       this.cookies === undefined
         ? this.#forwardedVersion
-        : this.context.cookies.readVersion(this.request.header("cookie"), token);
+        : this.context.cookies.readVersion(this.#cookieHeader, token);
     const active = versionHint === undefined ? { binding } : { binding, versionHint };
     const options = this.isPassive ? { touch: false, ...active } : active;
-    this.validation = await this.#validate(options, this.staleMaxMs);
-    this.#reusable = { validation: this.validation, calledAt };
-    // This runs after the pending promise callbacks, and before any timer or I/O callback.
-    process.nextTick(() => (this.#reusable = undefined));
+    return andThen(this.#validate(options, this.staleMaxMs), (validation) => {
+      this.validation = validation;
+      this.#reusable = { validation, calledAt };
+      atEndOfTurn(() => (this.#reusable = undefined));
+    });
   }
 
   /** Validates the token again. This is not activity, and leaves `validation` as it is. */
-  async revalidate(requirements: Requirements, allowsStale: boolean): Promise<Validation> {
+  revalidate(requirements: Requirements, allowsStale: boolean): Awaitable<Validation> {
     const options = { binding: this.binding, requirements, touch: false };
-    return await this.#validate(options, allowsStale ? this.staleMaxMs : 0);
+    return this.#validate(options, allowsStale ? this.staleMaxMs : 0);
   }
 
-  async #validate(given: AdapterValidateOptions, staleMaxMs: number): Promise<Validation> {
+  #validate(given: AdapterValidateOptions, staleMaxMs: number): Awaitable<Validation> {
     const { sessions, token = "", context } = this;
     const strict = this.isDelegated ? { acceptDelegation: true, ...given } : given;
-    if (staleMaxMs === 0) return await sessions.validate(token, strict);
+    if (staleMaxMs === 0) return this.#callValidate(strict);
     const options: AdapterValidateOptions = { [OUTAGE_MAX_MS]: staleMaxMs, ...strict };
     const staleMs = this.#staleAt ? ageMs(this.#staleAt, instantOf(context.clock)) : Infinity;
     // The cache still knows of revocations and expiry, without another wait for the deadline.
     const cached = staleMs < STALE_REUSE_MS ? sessions.peek(token, options) : undefined;
     if (cached !== undefined) return cached;
-    const result = await sessions.validate(token, options);
-    if (result.kind === "stale") this.#staleAt = instantOf(context.clock);
-    return result;
+    return andThen(this.#callValidate(options), (result) => {
+      if (result.kind === "stale") this.#staleAt = instantOf(context.clock);
+      return result;
+    });
+  }
+
+  #callValidate(options: AdapterValidateOptions): Awaitable<Validation> {
+    const { sessions, token = "", context } = this;
+    const body = VALIDATE_BODIES.get(sessions.validate);
+    if (body === undefined) return Promise.resolve(sessions.validate(token, options));
+    // Only the result of the `binding` callback can be invalid.
+    return body(sessions, token, options, context.options.binding === undefined);
   }
 
   /** Takes a new marker for this request's login. */
@@ -290,6 +301,25 @@ export class VisitState<Native> {
     if (this.cookies !== undefined && this.token !== undefined) this.cookies.wasRefused = true;
     return refusal;
   }
+}
+
+function bindingOf(request: GateRequest<unknown>, own?: PresentedBinding): PresentedBinding {
+  const binding = {
+    ipAddress: untrustedString(request.ipAddress, "ipAddress"),
+    userAgent: untrustedString(request.header("user-agent"), "userAgent"),
+  };
+  return own === undefined ? binding : Object.assign(binding, own);
+}
+
+const RESOLVED = Promise.resolve();
+
+/** Runs `listener` after the pending promise callbacks, and before any timer or I/O callback. */
+function atEndOfTurn(listener: () => void): void {
+  // Outside a promise callback, `nextTick` would run before them.
+  // oxlint-disable-next-line typescript/no-floating-promises -- It cannot reject
+  RESOLVED.then(() => {
+    process.nextTick(listener);
+  });
 }
 
 /** Returns the request's delegation token, if it has one and the adapter accepts it. */

@@ -1,7 +1,9 @@
 import { SessionCookies } from "@coatcheck/client/cookies";
 import { coatcheck } from "@coatcheck/client/express";
 import { SessionGate } from "@coatcheck/client/http";
+import { parseCookie } from "cookie";
 import express from "express";
+import fc from "fast-check";
 import supertest from "supertest";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
@@ -10,6 +12,31 @@ import { onNode } from "./frameworks/http.js";
 import { FRAMEWORKS, openSite } from "./site.js";
 
 const csrf = { secrets: ["s".repeat(32)] };
+
+it("reads a cookie as the cookie package does", () => {
+  const cookies = new SessionCookies({ name: "id", secure: false });
+  const piece = fc.constantFrom(
+    "id",
+    "id=",
+    "; id=",
+    ";",
+    "; ",
+    " ",
+    "\t",
+    "=",
+    "x",
+    "%41",
+    "%",
+    '"',
+  );
+
+  fc.assert(
+    fc.property(fc.string({ unit: piece }), (header) => {
+      expect(cookies.read(header) ?? "").toBe(parseCookie(header)["id"] ?? "");
+    }),
+    { numRuns: 3_000 },
+  );
+});
 
 describe("the cookie options", () => {
   it("give every cookie the Domain and Partitioned attributes, also when it is cleared", async () => {

@@ -1,0 +1,90 @@
+import { hasHeader, isHeaderRecord, withHeadersOf } from "./header-record.js";
+import type { Visit } from "./session-gate.js";
+
+/** The key under which Node's web streams have the promise of their end, for `stream.finished`. */
+const CLOSED = Symbol.for("nodejs.webstream.isClosedPromise");
+
+type Body = ReadableStream<Uint8Array> & { readonly [CLOSED]?: { promise?: Promise<void> } };
+
+/** The status, body and headers that a response of `@hono/node-server` has stored. */
+type Stored = readonly [number, Response["body"], unknown];
+
+/** The headers that Hono's class gives a string that has none. */
+const TEXT_HEADERS = { "content-type": "text/plain; charset=UTF-8" };
+
+let storedKey: symbol | undefined;
+
+/**
+ * Returns a copy of a response with the visit's headers. The original's may be immutable, or shared
+ * with other requests. The copy has the same body, so a server frames it as it would the original.
+ * `onEnd` is called when the body is complete, has failed or is no longer wanted.
+ */
+export function copyResponse(response: Response, visit: Visit, onEnd?: () => void): Response {
+  const stored = storedArguments(response);
+  const body = watch(stored === undefined ? response.body : stored[1], onEnd);
+  const given = stored && (stored[2] ?? (typeof body === "string" ? TEXT_HEADERS : undefined));
+  const isPlain = isHeaderRecord(given) && hasHeader(given, "content-type");
+  const record = isPlain ? withHeadersOf(visit, given) : undefined;
+  const init = new CopiedInit(response, record ?? new Headers(response.headers));
+  // Hono frames each of these differently: the built-in class, its own, and its own once `body` is read.
+  const builtIn = Object.getPrototypeOf(Response) as typeof Response;
+  const copy = new (response.constructor === builtIn ? builtIn : Response)(body, init);
+  if (stored === undefined) Reflect.get(copy, "body");
+  if (record === undefined) visit.writeHeaders(copy.headers);
+  return copy;
+}
+
+/**
+ * `@hono/node-server` replaces `Response` with a class that stores its arguments, and sends a string
+ * without creating a stream. Reading `body` or `statusText` would undo that. The class has no public
+ * way to read the arguments, so a version that stores them differently is only slower.
+ */
+function storedArguments(response: Response): Stored | undefined {
+  if (storedKey === undefined || !(storedKey in response)) {
+    const keys = Object.getOwnPropertySymbols(response);
+    storedKey = keys.find(({ description }) => description === "cache") ?? storedKey;
+  }
+  const found = storedKey && (response as unknown as Record<symbol, unknown>)[storedKey];
+  const isKnown = Array.isArray(found) && found.length === 3 && found[0] === response.status;
+  if (!isKnown) return undefined;
+  // Version 1.19 ignores a stored Blob's type. `watch` would lock the stream of another runtime.
+  const body = found[1] as Partial<Body & Blob> | null;
+  const isUnusable = body?.getReader ? !(CLOSED in body) : Boolean(body?.type);
+  return isUnusable ? undefined : (found as unknown as Stored);
+}
+
+class CopiedInit implements ResponseInit {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly #original: Response;
+
+  constructor(original: Response, headers: object) {
+    this.status = original.status;
+    this.headers = headers as Headers;
+    this.#original = original;
+  }
+
+  get statusText(): string {
+    return this.#original.statusText;
+  }
+}
+
+/** Calls `onEnd` at the end of a body. Only the streams of other runtimes need a second stream. */
+function watch(body: Body | null, onEnd?: () => void): Body | null {
+  if (onEnd === undefined) return body;
+  if (typeof body?.getReader !== "function") {
+    onEnd();
+    return body;
+  }
+  if (body[CLOSED]?.promise?.then(onEnd, onEnd) !== undefined) return body;
+  const reader = body.getReader();
+  reader.closed.then(onEnd, onEnd);
+  return new ReadableStream<Uint8Array>({
+    async pull(stream) {
+      const { done, value } = await reader.read();
+      if (done) stream.close();
+      else stream.enqueue(value);
+    },
+    cancel: reader.cancel.bind(reader),
+  });
+}
