@@ -26,7 +26,7 @@ import { sdkEnvironment, userCount } from "./express-rounds.js";
 interface Framework {
   readonly label: string;
   readonly connect: Connect;
-  readonly hasCookies: boolean;
+  readonly usesJsonwebtoken: boolean;
 }
 
 const BROWSER = overHttp("GET /me", {
@@ -42,15 +42,22 @@ const CONNECT = overHttp("POST /shop.Account/Me", {
 
 /** By the name of the service's file, which is also that of its part. */
 export const FRAMEWORKS: Readonly<Record<string, Framework>> = {
-  "route-express": { label: "Express", connect: BROWSER, hasCookies: true },
-  "route-fastify": { label: "Fastify", connect: BROWSER, hasCookies: true },
-  "route-hono": { label: "Hono", connect: BROWSER, hasCookies: true },
-  "route-grpc": { label: "grpc-js", connect: overGrpc("/shop.Account/Me"), hasCookies: false },
-  "route-connect": { label: "Connect", connect: CONNECT, hasCookies: false },
+  "route-express": { label: "Express", connect: BROWSER, usesJsonwebtoken: true },
+  "route-fastify": { label: "Fastify", connect: BROWSER, usesJsonwebtoken: false },
+  "route-hono": { label: "Hono", connect: BROWSER, usesJsonwebtoken: false },
+  "route-grpc": { label: "grpc-js", connect: overGrpc("/shop.Account/Me"), usesJsonwebtoken: true },
+  "route-connect": { label: "Connect", connect: CONNECT, usesJsonwebtoken: true },
 };
 
-/** Each side's guard. The control is a second process of the floor, which shows the noise. */
-const GUARDS = { bare: "bare", floor: "floor", control: "floor", adapter: "adapter", JWT: "jwt" };
+/** Each side's arguments. The control is a second process of the floor, which shows the noise. */
+const GUARDS = {
+  bare: ["bare"],
+  floor: ["floor"],
+  control: ["floor"],
+  adapter: ["adapter"],
+  JWT: ["jwt"],
+  "tuned JWT": ["jwt", "key-object"],
+};
 type Side = keyof typeof GUARDS;
 
 /** The machine's speed drifts within a second, so the sides take much shorter turns. */
@@ -67,6 +74,7 @@ export const ROUTES_TABLE: Table = {
     Floor: "*: CPU of floor",
     Adapter: "*: CPU of adapter",
     "JWT middleware": "*: CPU of JWT",
+    "Tuned JWT middleware": "*: CPU of tuned JWT",
   },
 };
 
@@ -109,7 +117,7 @@ export async function measureRoutes(bench: Bench): Promise<Findings> {
   return {
     figures,
     notes: [
-      `The CPU time per request is that of a service with one almost empty route, whose validations are cache hits. The floor is one hook that reads the token, awaits \`validate\` and, except in gRPC, sets \`Cache-Control\`. The adapter has default options, and \`require()\` guards the route. The JWT middleware is express-jwt, @fastify/jwt, hono/jwt, or an interceptor with jsonwebtoken, with HS256 and no cache. The control is a second process of the floor.`,
+      "The CPU time per request is that of a service with one almost empty route, whose validations are cache hits. The floor is one hook that reads the token, awaits `validate` and, except in gRPC, sets `Cache-Control`. The adapter has default options, and `require()` guards the route. The JWT middleware is express-jwt, @fastify/jwt, hono/jwt, or an interceptor with jsonwebtoken, with HS256 and no cache. Its secret is a string, as the manuals show. The tuned variant passes a `KeyObject`, which jsonwebtoken checks much faster. The control is a second process of the floor.",
       `A framework's services take turns of ${TURN_MS} ms, in which they get bursts of ${BURST_SIZE} requests without TLS, so all have the same pattern of arrivals. Every request succeeded, and each guard refused requests without a token. ${pinning}`,
     ],
   };
@@ -143,16 +151,17 @@ async function prepare(bench: Bench): Promise<Context> {
 
 async function startServices(
   bench: Bench,
-  { name, connect, hasCookies }: Framework & { readonly name: string },
+  { name, connect, usesJsonwebtoken }: Framework & { readonly name: string },
   { setup, secret, tokens, jwts }: Context,
 ): Promise<Service[]> {
   const env = { ...sdkEnvironment(bench, setup), JWT_SECRET: secret };
   const users = tokens.map((token) =>
-    hasCookies ? { cookie: `__Host-session=${token}` } : bearer(token),
+    connect === BROWSER ? { cookie: `__Host-session=${token}` } : bearer(token),
   );
   const services: Service[] = [];
-  for (const [side, guard] of Object.entries(GUARDS) as [Side, string][]) {
-    const app = await startApp(bench, name, { args: [guard], env, profile: `${name}-${side}` });
+  for (const [side, args] of Object.entries(GUARDS) as [Side, string[]][]) {
+    if (side === "tuned JWT" && !usesJsonwebtoken) continue;
+    const app = await startApp(bench, name, { args, env, profile: `${name}-${side}` });
     const anonymous = await connect(bench, app.origin, [{}]);
     assert.equal(await anonymous(), side === "bare" ? BURST_SIZE : 0, `${name} ${side}`);
     services.push({ side, app, burst: anonymous });
@@ -160,7 +169,11 @@ async function startServices(
   // A server closes idle connections, so connect when all have started.
   return await Promise.all(
     services.map(async ({ side, app }) => {
-      const burst = await connect(bench, app.origin, side === "JWT" ? jwts.map(bearer) : users);
+      const burst = await connect(
+        bench,
+        app.origin,
+        side.endsWith("JWT") ? jwts.map(bearer) : users,
+      );
       return { side, app, burst };
     }),
   );
@@ -200,6 +213,6 @@ function figuresOf(label: string, rounds: readonly Record<string, number>[]): Fi
     compare("adapter", "floor", 1.15),
     compare("adapter", "JWT", 1),
     compare("control", "floor"),
-    ...Object.keys(GUARDS).map(cpu),
+    ...Object.keys(rounds[0] ?? {}).map(cpu),
   ];
 }

@@ -7,7 +7,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { connectNodeAdapter } from "@connectrpc/connect-node";
 import jsonwebtoken from "jsonwebtoken";
 
-import { bearerToken, guard, secretKey, sessions } from "./route-guards.mjs";
+import { bearerToken, guard, secret, sessions } from "./route-guards.mjs";
 import { serve } from "./serve.mjs";
 
 const EMPTY = ".google.protobuf.Empty";
@@ -35,7 +35,7 @@ const guards = {
   jwt: () => [
     (next) => (request) => {
       const token = bearerToken(request.header.get("authorization"));
-      jsonwebtoken.verify(token, secretKey, { algorithms: ["HS256"] });
+      jsonwebtoken.verify(token, secret, { algorithms: ["HS256"] });
       return next(request);
     },
   ],

@@ -2,7 +2,7 @@ import { coatcheck } from "@coatcheck/client/express";
 import express from "express";
 import { expressjwt } from "express-jwt";
 
-import { cookieToken, guard, secretKey, sessions } from "./route-guards.mjs";
+import { cookieToken, guard, secret, sessions } from "./route-guards.mjs";
 import { serve } from "./serve.mjs";
 
 const app = express();
@@ -20,7 +20,7 @@ const guards = {
     app.use(auth);
     return auth.require();
   },
-  jwt: () => expressjwt({ secret: secretKey, algorithms: ["HS256"] }),
+  jwt: () => expressjwt({ secret, algorithms: ["HS256"] }),
 };
 
 app.get("/me", guards[guard](), (_request, response) => {

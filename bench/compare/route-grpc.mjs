@@ -2,7 +2,7 @@ import { coatcheck } from "@coatcheck/client/grpc";
 import { Server, ServerCredentials, ServerInterceptingCall, status } from "@grpc/grpc-js";
 import jsonwebtoken from "jsonwebtoken";
 
-import { bearerToken, guard, secretKey, sessions } from "./route-guards.mjs";
+import { bearerToken, guard, secret, sessions } from "./route-guards.mjs";
 
 /** An interceptor that calls `check` with the token, and with functions that admit and refuse. */
 function intercept(check) {
@@ -33,7 +33,7 @@ const guards = {
   jwt: () => [
     intercept((token, admit, refuse) => {
       try {
-        jsonwebtoken.verify(token, secretKey, { algorithms: ["HS256"] });
+        jsonwebtoken.verify(token, secret, { algorithms: ["HS256"] });
       } catch {
         refuse();
         return;
