@@ -42,17 +42,12 @@ export function admit<Native>(state: VisitState<Native>): Awaitable<SessionRefus
 function identify<Native>(state: VisitState<Native>, isHandshake: boolean): Awaitable<void> {
   // Any truthy value selects the request, such as the result of `match`.
   const isLogin = Boolean(state.context.options.guardLogin?.(state.request.native));
-  if (isLogin) return takeMarker(state).then(() => validate(state, isHandshake));
-  return validate(state, isHandshake);
-}
-
-function validate<Native>(state: VisitState<Native>, isHandshake: boolean): Awaitable<void> {
-  if (state.token !== undefined) return state.validate();
-  const { importedId } = state;
-  if (importedId === undefined || isHandshake) return undefined;
-  return exchange(state, importedId).then(() =>
-    state.token === undefined ? undefined : state.validate(),
-  );
+  const marked = isLogin ? takeMarker(state) : undefined;
+  const exchanged = andThen(marked, () => {
+    const { importedId } = state;
+    return importedId === undefined || isHandshake ? undefined : exchange(state, importedId);
+  });
+  return andThen(exchanged, () => (state.token === undefined ? undefined : state.validate()));
 }
 
 /** Records an invalid cookie, and rotates the token if that is due. */
