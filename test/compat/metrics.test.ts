@@ -131,6 +131,11 @@ async function useSdk(build: Build, target: string): Promise<string> {
     await client.ready();
     const token = (await client.create({ subject: "ada" })).token.reveal();
     await warmCache(client, token);
+    if (build === CURRENT) {
+      // Today's SDK sends only the touches that are due, such as an anonymous session's first.
+      const visitor = await client.create({ policy: "anonymous", anonymous: true });
+      await client.validate(visitor.token, { binding: {} });
+    }
     await client.revoke({ token }, { reason: "user-logout" });
     return new PrometheusSerializer().serialize((await reader.collect()).resourceMetrics);
   } finally {

@@ -39,8 +39,8 @@ export interface SessionUse {
   readonly idleForMs: number;
 }
 
-/** The outcome of each touch and, optionally, the time until each session's next touch is due. */
-type TouchReply = readonly ValidationOutcome[] & {
+/** The result of `touch`. The SDK's own transport adds when each session's next touch is due. */
+export type TouchReply = readonly ValidationOutcome[] & {
   readonly touchDueInMs?: readonly number[] | undefined;
 };
 
@@ -448,7 +448,7 @@ export interface Transport {
   /** Validates one token over a stream. Only the SDK's own gRPC transport has this function. */
   readonly streamValidation?: (outgoing: OutgoingValidation) => Promise<ValidationReply>;
   /** Reports activity on up to 1,000 sessions. Returns their outcomes in the same order. */
-  touch(uses: readonly SessionUse[], options: CallOptions): Promise<TouchReply>;
+  touch(uses: readonly SessionUse[], options: CallOptions): Promise<readonly ValidationOutcome[]>;
   /**
    * Reports validations that the SDK rejected locally. It is not idempotent: a retry counts them
    * again.
