@@ -119,8 +119,10 @@ export class MemoryPartition {
 
   /** Reads the partition's time: the wall clock, except that it never goes back (R6). */
   now(): number {
+    // In the other order, a pause between the two readings would put the floor ahead of real time.
+    const wallMs = this.#clock.wallMs();
     const monotonicMs = this.#clock.monotonicMs();
-    const nowMs = Math.max(this.#clock.wallMs(), this.#floor.at(monotonicMs));
+    const nowMs = Math.max(wallMs, this.#floor.at(monotonicMs));
     this.#floor.raise(nowMs, monotonicMs);
     return nowMs;
   }

@@ -4,7 +4,7 @@ import { reapSessions } from "#server/store/memory/cleanup.js";
 import { createSession } from "#server/store/memory/create-session.js";
 import { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 import { CAUSE, createCommand, PARTITION } from "../commands.js";
@@ -54,6 +54,23 @@ function writeCutoff(partition: MemoryPartition, scope: RevocationScope): void {
 function subject(name: string): RevocationScope {
   return { kind: "subject", tenantId: "acme", subject: name, exceptSessionId: undefined };
 }
+
+describe("the time of a partition", () => {
+  it.each(["wallMs", "monotonicMs"] as const)(
+    "does not get ahead of the wall clock if the process pauses before it calls %s",
+    (reading) => {
+      const { partition, clock } = open();
+      vi.spyOn(clock, reading).mockImplementationOnce(() => {
+        clock.advance(50);
+        return clock[reading]();
+      });
+
+      partition.now();
+
+      expect(partition.aheadMs).toBe(0);
+    },
+  );
+});
 
 describe("the cutoffs of a partition", () => {
   it("are not stored for subjects without sessions", () => {
