@@ -4,9 +4,10 @@ import { print } from "../../../kit/process/print.js";
 import { repetitions } from "../../../kit/random/scale.js";
 import { openSharedContext, type SharedContext } from "./context.js";
 import { plant, type Planted } from "./plant.js";
-import { HOUR, MINUTE, programs } from "./program.js";
+import { HOUR, MINUTE, programs, visit } from "./program.js";
 import { Run } from "./run.js";
 import { draw, repeat, search } from "./search.js";
+import { PLAIN_OPTIONS, PLAIN_PROGRAM } from "./shrink.js";
 import { allCases, DEFAULT_CASES, sweep } from "./sweep.js";
 
 const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(6_400));
@@ -41,6 +42,26 @@ it.for([
 
     report(`${adapter}, ${schedule}`, counts);
     expect(failures).toEqual([]);
+  },
+);
+
+// Of these two, only "provider" sets a policy, so only its AAL may outlast the logout.
+it.for(["provider", "step-down"] as const)(
+  "accepts a logout and a login in one request after the login option %s was removed",
+  async (login) => {
+    const operations = [
+      { do: "logout", keepsData: true },
+      { do: "login", user: "ada", keepsData: true },
+    ] as const;
+
+    const run = await new Run(shared, {
+      ...PLAIN_PROGRAM,
+      adapter: "express-session",
+      options: { ...PLAIN_OPTIONS, login },
+      steps: [{ do: "deploy", options: PLAIN_OPTIONS }, visit({ operations: [...operations] })],
+    }).execute();
+
+    expect([...run.oracle.violations]).toEqual([]);
   },
 );
 

@@ -431,9 +431,11 @@ export class Oracle implements Observer {
     // Without a marker, a higher AAL is ignored.
     if (lacksMarker && sameUser && reported?.aal !== undefined)
       made.terms = { ...made.terms, aal: Math.min(reported.aal, sameUser.terms?.aal ?? 0) };
+    const inheritsPolicy = limits.policy !== undefined && reported?.policy === undefined;
     made.authentication = new Authentication({
       reported,
       previous: exchange.did("logout") ? undefined : sameUser?.authentication,
+      policySource: inheritsPolicy ? sameUser?.authentication : undefined,
       isDirect: previous === sameUser,
       lacksMarker,
     });

@@ -44,6 +44,8 @@ interface Circumstances {
   readonly reported?: LoginDetails | undefined;
   /** The same user's login that this one replaces, unless the request has logged out since. */
   readonly previous?: Authentication | undefined;
+  /** The login whose policy this one inherits. That keeps its AAL, also after a logout. */
+  readonly policySource?: Authentication | undefined;
   /** True if the request has not dropped or replaced that user in between. */
   readonly isDirect?: boolean;
   /** True if `guardLogin` is set and does not select the request. */
@@ -61,7 +63,8 @@ export class Authentication {
   /** The values that the session had when a handler first saw it. */
   #first: Readonly<{ atMs: number; aal: number; amr: string; deadlineMs: number }> | undefined;
 
-  constructor({ reported = {}, previous, isDirect, lacksMarker }: Circumstances = {}) {
+  constructor(circumstances: Circumstances = {}) {
+    const { reported = {}, previous, policySource, isDirect, lacksMarker } = circumstances;
     const reports = (reported.aal ?? reported.authenticatedAtMs) !== undefined;
     const wasReported = previous !== undefined && previous.#isReported;
     const keeps = isDirect === true && (lacksMarker === true || (wasReported && !reports));
@@ -69,7 +72,8 @@ export class Authentication {
     this.#lacksMarker = lacksMarker === true;
     this.#kept = keeps ? previous : undefined;
     this.#isReported = keeps && previous !== undefined ? wasReported : reports;
-    this.#aalMax = Math.max(reported.aal ?? 0, previous === undefined ? 0 : previous.#aalMax);
+    const source = previous ?? (reported.aal === undefined ? policySource : undefined);
+    this.#aalMax = Math.max(reported.aal ?? 0, source === undefined ? 0 : source.#aalMax);
   }
 
   /** Returns the violations. */
