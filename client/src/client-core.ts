@@ -111,7 +111,7 @@ export class ClientCore {
         this.watchers.onResponse(reply);
       },
     });
-    this.delegator = new Delegator({ options, transport, validator: this.validator });
+    this.delegator = new Delegator({ ...context, options, validator: this.validator });
     this.followers = this.#createFollowers();
     this.#unregister =
       options.meterProvider && registerMetrics(options.meterProvider, () => this.status());

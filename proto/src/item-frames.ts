@@ -39,6 +39,7 @@ export const ITEM_FIELDS = {
   revokeSession: 5,
   revokeSubjectSessions: 6,
   touchSessions: 5,
+  delegateSession: 5,
   sync: 5,
   renewal: 6,
 } as const;

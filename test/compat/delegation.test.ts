@@ -1,11 +1,18 @@
 // Delegation tokens while an instance of a release runs beside a current one.
 
+import type * as ForHttp from "@coatcheck/client/http";
 import { expect, it } from "vitest";
 
-import { delegated, delegatingConfiguration, rotated } from "../kit/deployment/delegation.js";
+import {
+  delegated,
+  delegatingConfiguration,
+  gateOf,
+  rotated,
+} from "../kit/deployment/delegation.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { eventually } from "../kit/time/eventually.js";
-import { Build, PATIENT } from "./support/build.js";
+import { Build, CURRENT, PATIENT } from "./support/build.js";
 import { fleetOf, fleetsBefore, fleetsSince } from "./support/fleets.js";
 import { isSince } from "./support/releases.js";
 
@@ -13,16 +20,22 @@ const ACCEPT = { acceptDelegation: true };
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
 async function startBoth(release: string) {
-  const configuration = { delegation: delegatingConfiguration().delegation, limits: PATIENT };
+  const { delegation } = delegatingConfiguration();
+  const configuration = {
+    delegation,
+    limits: PATIENT,
+    policies: { default: { rotation_grace: "0s" } },
+  };
   const env = isSince(release, "89ad1710")
     ? { COATCHECK_CONFIG: deployment.configurationFile(configuration).path }
     : {};
-  const older = deployment.sdk(await new Build(release).serveRedis(deployment, url, env));
-  const current = deployment.sdk(
-    await deployment.startAuthority({ redis: { url }, configuration }),
-  );
+  const instances = {
+    older: await new Build(release).serveRedis(deployment, url, env),
+    current: await deployment.startAuthority({ redis: { url }, configuration }),
+  };
+  const [older, current] = [deployment.sdk(instances.older), deployment.sdk(instances.current)];
   await eventually(() => Promise.all([older.list("ada"), current.list("ada")]));
-  return { older, current };
+  return { older, current, instances };
 }
 
 it.each(fleetsBefore("89ad1710"))(
@@ -63,6 +76,46 @@ it.each(fleetsSince("89ad1710"))(
       const later = await delegated(issuer, raised);
       await receiver.revoke({ token: raised });
       expect(await issuer.validate(later, ACCEPT)).toMatchObject({ outcome: "revoked" });
+    }
+  },
+);
+
+it.each(fleetsSince("89ad1710"))(
+  "gateways, services and instances of release $name and current ones work in every combination",
+  async ({ name }) => {
+    const { instances } = await startBoth(name);
+    const ends = [];
+    for (const [sdk, build] of Object.entries({ older: new Build(name), current: CURRENT })) {
+      const { createSessionClient } = await build.loadSdk();
+      const http = await build.loadAdapter<typeof ForHttp>("http");
+      for (const [instance, { address: target }] of Object.entries(instances)) {
+        const options = { target, tenantId: "acme", clientName: "test", ...LONG_TIMING.client };
+        const client = deployment.use(
+          createSessionClient({ ...options, credentials: "plaintext" }),
+        );
+        await client.ready();
+        const admit = gateOf(client, ACCEPT, http.SessionGate);
+        ends.push({ isCurrent: sdk === "current" && instance === "current", client, http, admit });
+      }
+    }
+
+    for (const { isCurrent, client, http, admit } of ends) {
+      const { token } = await client.create({ subject: "ada" });
+      const connection = await admit(token);
+      // The second exchange tries the stream.
+      await http.delegationHeaders(connection, { audience: ["billing"] });
+      const headers = await http.delegationHeaders(connection, { audience: ["orders"] });
+      for (const service of ends)
+        expect((await service.admit(headers)).session?.subject).toBe("ada");
+
+      const next = await rotated(client, token.reveal(), "periodic");
+      const later = http.delegationHeaders(connection, { audience: ["orders"] });
+      if (isCurrent) expect(await later).toEqual(headers);
+      else await expect(later).rejects.toMatchObject({ status: 401, code: "rotated" });
+
+      await client.revoke({ token: next });
+      for (const service of ends)
+        await eventually(async () => (await service.admit(headers)).session === undefined);
     }
   },
 );

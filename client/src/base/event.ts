@@ -162,4 +162,6 @@ export interface SyncReply {
   readonly coverage?: Tenants | undefined;
   /** The authority's advice on the time from this request to the next, in ms. It is no lease. */
   readonly nextSyncMs?: number;
+  /** The delegation keys that the authority accepts from this client. */
+  readonly delegationKeys?: readonly string[] | undefined;
 }

@@ -274,6 +274,10 @@ export interface ValidationReply {
   readonly recoverableForMs?: number | undefined;
   /** The remaining lifetime of a valid delegation token, in milliseconds. */
   readonly delegationValidForMs?: number | undefined;
+  /** The name in Sync responses of the key that verified a delegation token. */
+  readonly delegationKey?: string | undefined;
+  /** The authority's proof that the token was valid. It is useless without the token. */
+  readonly tokenProof?: string | undefined;
   /** How long until the authority next records activity, in milliseconds. Defaults to 0. */
   readonly touchDueInMs?: number | undefined;
   /** When and why the session ended, if it has. */

@@ -50,7 +50,7 @@ import {
   type TokenLookup,
   type ResponseVerdict,
 } from "./verdict.js";
-import { type Verification, verifiedForMs } from "./verification.js";
+import { ListedKeys, type Verification } from "./verification.js";
 
 /**
  * The maximum age of a response that grants no lease, in ms. It equals the default staleness bound.
@@ -72,6 +72,7 @@ export interface CacheLimits {
 
 /** The validation cache. The comment at the top of this file explains its design. */
 export class ValidationCache {
+  readonly listedKeys = new ListedKeys();
   readonly #limits: CacheLimits;
   readonly #entries: EntryTable;
   readonly #revocations: KnownRevocations;
@@ -356,6 +357,7 @@ export class ValidationCache {
         tokenFamily,
         sentAt: request.sentAt,
         validForMs,
+        key: reply.delegationKey,
       });
     }
     this.#entries.put({
@@ -392,6 +394,7 @@ export class ValidationCache {
     if (reply.maxStalenessMs <= 0) this.#stoppedAtMs = now.monotonicMs;
     else if (request.sentAt.monotonicMs > (this.#stoppedAtMs ?? 0)) this.#stoppedAtMs = undefined;
     this.#leaseHistory?.record(this.partitions);
+    this.listedKeys.record(request.sentAt, reply.delegationKeys);
     return result;
   }
 
@@ -454,7 +457,7 @@ export class ValidationCache {
     const verification = this.#verifications.get(digest);
     if (verification === undefined) return 0;
     if (!isSameRevision(verification.tokenFamily, entry.snapshot.tokenFamily)) return 0;
-    return verifiedForMs(verification, now, staleMaxMs);
+    return this.listedKeys.trustedForMs(verification, now, staleMaxMs);
   }
 
   /** True if the rejection of a token also applies to an entry that other tokens may share. */

@@ -23,7 +23,6 @@ import { fromExpiriesResponse } from "./revocation-messages.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
   fromImportResponse,
-  fromDelegateResponse,
   fromListResponse,
   fromLookupResponse,
   fromRecoverResponse,
@@ -34,7 +33,6 @@ import {
   fromUpdateSubjectResponse,
   fromValidateResponse,
   toCreateRequest,
-  toDelegateRequest,
   toImportRequest,
   toRecoverRequest,
   toReportRefusalsRequest,
@@ -48,7 +46,7 @@ import {
   toUpdateSubjectRequest,
   toValidateRequest,
 } from "./session-messages.js";
-import { METHODS, validationStream, writeStream } from "./streamed-calls.js";
+import { delegationStream, METHODS, validationStream, writeStream } from "./streamed-calls.js";
 import { SyncStreams } from "./sync-stream.js";
 import type { CallOptions, GetCall, RevokeReply, Transport, ValidateCall } from "./transport.js";
 import { type CallContext, callOnce, callWithRetries } from "./unary-call.js";
@@ -74,6 +72,7 @@ export function createGrpcTransport(
     ...validateCalls(calls),
     ...sessionCalls(calls),
     ...streamedWrites(routes, options.batching),
+    delegate: delegationStream(calls, options.batching),
     ...otherMutations(calls),
     ...otherRevocations(routes.revocations),
     sync: async (call, { deadlineMs }) => {
@@ -238,22 +237,13 @@ function streamedWrites(
 
 function otherMutations(
   context: CallContext<SessionServiceClient>,
-): Pick<
-  Transport,
-  "beginLogin" | "delegate" | "updateSubject" | "recover" | "importSession" | "exchange"
-> {
+): Pick<Transport, "beginLogin" | "updateSubject" | "recover" | "importSession" | "exchange"> {
   return {
     beginLogin: async (call, options) =>
       await callWithRetries(context, options, {
         method: "BeginLogin",
         send: (client, ...rest) => client.beginLogin(call, ...rest),
         read: ({ loginMarker }: BeginLoginResponse) => loginMarker,
-      }),
-    delegate: async (call, options) =>
-      await callWithRetries(context, options, {
-        method: "DelegateSession",
-        send: (client, ...rest) => client.delegateSession(toDelegateRequest(call), ...rest),
-        read: fromDelegateResponse,
       }),
     updateSubject: async (call, options) =>
       await callWithRetries(context, options, {

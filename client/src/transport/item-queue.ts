@@ -338,7 +338,10 @@ export class ItemQueue {
  */
 function fail(item: PendingItem, error: SessionAuthorityError): void {
   const { reason, applied, retryable, retryAfterMs, connectionFailure, metadata, cause } = error;
-  const message = error.message.replace(/^Stream\w+Writes/, item.outgoing.method.name);
+  const message = error.message.replace(
+    /^Stream(?:\w+Writes|Delegations)/,
+    item.outgoing.method.name,
+  );
   const details = { reason, applied, retryable, retryAfterMs, connectionFailure, metadata, cause };
   const own =
     message === error.message ? error : new SessionAuthorityError({ ...details, message });

@@ -45,7 +45,7 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
 
 /** Decodes a Sync response. A response without a staleness bound grants no lease. */
 export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncReply {
-  const { nextSyncMs } = response;
+  const { nextSyncMs, delegationKeys } = response;
   return {
     ranges: response.ranges.map(fromRange),
     events: response.events.map(fromEvent),
@@ -55,6 +55,7 @@ export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncRe
     deploymentId: response.deploymentId,
     coverage: fromCoverage(response.coverage),
     ...(nextSyncMs > 0 && { nextSyncMs }),
+    delegationKeys,
   };
 }
 

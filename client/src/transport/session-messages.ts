@@ -74,6 +74,8 @@ export function toValidateRequest(call: ValidateCall): wire.ValidateSessionReque
     anyTenant: call.anyTenant && { tenantIds: [...call.anyTenant] },
     token: call.token,
     delegationToken: call.delegationToken ?? "",
+    wantsProof: call.token === "" ? undefined : true,
+    tokenProof: call.tokenProof,
     touch: call.touch ? wire.TouchMode.TOUCH : wire.TouchMode.PEEK,
     audienceClientIds: [],
     binding: undefined,
@@ -122,21 +124,25 @@ function toValidationReply(
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     delegationValidForMs:
       response.delegationValidFor && fromDuration(response.delegationValidFor, 0),
+    delegationKey: response.delegationKey,
+    tokenProof: response.tokenProof,
     touchDueInMs: response.touchDueIn && fromDuration(response.touchDueIn, 0),
     ended: fromSessionEnd(response.ended),
   };
 }
 
 export function toDelegateRequest(call: DelegateCall): wire.DelegateSessionRequest {
-  const { tenantId, token, audience, lifetimeMs } = call;
+  const { tenantId, token, audience, lifetimeMs, forHeader, tokenProof } = call;
   const lifetime = lifetimeMs === undefined ? undefined : toDuration(lifetimeMs);
-  return { tenantId, token, audience: [...audience], lifetime };
+  return { tenantId, token, audience: [...audience], lifetime, forHeader, tokenProof };
 }
 
 export function fromDelegateResponse(response: wire.DelegateSessionResponse): DelegateReply {
   return {
     outcome: fromOutcome(response.outcome),
     token: response.delegationToken,
+    delegationKey: response.delegationKey,
+    renewInMs: response.renewIn && fromDuration(response.renewIn, 0),
     validForMs: fromDuration(response.validFor, 0),
     ended: fromSessionEnd(response.ended),
   };

@@ -4,25 +4,28 @@ import type { ClientUnaryCall } from "@grpc/grpc-js";
 import { toSessionAuthorityError } from "../base/errors.js";
 import { partitionOf } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
+import { sliceSessionId } from "../base/token.js";
 import { activeSpans } from "../tracing/spans.js";
 import { type ItemMethod, itemMethod, UNKNOWN_PARTITION } from "./item-backlog.js";
 import { ItemQueue } from "./item-queue.js";
 import {
   fromCreateResponse,
+  fromDelegateResponse,
   fromRevokeResponse,
   fromRevokeSubjectResponse,
   fromRotateResponse,
   fromUpdateResponse,
   fromValidateResponse,
+  toDelegateRequest,
   toValidateRequest,
 } from "./session-messages.js";
-import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
+import type { CallOptions, OutgoingValidation, Transport, ValidateCall } from "./transport.js";
 import { type CallContext, callOnce, callWithRetries, type SendArguments } from "./unary-call.js";
 import { fromOutcome } from "./wire-enums.js";
 import { fromDuration } from "./wire-values.js";
 
 /*
- * Turns validations and writes into the items of their streams.
+ * Turns validations, exchanges and writes into the items of their streams.
  */
 
 type Context = CallContext<wire.SessionServiceClient>;
@@ -74,6 +77,12 @@ export const METHODS = {
     response: wire.RotateSessionResponse,
     send: (client, ...rest) => client.rotateSession(...rest),
     read: fromRotateResponse,
+  }),
+  delegate: writeMethod("DelegateSession", wire.ITEM_FIELDS.delegateSession, {
+    request: wire.DelegateSessionRequest,
+    response: wire.DelegateSessionResponse,
+    send: (client, ...rest) => client.delegateSession(...rest),
+    read: fromDelegateResponse,
   }),
   revoke: writeMethod("RevokeSession", wire.ITEM_FIELDS.revokeSession, {
     request: wire.RevokeSessionRequest,
@@ -144,6 +153,36 @@ export function writeStream(context: Context, name: string, batching: boolean): 
       },
       options.parents,
     );
+  };
+}
+
+/**
+ * Returns a function that sends exchanges on StreamDelegations calls. A proxy may deny
+ * DelegateSession without knowing the stream, so a unary call must succeed first (P-117).
+ */
+export function delegationStream(
+  context: Context,
+  batching: boolean,
+): NonNullable<Transport["delegate"]> {
+  const streamed = writeStream(context, "StreamDelegations", batching);
+  const unary = writeStream(context, "StreamDelegations", false);
+  const { clock } = context.retries;
+  let isAllowed: Promise<boolean> | undefined;
+  return async (call, { deadlineMs }) => {
+    const write = { request: toDelegateRequest(call), sessionId: sliceSessionId(call.token) };
+    if (isAllowed === undefined || !batching) {
+      const first = unary(METHODS.delegate, write, { deadlineMs });
+      isAllowed = first.then(Boolean, () => {
+        isAllowed = undefined;
+        return false;
+      });
+      return await first;
+    }
+    const endsAtMs = clock.monotonicMs() + deadlineMs;
+    const send = (await isAllowed) ? streamed : unary;
+    const leftMs = endsAtMs - clock.monotonicMs();
+    if (leftMs <= 0) throw METHODS.delegate.expired;
+    return await send(METHODS.delegate, write, { deadlineMs: leftMs });
   };
 }
 

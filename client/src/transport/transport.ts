@@ -531,20 +531,28 @@ export interface ValidateCall {
   /** The token, or an empty string if `followed` or `delegationToken` is set. */
   readonly token: string;
   readonly delegationToken?: string | undefined;
+  /** An earlier response's proof for `token`, which then outlasts a periodic rotation. */
+  readonly tokenProof?: string | undefined;
   readonly followed?: FollowedSession | undefined;
   /** True if a successful validation counts as activity. */
   readonly touch: boolean;
   readonly minRevision: Revision | undefined;
 }
 
-export interface DelegateCall {
+export interface DelegateCall extends Pick<ValidateCall, "tokenProof"> {
   readonly tenantId: string;
   readonly token: string;
   readonly audience: readonly string[];
   readonly lifetimeMs: number | undefined;
+  readonly forHeader?: boolean | undefined;
 }
 
-export interface DelegateReply extends Pick<ValidationReply, "outcome" | "ended" | "validForMs"> {
+export interface DelegateReply extends Pick<
+  ValidationReply,
+  "outcome" | "ended" | "validForMs" | "delegationKey"
+> {
+  /** The time until the next header token is issued, in ms. */
+  readonly renewInMs?: number | undefined;
   /** The delegation token, if `outcome` is `valid`. */
   readonly token: string;
 }

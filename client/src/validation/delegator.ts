@@ -4,17 +4,27 @@ import {
   SessionAuthorityError,
   toSessionAuthorityError,
 } from "../base/errors.js";
-import { ageMs, type Instant, instantOf } from "../base/instant.js";
+import { ageMs, instantOf } from "../base/instant.js";
+import type { Session } from "../base/session.js";
 import { Token } from "../base/token.js";
-import { KEY_TRUST_MS } from "../cache/verification.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
+import { KEY_TRUST_MS, type KeyUse } from "../cache/verification.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { listOf, name, numberInRange } from "../options/option-validators.js";
 import { readArgument, readOptions, type Schema } from "../options/read-options.js";
+import { inBackground } from "../tracing/background.js";
 import { unsupported } from "../transport/custom-transport.js";
 import type { DelegateCall, Transport } from "../transport/transport.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
-import { type Conditions, OUTAGE_MAX_MS, VALIDATE } from "./validate-options.js";
-import type { Validation } from "./validation.js";
+import { TOKEN_PROOFS } from "./token-proofs.js";
+import {
+  type AdapterValidateOptions,
+  type Conditions,
+  OUTAGE_MAX_MS,
+  TOKEN_PROOF,
+  VALIDATE,
+} from "./validate-options.js";
+import type { Validation, ValidationResult } from "./validation.js";
 import { STALE_ALLOWED_REASONS, type Validator } from "./validator.js";
 
 /** Where and for how long a delegation token works. */
@@ -24,7 +34,8 @@ export interface DelegationTerms {
   /**
    * The token's lifetime in milliseconds, from 1,000 to the authority's `delegation.max_lifetime`.
    * A reused token has spent up to a minute of it, and at most half. Set it for jobs and streams.
-   * Without it, a token has three to five minutes left, or less during an outage.
+   * Without it, a token has three to five minutes left, and that of `delegationHeaders` three minutes
+   * to `delegation.header_lifetime`. Either may have less during an outage.
    */
   readonly lifetimeMs?: number;
 }
@@ -52,17 +63,40 @@ export const DELEGATE: Schema<DelegateOptions> = {
   requirements: VALIDATE.requirements,
 };
 
+/** The key under which a web adapter passes its request to `delegate`. A fake ignores it. */
+export const ADAPTER_REQUEST = Symbol("an adapter's request");
+
+interface AdapterRequest {
+  readonly isHeader: boolean;
+  readonly staleMaxMs: number;
+  /** True if the request has already waited for the authority in vain. */
+  readonly isStale: boolean;
+  /** The token with which the gate admitted the request, and the result of that validation. */
+  readonly admitted: { readonly token: string; readonly session: Session } | undefined;
+}
+
+/** A header token is replaced before a call if it has less time left than this, in ms. */
+const HEADER_RESERVE_MS = 180_000;
+const RENEWAL_RETRY_MS = 10_000;
+/** If exchanges fail, a token is reused for five minutes after its key was last confirmed. */
+const OUTAGE_KEY_TRUST_MS = 300_000 - KEY_TRUST_MS;
+
 interface DelegatorContext {
   readonly options: ResolvedOptions;
   readonly transport: Transport;
+  readonly cache: ValidationCache;
   readonly validator: Validator;
 }
 
-interface IssuedToken {
+interface IssuedToken extends KeyUse {
   readonly token: Token;
-  readonly validForMs: number;
-  readonly sentAt: Instant;
+  /** The age at which reuse ends, unless there is an outage, in ms. */
+  readonly reuseForMs: number;
+  /** The age from which a request starts an exchange without waiting for it, in ms. */
+  renewInMs: number;
 }
+
+type Credential = Pick<DelegateCall, "token" | "tokenProof">;
 
 /** Exchanges session tokens for delegation tokens, and reuses them (P-153). */
 export class Delegator {
@@ -79,44 +113,32 @@ export class Delegator {
 
   async delegate(
     token: unknown,
-    input: DelegateOptions & { readonly [OUTAGE_MAX_MS]?: number },
+    input: DelegateOptions & { readonly [ADAPTER_REQUEST]?: AdapterRequest },
     tenantId: string,
   ): Promise<Delegation> {
     const { audience: names, lifetimeMs, ...conditions } = readOptions(input, DELEGATE);
-    const audience = [...readArgument(names, "audience", DELEGATE.audience)].sort();
-    const options = { ...conditions, touch: false, [OUTAGE_MAX_MS]: input[OUTAGE_MAX_MS] ?? 0 };
-    const scope = { tenantIds: [tenantId] };
-    const { validator } = this.#context;
-    // An adapter's request with a stale session has already waited for the authority.
-    const { validation, sourceEntry } =
-      validator.validateCached(token, options, scope) ??
-      (await validator.validate(token, options, scope));
+    const audience = [...(names ?? readArgument(names, "audience", DELEGATE.audience))].sort();
+    const request = input[ADAPTER_REQUEST];
+    const options = { ...conditions, tenantId, touch: false };
+    const [{ validation, sourceEntry }, credential] = await this.#validate(token, options, request);
     if (validation.kind === "invalid") return validation;
     if (validation.kind === "unavailable") throw cannotDelegate(validation);
     const { sessionId } = validation.session;
     const family = sourceEntry?.snapshot.tokenFamily;
-    const key = JSON.stringify([tenantId, sessionId, family, audience, lifetimeMs]);
     const isForImmediateUse = lifetimeMs === undefined;
-    const call = { tenantId, token: Token.charactersOf(token) ?? "", audience, lifetimeMs };
+    const forHeader = isForImmediateUse && request?.isHeader === true;
+    const key = JSON.stringify([tenantId, sessionId, family, audience, lifetimeMs, forHeader]);
+    const call = { tenantId, audience, lifetimeMs, forHeader, ...credential };
+    const isStale = validation.kind === "stale";
+    const reused = this.#reuse(key, isForImmediateUse && isStale, isStale ? undefined : call);
+    if (reused !== undefined) return reused;
     try {
-      const reused = this.#reuse(key, isForImmediateUse && validation.kind === "stale");
-      const shared =
-        reused ?? (this.#inFlight.has(key) ? await this.#inFlight.get(key) : undefined);
-      // A shared rejection may concern another token of the same family.
-      if (shared?.kind === "delegated") return shared;
-      const delayed = this.#retryAfterGate.find(key);
-      if (delayed !== undefined) throw delayed;
-      if (this.#inFlight.size >= this.#context.options.inFlightMax)
-        throw cannotDelegate({ reason: "too-many-calls" });
-      const exchange = this.#exchange(key, call).finally(() => this.#inFlight.delete(key));
-      this.#inFlight.set(key, exchange);
-      return await exchange;
+      return await this.#joinOrStart(key, call);
     } catch (thrown) {
       const error = toSessionAuthorityError(thrown);
-      this.#retryAfterGate.record(key, error);
-      const reused = this.#reuse(key, isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason));
-      if (reused === undefined) throw error;
-      return reused;
+      const older = this.#reuse(key, isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason));
+      if (older === undefined) throw error;
+      return older;
     }
   }
 
@@ -124,16 +146,72 @@ export class Delegator {
     this.#issued.clear();
   }
 
-  #reuse(key: string, untilExpiry: boolean): Delegation | undefined {
+  /** Validates the user's token or, if that is retired, the proof of the request's admission. */
+  async #validate(
+    token: unknown,
+    given: AdapterValidateOptions & { readonly tenantId: string },
+    request: AdapterRequest | undefined,
+  ): Promise<[ValidationResult, Credential]> {
+    const { validator } = this.#context;
+    const { staleMaxMs = 0, isStale = false, admitted } = request ?? {};
+    const scope = { tenantIds: [given.tenantId], isChecked: true };
+    const tokenProof = admitted && TOKEN_PROOFS.get(admitted.session);
+    const proved = admitted && tokenProof ? { token: admitted.token, tokenProof } : undefined;
+    const text = Token.charactersOf(token) ?? "";
+    // The proof also covers a token whose grace period ends before the exchange arrives.
+    const own = proved?.token === text ? proved : { token: text };
+    const atOnce = { ...given, [OUTAGE_MAX_MS]: isStale ? staleMaxMs : 0 };
+    const cached = validator.validateCached(token, atOnce, scope);
+    if (cached !== undefined) return [cached, own];
+    const options = { ...given, [OUTAGE_MAX_MS]: staleMaxMs };
+    const withProof = { ...options, [TOKEN_PROOF]: tokenProof };
+    const verified =
+      proved &&
+      validator.validateCached(proved.token, { ...atOnce, [TOKEN_PROOF]: tokenProof }, scope);
+    if (proved && verified) return [verified, proved];
+    const result = await validator.validate(token, options, scope);
+    if (proved === undefined) return [result, own];
+    if (mayBeRetired(result.validation))
+      return [await validator.validate(proved.token, withProof, scope), proved];
+    const isOutage = result.validation.kind === "unavailable";
+    const stale = isOutage ? validator.validateCached(proved.token, withProof, scope) : undefined;
+    return stale === undefined ? [result, own] : [stale, proved];
+  }
+
+  /** Returns an earlier token if it may be reused, and renews it with `call` if that is due. */
+  #reuse(key: string, isOutage: boolean, call?: DelegateCall): Delegation | undefined {
     const issued = this.#issued.get(key);
     if (issued === undefined) return undefined;
-    const { token, validForMs, sentAt } = issued;
-    const { clock, deadlineMs } = this.#context.options;
-    const spentMs = ageMs(sentAt, instantOf(clock));
+    const { token, validForMs, sentAt, reuseForMs } = issued;
+    const { cache, options } = this.#context;
+    const now = instantOf(options.clock);
+    const spentMs = ageMs(sentAt, now);
     // Leave time for the call, because the receiver rejects an expired token as invalid.
-    const limitMs = untilExpiry ? validForMs - deadlineMs : Math.min(validForMs / 2, KEY_TRUST_MS);
-    if (spentMs >= limitMs) return undefined;
+    if (spentMs >= (isOutage ? validForMs - options.deadlineMs : reuseForMs)) return undefined;
+    const staleMaxMs = isOutage ? OUTAGE_KEY_TRUST_MS : 0;
+    if (cache.listedKeys.trustedForMs(issued, now, staleMaxMs) <= 0) return undefined;
+    if (call !== undefined && spentMs >= issued.renewInMs) {
+      issued.renewInMs = spentMs + RENEWAL_RETRY_MS;
+      // A lasting failure reaches the request that finds the token too old.
+      inBackground(() => this.#joinOrStart(key, call)).catch(() => undefined);
+    }
     return { kind: "delegated", token, validForMs: validForMs - spentMs };
+  }
+
+  async #joinOrStart(key: string, call: DelegateCall): Promise<Delegation> {
+    const shared = this.#inFlight.has(key) ? await this.#inFlight.get(key) : undefined;
+    // A shared rejection may concern another token of the same family.
+    if (shared?.kind === "delegated") return shared;
+    const delayed = this.#retryAfterGate.find(key);
+    if (delayed !== undefined) throw delayed;
+    if (this.#inFlight.size >= this.#context.options.inFlightMax)
+      throw cannotDelegate({ reason: "too-many-calls" });
+    const exchange = this.#exchange(key, call).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, exchange);
+    return await exchange.catch((thrown: unknown) => {
+      this.#retryAfterGate.record(key, toSessionAuthorityError(thrown));
+      throw thrown;
+    });
   }
 
   async #exchange(key: string, call: DelegateCall): Promise<Delegation> {
@@ -141,14 +219,23 @@ export class Delegator {
     if (transport.delegate === undefined) throw unsupported("delegate");
     const sentAt = instantOf(options.clock);
     const reply = await transport.delegate(call, { deadlineMs: options.deadlineMs });
-    const { outcome, ended, validForMs } = reply;
+    const { outcome, ended, validForMs, renewInMs = Infinity, delegationKey } = reply;
     // The token has just been valid, so this response may come from an old primary.
     if (outcome === "not-found") throw cannotDelegate({ reason: "behind" });
     if (outcome !== "valid") return { kind: "invalid", outcome, ...(ended && { ended }) };
     const token = new Token(reply.token);
-    this.#issued.set(key, { token, validForMs, sentAt });
+    const reuseForMs =
+      renewInMs === Infinity
+        ? Math.min(validForMs / 2, KEY_TRUST_MS)
+        : validForMs - Math.min(HEADER_RESERVE_MS, 0.75 * (validForMs - renewInMs));
+    this.#issued.set(key, { token, validForMs, sentAt, reuseForMs, renewInMs, key: delegationKey });
     return { kind: "delegated", token, validForMs };
   }
+}
+
+/** The authority remembers only a session's most recent retired tokens. */
+function mayBeRetired(result: Validation): boolean {
+  return result.kind === "invalid" && ["rotated", "not-found"].includes(result.outcome);
 }
 
 function cannotDelegate(failure: { readonly reason: FailureReason }): SessionAuthorityError {

@@ -27,12 +27,16 @@ const BINDING: Schema<PresentedBinding> = {
 /** The key of a web adapter's `maxStaleOnErrorMs`. A fake of the client ignores it. */
 export const OUTAGE_MAX_MS = Symbol("an adapter's maxStaleOnErrorMs");
 
+/** The key of a token's proof, with which it is validated like a delegation token (P-154). */
+export const TOKEN_PROOF = Symbol("a token's proof");
+
 /**
  * The options of a web adapter's validation. Its stale results have their own limit, outlast a
  * failover and obey `--stop-caching`. With this limit, `peek` returns a stale result for a miss.
  */
 export interface AdapterValidateOptions extends ValidateOptions {
   readonly [OUTAGE_MAX_MS]?: number;
+  readonly [TOKEN_PROOF]?: string | undefined;
 }
 
 /** `isChecked` skips the validation of options that the SDK itself has built. */

@@ -15,6 +15,7 @@ import {
   type AdapterValidateOptions,
   type Conditions,
   OUTAGE_MAX_MS,
+  TOKEN_PROOF,
   VALIDATE,
   type ValidateOptions,
 } from "./validate-options.js";
@@ -47,8 +48,9 @@ export interface ValidationInput {
   /** The token's digest. For a followed session, it is a key that cannot collide with a digest. */
   readonly digest: string;
   readonly followed: FollowTarget | undefined;
-  /** True if `token` is a delegation token that the caller accepts. */
+  /** True if `token` is a delegation token that the caller accepts, or has a proof. */
   readonly isDelegated: boolean;
+  readonly tokenProof?: string;
   readonly touch: boolean;
   readonly conditions: ResolvedConditions | undefined;
   readonly minRevision: Revision | undefined;
@@ -94,7 +96,7 @@ export function parseValidationInput(
     : (entry?.snapshot.session.sessionId ?? sliceSessionId(text));
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
   const outageMaxMs = input?.[OUTAGE_MAX_MS] ?? 0;
-  return {
+  const parsed: ValidationInput = {
     kind: "input",
     tenantId,
     token: text,
@@ -112,6 +114,10 @@ export function parseValidationInput(
     ridesOutage: outageMaxMs > 0,
     signal: options.signal,
   };
+  const tokenProof = input?.[TOKEN_PROOF];
+  if (tokenProof === undefined) return parsed;
+  // A digest of its own keeps the retired token from matching the proof's verification.
+  return { ...parsed, tokenProof, digest: `${digest} proof`, isDelegated: true };
 }
 
 /** Builds the validation of a followed session. It is not activity and accepts no stale result. */

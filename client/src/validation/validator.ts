@@ -10,7 +10,6 @@ import type { ValidationReply } from "../base/session.js";
 import type { SessionSnapshot } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { LookupResult, PendingValidation } from "../cache/verdict.js";
-import { verifiedForMs } from "../cache/verification.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
 import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
@@ -29,8 +28,9 @@ import {
   unusableResponsesError,
 } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
+import { TOKEN_PROOFS } from "./token-proofs.js";
 import type { TouchReporter } from "./touch-reporter.js";
-import type { ValidateOptions } from "./validate-options.js";
+import type { AdapterValidateOptions } from "./validate-options.js";
 import { countOne, type ValidationCounters } from "./validation-counters.js";
 import {
   followedInput,
@@ -120,7 +120,7 @@ export class Validator {
   /** Validates from the cache only; undefined on a cache miss. */
   validateCached(
     token: unknown,
-    options: ValidateOptions | undefined,
+    options: AdapterValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | undefined {
     const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
@@ -132,7 +132,7 @@ export class Validator {
   /** Validates a token. A cache hit returns synchronously. Throws only for an invalid option. */
   validate(
     token: unknown,
-    options: ValidateOptions | undefined,
+    options: AdapterValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | Promise<ValidationResult> {
     const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
@@ -155,8 +155,9 @@ export class Validator {
   /** Starts the validation for an update that is sent now; undefined if nothing is cached. */
   beginCarried(tenantId: string, sessionId: string): CarriedValidation | undefined {
     const { cache } = this.#context;
-    const digest = cache.findById(sessionId)?.digest;
-    if (digest === undefined) return undefined;
+    const entry = cache.findById(sessionId);
+    if (entry?.digest === undefined) return undefined;
+    const { digest, snapshot } = entry;
     const request = cache.beginValidation(sessionId, instantOf(this.#clock));
     return {
       digest,
@@ -165,7 +166,7 @@ export class Validator {
         this.#onResponse(
           { tenantId, digest, followed: undefined, isDelegated: false },
           { request },
-          reply,
+          { ...reply, tokenProof: TOKEN_PROOFS.get(snapshot.session) },
         ),
     };
   }
@@ -300,7 +301,9 @@ export class Validator {
     const { sentAt } = request;
     const { delegationValidForMs: validForMs } = reply;
     const matchesForMs =
-      validForMs === undefined ? Infinity : verifiedForMs({ sentAt, validForMs }, now);
+      validForMs === undefined
+        ? Infinity
+        : cache.listedKeys.trustedForMs({ sentAt, validForMs }, now);
     const cacheableMs = reply.cacheable
       ? Math.min(verdict.leaseDurationMs, snapshot.validForMs)
       : 0;
@@ -349,14 +352,15 @@ export class Validator {
     countsAsTouch: boolean,
   ): Promise<FlightOutcome> {
     const { cache, options, synchronizer } = this.#context;
-    const { tenantId = "", token, minRevision } = input;
+    const { tenantId = "", token, tokenProof, minRevision } = input;
     const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
     this.#flights.recordStart();
     return this.#sendValidation({
       call: {
         tenantId,
         anyTenant: allowedTenantIds,
-        ...(input.isDelegated ? { token: "", delegationToken: token } : { token }),
+        ...(input.isDelegated && !tokenProof ? { token: "", delegationToken: token } : { token }),
+        ...(tokenProof && { tokenProof }),
         followed: followedSessionOf(input),
         touch: countsAsTouch,
         minRevision,
@@ -418,6 +422,10 @@ export class Validator {
     const reply = this.#uncacheableIfTenantUnwatched(
       restrictToTenants(response, allowedTenantIds ?? [tenantId]),
     );
+    // A response for a delegation token has no proof, and may replace the entry of the user's token.
+    const replaced = cache.findById(request.sessionId)?.snapshot.session;
+    const proof = reply.tokenProof ?? (replaced && TOKEN_PROOFS.get(replaced));
+    if (reply.session && proof !== undefined) TOKEN_PROOFS.set(reply.session, proof);
     const notCachedReason = cache.cacheResponse(request, { digest, reply }, instantOf(this.#clock));
     if (notCachedReason !== undefined) countOne(counters.fillsRefused, notCachedReason);
     this.#context.onResponse(request, reply);

@@ -1,8 +1,7 @@
 import { SessionAuthorityError } from "../base/errors.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Token } from "../base/token.js";
-import type { DelegationTerms } from "../validation/delegator.js";
-import { OUTAGE_MAX_MS } from "../validation/validate-options.js";
+import { ADAPTER_REQUEST, type DelegationTerms } from "../validation/delegator.js";
 import { encodeForwarded, type Forwarded, FORWARDED_HEADER } from "./forwarding.js";
 import { SessionRefusal } from "./refusal.js";
 import type { RequestSession } from "./request-session.js";
@@ -18,12 +17,27 @@ export async function delegationToken(
   coatcheck: RequestSession,
   terms: DelegationTerms,
 ): Promise<Token> {
-  const state = stateOf(coatcheck);
+  return await exchange(stateOf(coatcheck), terms, false);
+}
+
+async function exchange(
+  state: VisitState<unknown>,
+  terms: DelegationTerms,
+  isHeader: boolean,
+): Promise<Token> {
+  const { session, staleMaxMs, admitted } = state;
   if (state.gateRefusal !== undefined) throw state.gateRefusal;
-  if (state.session === undefined) throw state.refuse();
+  if (session === undefined) throw state.refuse();
   state.expectOwnToken();
-  const staleMaxMs = state.validation.kind === "stale" ? state.staleMaxMs : 0;
-  const options = { ...terms, binding: state.binding, [OUTAGE_MAX_MS]: staleMaxMs };
+  state.sessionData?.expectSameUser(session);
+  const request = {
+    isHeader,
+    staleMaxMs,
+    isStale: state.validation.kind === "stale",
+    // The handler may have started another session.
+    admitted: admitted?.session.sessionId === session.sessionId ? admitted : undefined,
+  };
+  const options = { ...terms, binding: state.binding, [ADAPTER_REQUEST]: request };
   const result = await orUnavailable(
     state.sessions.delegate(state.token, options).catch((cause: unknown) => {
       if (!(cause instanceof SessionAuthorityError)) throw cause;
@@ -38,13 +52,14 @@ export async function delegationToken(
 
 /**
  * Returns the HTTP headers or gRPC metadata entries for calling a service on the user's behalf: a
- * delegation token and the session's version. It rejects like `delegationToken`.
+ * delegation token and the session's version. The token lasts up to an hour and is reused, so call
+ * this for each request. It rejects like `delegationToken`.
  */
 export async function delegationHeaders(
   coatcheck: RequestSession,
   terms: DelegationTerms,
 ): Promise<Record<string, string>> {
-  const token = await delegationToken(coatcheck, terms);
+  const token = await exchange(stateOf(coatcheck), terms, true);
   return headersOf(token.reveal(), { version: coatcheck.session?.version });
 }
 
@@ -61,6 +76,7 @@ export function forwardingHeaders(coatcheck: RequestSession): Record<string, str
   const { token = "", binding, session, validation, isPassive, isDelegated } = state;
   if (validation.kind === "unavailable") throw state.refuse();
   if (session === undefined) return {};
+  state.sessionData?.expectSameUser(session);
   return headersOf(token, {
     version: session.version,
     ...(!isDelegated && { binding, isPassive }),

@@ -90,6 +90,10 @@ export class VisitState<Native> {
   /** The label of the sessions that this request starts. */
   label: string | undefined;
   login: RequestLogin | undefined;
+  /** The token that `validate` found valid, and its session at that time (P-154). */
+  admitted: { readonly token: string; readonly session: Session } | undefined;
+  /** Set if the handler has a copy of the session's data, which it may have changed. */
+  sessionData: { expectSameUser(session: Session): void } | undefined;
   readonly #cookieHeader: string | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
@@ -200,6 +204,7 @@ export class VisitState<Native> {
     const options = this.isPassive ? { touch: false, ...active } : active;
     return andThen(this.#validate(options, this.staleMaxMs), (validation) => {
       this.validation = validation;
+      if (validation.kind === "valid") this.admitted = { token, session: validation.session };
       this.#reusable = { validation, calledAt };
       atEndOfTurn(() => (this.#reusable = undefined));
     });

@@ -744,6 +744,13 @@ export interface ValidateSessionRequest extends Added<{
    * from the store. It is not allowed with `followed` or in a batch.
    */
   anyTenant?: AnyTenant | undefined;
+  /** Asks for `token_proof` in the response. */
+  wantsProof?: boolean | undefined;
+  /**
+   * The `token_proof` of an earlier response for `token`, which is then validated like a delegation
+   * token, and so also after a periodic rotation. A proof that cannot be verified is ignored.
+   */
+  tokenProof?: string | undefined;
 }
 export const ValidateSessionRequest = coatcheck_v1_session_service.ValidateSessionRequest as MessageFns<ValidateSessionRequest>;
 
@@ -806,7 +813,7 @@ export interface ValidateSessionResponse {
   recoverableFor?: Duration | undefined;
   /**
    * The time until a VALID `delegation_token` expires, which `valid_for` does not reflect. Cache the
-   * token's result no longer than this, and no longer than 60 s.
+   * token's result no longer than this, and beyond 60 s only as `delegation_key` allows.
    */
   delegationValidFor?: Duration | undefined;
   /**
@@ -814,6 +821,16 @@ export interface ValidateSessionResponse {
    * request was sent. A client need not report cache hits before then. Unset means zero.
    */
   touchDueIn?: Duration | undefined;
+  /**
+   * Names the key that verified a VALID `delegation_token` or `token_proof`. Each Sync that lists
+   * this value in `delegation_keys` lets the client rely on the key for another 60 s.
+   */
+  delegationKey?: string | undefined;
+  /**
+   * Proves that `token` was VALID for this caller. It is set if the request has `wants_proof`, the
+   * caller has the `issuer` role and the authority has a signing key. It is useless without `token`.
+   */
+  tokenProof?: string | undefined;
 }
 export const ValidateSessionResponse = coatcheck_v1_session_service.ValidateSessionResponse as MessageFns<ValidateSessionResponse>;
 
@@ -830,6 +847,13 @@ export interface DelegateSessionRequest {
    * it is shorter. The default is cut by up to a fifth, so that repeated calls get the same token.
    */
   lifetime: Duration | undefined;
+  /**
+   * Without `lifetime`, asks for a token of `delegation.header_lifetime`, which the caller reuses for
+   * direct calls to other services. All callers get the same token until `renew_in` has passed.
+   */
+  forHeader?: boolean | undefined;
+  /** As in ValidateSessionRequest. Send it only for a request that was admitted with `token`. */
+  tokenProof?: string | undefined;
 }
 export const DelegateSessionRequest = coatcheck_v1_session_service.DelegateSessionRequest as MessageFns<DelegateSessionRequest>;
 
@@ -843,6 +867,10 @@ export interface DelegateSessionResponse {
   validFor: Duration | undefined;
   /** When and why the session ended, if it has. */
   ended: SessionEnd | undefined;
+  /** The time until a call with `for_header` gets the next token. It is set only for such a call. */
+  renewIn?: Duration | undefined;
+  /** Names the key that signed the token, as in ValidateSessionResponse. */
+  delegationKey?: string | undefined;
 }
 export const DelegateSessionResponse = coatcheck_v1_session_service.DelegateSessionResponse as MessageFns<DelegateSessionResponse>;
 
@@ -1089,6 +1117,54 @@ export interface StreamValidatorWritesResponse_Item {
     | undefined;
 }
 export const StreamValidatorWritesResponse_Item = coatcheck_v1_session_service.StreamValidatorWritesResponse_Item as MessageFns<StreamValidatorWritesResponse_Item>;
+
+/** Calls to make on a StreamDelegations stream. */
+export interface StreamDelegationsRequest {
+  /** At most 256 items. */
+  items: StreamDelegationsRequest_Item[];
+}
+export const StreamDelegationsRequest = coatcheck_v1_session_service.StreamDelegationsRequest as MessageFns<StreamDelegationsRequest>;
+
+/** One call. */
+export interface StreamDelegationsRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id: number;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs: number;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent: string;
+  /** Required. The call to make. */
+  request:
+    /** The request of DelegateSession. */
+    | { $case: "delegateSession"; value: DelegateSessionRequest }
+    | undefined;
+}
+export const StreamDelegationsRequest_Item = coatcheck_v1_session_service.StreamDelegationsRequest_Item as MessageFns<StreamDelegationsRequest_Item>;
+
+/** Results of calls on a StreamDelegations stream, and the stream's current credit. */
+export interface StreamDelegationsResponse {
+  /** The results that have become ready since the previous response. */
+  items: StreamDelegationsResponse_Item[];
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit: number;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring: boolean;
+}
+export const StreamDelegationsResponse = coatcheck_v1_session_service.StreamDelegationsResponse as MessageFns<StreamDelegationsResponse>;
+
+/** The result of one call. */
+export interface StreamDelegationsResponse_Item {
+  /** The id of the request item. */
+  id: number;
+  /** Each item succeeds or fails independently of the others. */
+  result:
+    /** The error, if this item failed. */
+    | { $case: "status"; value: Status }
+    /** The response of DelegateSession. */
+    | { $case: "delegateSession"; value: DelegateSessionResponse }
+    | undefined;
+}
+export const StreamDelegationsResponse_Item = coatcheck_v1_session_service.StreamDelegationsResponse_Item as MessageFns<StreamDelegationsResponse_Item>;
 
 /** The session activity to record. */
 export interface TouchSessionsRequest {
@@ -1902,6 +1978,7 @@ export type SessionServiceService = {
   readonly streamIssuerWrites: ServiceMethod<"/coatcheck.v1.SessionService/StreamIssuerWrites", StreamIssuerWritesRequest, StreamIssuerWritesResponse, true, true>;
   readonly streamRevokerWrites: ServiceMethod<"/coatcheck.v1.SessionService/StreamRevokerWrites", StreamRevokerWritesRequest, StreamRevokerWritesResponse, true, true>;
   readonly streamValidatorWrites: ServiceMethod<"/coatcheck.v1.SessionService/StreamValidatorWrites", StreamValidatorWritesRequest, StreamValidatorWritesResponse, true, true>;
+  readonly streamDelegations: ServiceMethod<"/coatcheck.v1.SessionService/StreamDelegations", StreamDelegationsRequest, StreamDelegationsResponse, true, true>;
   readonly touchSessions: ServiceMethod<"/coatcheck.v1.SessionService/TouchSessions", TouchSessionsRequest, TouchSessionsResponse, false>;
   readonly reportRefusals: ServiceMethod<"/coatcheck.v1.SessionService/ReportRefusals", ReportRefusalsRequest, ReportRefusalsResponse, false>;
   readonly getSession: ServiceMethod<"/coatcheck.v1.SessionService/GetSession", GetSessionRequest, GetSessionResponse, false>;
@@ -1928,6 +2005,7 @@ export interface SessionServiceServer extends grpc.UntypedServiceImplementation,
   streamIssuerWrites: grpc.handleBidiStreamingCall<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
   streamRevokerWrites: grpc.handleBidiStreamingCall<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
   streamValidatorWrites: grpc.handleBidiStreamingCall<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  streamDelegations: grpc.handleBidiStreamingCall<StreamDelegationsRequest, StreamDelegationsResponse>;
   reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
   lookupSessions: grpc.handleUnaryCall<LookupSessionsRequest, LookupSessionsResponse>;
   updateSubjectSessions: grpc.handleUnaryCall<UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse>;
@@ -2017,6 +2095,12 @@ export interface SessionServiceClient extends grpc.Client {
   /** Carries TouchSessions calls, in the same way as StreamIssuerWrites. */
   streamValidatorWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
   streamValidatorWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  /**
+   * Carries DelegateSession calls, in the same way as StreamValidations. A proxy may deny
+   * DelegateSession without knowing this method, so use it only after such a call has succeeded.
+   */
+  streamDelegations(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamDelegationsRequest, StreamDelegationsResponse>;
+  streamDelegations(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamDelegationsRequest, StreamDelegationsResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(request: Input<TouchSessionsRequest>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   touchSessions(request: Input<TouchSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
@@ -3046,6 +3130,11 @@ export interface SyncRevocationsResponse extends Added<{
    * would then arrive just before a periodic read of the log. This advice never extends a lease.
    */
   nextSyncMs: number;
+  /**
+   * The delegation keys that this instance accepts from the caller, in both forms of a Sync. Compare
+   * them with `delegation_key` of a validation or an exchange. The values are opaque.
+   */
+  delegationKeys: string[];
 }> {
   /** The ranges of log revisions that this response covers. */
   ranges: Range[];

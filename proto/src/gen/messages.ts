@@ -5454,7 +5454,14 @@ export interface SyncRevocationsResponse {
    * If not zero, the best time for the next Sync, in milliseconds after this request was sent. It
    * would then arrive just before a periodic read of the log. This advice never extends a lease.
    */
-  nextSyncMs?: number | undefined;
+  nextSyncMs?:
+    | number
+    | undefined;
+  /**
+   * The delegation keys that this instance accepts from the caller, in both forms of a Sync. Compare
+   * them with `delegation_key` of a validation or an exchange. The values are opaque.
+   */
+  delegationKeys?: string[] | undefined;
 }
 
 /** Syncs on a StreamSyncs stream. */
@@ -6977,6 +6984,7 @@ function createBaseSyncRevocationsResponse(): SyncRevocationsResponse {
     coverage: undefined,
     unchangedPartitions: 0,
     nextSyncMs: 0,
+    delegationKeys: [],
   };
 }
 
@@ -7016,6 +7024,11 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     }
     if (message.nextSyncMs !== undefined && message.nextSyncMs !== 0) {
       writer.uint32(72).uint32(message.nextSyncMs);
+    }
+    if (message.delegationKeys !== undefined && message.delegationKeys.length !== 0) {
+      for (const v of message.delegationKeys) {
+        writer.uint32(82).string(v!);
+      }
     }
     return writer;
   },
@@ -7117,6 +7130,17 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
             message.nextSyncMs = reader.uint32();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.delegationKeys!.push(el);
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7147,6 +7171,7 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
       : undefined;
     message.unchangedPartitions = object.unchangedPartitions ?? 0;
     message.nextSyncMs = object.nextSyncMs ?? 0;
+    message.delegationKeys = object.delegationKeys?.map((e) => e) || [];
     return message;
   },
 };
@@ -9783,7 +9808,18 @@ export interface ValidateSessionRequest {
    * not name the caller. MALFORMED means that the authority is too old to know this field, so treat
    * that outcome like the status UNAVAILABLE.
    */
-  delegationToken?: string | undefined;
+  delegationToken?:
+    | string
+    | undefined;
+  /** Asks for `token_proof` in the response. */
+  wantsProof?:
+    | boolean
+    | undefined;
+  /**
+   * The `token_proof` of an earlier response for `token`, which is then validated like a delegation
+   * token, and so also after a periodic rotation. A proof that cannot be verified is ignored.
+   */
+  tokenProof?: string | undefined;
 }
 
 /** The result of validating one token. */
@@ -9871,7 +9907,7 @@ export interface ValidateSessionResponse {
     | undefined;
   /**
    * The time until a VALID `delegation_token` expires, which `valid_for` does not reflect. Cache the
-   * token's result no longer than this, and no longer than 60 s.
+   * token's result no longer than this, and beyond 60 s only as `delegation_key` allows.
    */
   delegationValidFor?:
     | Duration
@@ -9880,7 +9916,21 @@ export interface ValidateSessionResponse {
    * The time until the authority next records activity for a VALID session, counted from when the
    * request was sent. A client need not report cache hits before then. Unset means zero.
    */
-  touchDueIn?: Duration | undefined;
+  touchDueIn?:
+    | Duration
+    | undefined;
+  /**
+   * Names the key that verified a VALID `delegation_token` or `token_proof`. Each Sync that lists
+   * this value in `delegation_keys` lets the client rely on the key for another 60 s.
+   */
+  delegationKey?:
+    | string
+    | undefined;
+  /**
+   * Proves that `token` was VALID for this caller. It is set if the request has `wants_proof`, the
+   * caller has the `issuer` role and the authority has a signing key. It is useless without `token`.
+   */
+  tokenProof?: string | undefined;
 }
 
 /** The session to delegate, and the terms. */
@@ -9901,7 +9951,18 @@ export interface DelegateSessionRequest {
    * From 1 s to the configured `delegation.max_lifetime`. Defaults to 5 minutes, or to that limit if
    * it is shorter. The default is cut by up to a fifth, so that repeated calls get the same token.
    */
-  lifetime?: Duration | undefined;
+  lifetime?:
+    | Duration
+    | undefined;
+  /**
+   * Without `lifetime`, asks for a token of `delegation.header_lifetime`, which the caller reuses for
+   * direct calls to other services. All callers get the same token until `renew_in` has passed.
+   */
+  forHeader?:
+    | boolean
+    | undefined;
+  /** As in ValidateSessionRequest. Send it only for a request that was admitted with `token`. */
+  tokenProof?: string | undefined;
 }
 
 /** A delegation token, or the reason why there is none. */
@@ -9919,7 +9980,15 @@ export interface DelegateSessionResponse {
     | Duration
     | undefined;
   /** When and why the session ended, if it has. */
-  ended?: SessionEnd | undefined;
+  ended?:
+    | SessionEnd
+    | undefined;
+  /** The time until a call with `for_header` gets the next token. It is set only for such a call. */
+  renewIn?:
+    | Duration
+    | undefined;
+  /** Names the key that signed the token, as in ValidateSessionResponse. */
+  delegationKey?: string | undefined;
 }
 
 /** The tokens to validate. */
@@ -10211,6 +10280,65 @@ export interface StreamValidatorWritesResponse_Item {
     | //
     /** The response of TouchSessions. */
     { $case: "touchSessions"; value: TouchSessionsResponse }
+    | undefined;
+}
+
+/** Calls to make on a StreamDelegations stream. */
+export interface StreamDelegationsRequest {
+  /** At most 256 items. */
+  items?: StreamDelegationsRequest_Item[] | undefined;
+}
+
+/** One call. */
+export interface StreamDelegationsRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id?:
+    | number
+    | undefined;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs?:
+    | number
+    | undefined;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent?:
+    | string
+    | undefined;
+  /** Required. The call to make. */
+  request?:
+    | //
+    /** The request of DelegateSession. */
+    { $case: "delegateSession"; value: DelegateSessionRequest }
+    | undefined;
+}
+
+/** Results of calls on a StreamDelegations stream, and the stream's current credit. */
+export interface StreamDelegationsResponse {
+  /** The results that have become ready since the previous response. */
+  items?:
+    | StreamDelegationsResponse_Item[]
+    | undefined;
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit?:
+    | number
+    | undefined;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring?: boolean | undefined;
+}
+
+/** The result of one call. */
+export interface StreamDelegationsResponse_Item {
+  /** The id of the request item. */
+  id?:
+    | number
+    | undefined;
+  /** Each item succeeds or fails independently of the others. */
+  result?:
+    | //
+    /** The error, if this item failed. */
+    { $case: "status"; value: Status }
+    | //
+    /** The response of DelegateSession. */
+    { $case: "delegateSession"; value: DelegateSessionResponse }
     | undefined;
 }
 
@@ -12533,6 +12661,8 @@ function createBaseValidateSessionRequest(): ValidateSessionRequest {
     followed: undefined,
     anyTenant: undefined,
     delegationToken: "",
+    wantsProof: undefined,
+    tokenProof: undefined,
   };
 }
 
@@ -12569,6 +12699,12 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     }
     if (message.delegationToken !== undefined && message.delegationToken !== "") {
       writer.uint32(82).string(message.delegationToken);
+    }
+    if (message.wantsProof !== undefined) {
+      writer.uint32(88).bool(message.wantsProof);
+    }
+    if (message.tokenProof !== undefined) {
+      writer.uint32(98).string(message.tokenProof);
     }
     return writer;
   },
@@ -12669,6 +12805,22 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
             message.delegationToken = reader.string();
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.wantsProof = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.tokenProof = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12706,6 +12858,8 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
       ? AnyTenant.fromPartial(object.anyTenant)
       : undefined;
     message.delegationToken = object.delegationToken ?? "";
+    message.wantsProof = object.wantsProof ?? undefined;
+    message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
@@ -12727,6 +12881,8 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
     recoverableFor: undefined,
     delegationValidFor: undefined,
     touchDueIn: undefined,
+    delegationKey: undefined,
+    tokenProof: undefined,
   };
 }
 
@@ -12778,6 +12934,12 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     }
     if (message.touchDueIn !== undefined) {
       Duration.encode(message.touchDueIn, writer.uint32(122).fork()).join();
+    }
+    if (message.delegationKey !== undefined) {
+      writer.uint32(130).string(message.delegationKey);
+    }
+    if (message.tokenProof !== undefined) {
+      writer.uint32(138).string(message.tokenProof);
     }
     return writer;
   },
@@ -12918,6 +13080,22 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
             message.touchDueIn = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.delegationKey = reader.string();
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.tokenProof = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12970,12 +13148,14 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     message.touchDueIn = (object.touchDueIn !== undefined && object.touchDueIn !== null)
       ? Duration.fromPartial(object.touchDueIn)
       : undefined;
+    message.delegationKey = object.delegationKey ?? undefined;
+    message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
 
 function createBaseDelegateSessionRequest(): DelegateSessionRequest {
-  return { tenantId: "", token: "", audience: [], lifetime: undefined };
+  return { tenantId: "", token: "", audience: [], lifetime: undefined, forHeader: undefined, tokenProof: undefined };
 }
 
 export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
@@ -12993,6 +13173,12 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
     }
     if (message.lifetime !== undefined) {
       Duration.encode(message.lifetime, writer.uint32(34).fork()).join();
+    }
+    if (message.forHeader !== undefined) {
+      writer.uint32(40).bool(message.forHeader);
+    }
+    if (message.tokenProof !== undefined) {
+      writer.uint32(50).string(message.tokenProof);
     }
     return writer;
   },
@@ -13045,6 +13231,22 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
             message.lifetime = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.forHeader = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.tokenProof = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13068,12 +13270,21 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
     message.lifetime = (object.lifetime !== undefined && object.lifetime !== null)
       ? Duration.fromPartial(object.lifetime)
       : undefined;
+    message.forHeader = object.forHeader ?? undefined;
+    message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
 
 function createBaseDelegateSessionResponse(): DelegateSessionResponse {
-  return { outcome: 0, delegationToken: "", validFor: undefined, ended: undefined };
+  return {
+    outcome: 0,
+    delegationToken: "",
+    validFor: undefined,
+    ended: undefined,
+    renewIn: undefined,
+    delegationKey: undefined,
+  };
 }
 
 export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
@@ -13089,6 +13300,12 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
     }
     if (message.ended !== undefined) {
       SessionEnd.encode(message.ended, writer.uint32(34).fork()).join();
+    }
+    if (message.renewIn !== undefined) {
+      Duration.encode(message.renewIn, writer.uint32(42).fork()).join();
+    }
+    if (message.delegationKey !== undefined) {
+      writer.uint32(50).string(message.delegationKey);
     }
     return writer;
   },
@@ -13138,6 +13355,22 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
             message.ended = SessionEnd.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.renewIn = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.delegationKey = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13163,6 +13396,10 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
     message.ended = (object.ended !== undefined && object.ended !== null)
       ? SessionEnd.fromPartial(object.ended)
       : undefined;
+    message.renewIn = (object.renewIn !== undefined && object.renewIn !== null)
+      ? Duration.fromPartial(object.renewIn)
+      : undefined;
+    message.delegationKey = object.delegationKey ?? undefined;
     return message;
   },
 };
@@ -14827,6 +15064,355 @@ export const StreamValidatorWritesResponse_Item: MessageFns<StreamValidatorWrite
       case "touchSessions": {
         if (object.result?.value !== undefined && object.result?.value !== null) {
           message.result = { $case: "touchSessions", value: TouchSessionsResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamDelegationsRequest(): StreamDelegationsRequest {
+  return { items: [] };
+}
+
+export const StreamDelegationsRequest: MessageFns<StreamDelegationsRequest> = {
+  encode(message: StreamDelegationsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamDelegationsRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamDelegationsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamDelegationsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamDelegationsRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamDelegationsRequest>): StreamDelegationsRequest {
+    return StreamDelegationsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamDelegationsRequest>): StreamDelegationsRequest {
+    const message = createBaseStreamDelegationsRequest();
+    message.items = object.items?.map((e) => StreamDelegationsRequest_Item.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStreamDelegationsRequest_Item(): StreamDelegationsRequest_Item {
+  return { id: 0, timeoutMs: 0, traceparent: "", request: undefined };
+}
+
+export const StreamDelegationsRequest_Item: MessageFns<StreamDelegationsRequest_Item> = {
+  encode(message: StreamDelegationsRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.timeoutMs !== undefined && message.timeoutMs !== 0) {
+      writer.uint32(24).uint32(message.timeoutMs);
+    }
+    if (message.traceparent !== undefined && message.traceparent !== "") {
+      writer.uint32(34).string(message.traceparent);
+    }
+    switch (message.request?.$case) {
+      case "delegateSession":
+        DelegateSessionRequest.encode(message.request.value, writer.uint32(42).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamDelegationsRequest_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamDelegationsRequest_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeoutMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.traceparent = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.request = {
+              $case: "delegateSession",
+              value: DelegateSessionRequest.decode(reader, reader.uint32()),
+            };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamDelegationsRequest_Item>): StreamDelegationsRequest_Item {
+    return StreamDelegationsRequest_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamDelegationsRequest_Item>): StreamDelegationsRequest_Item {
+    const message = createBaseStreamDelegationsRequest_Item();
+    message.id = object.id ?? 0;
+    message.timeoutMs = object.timeoutMs ?? 0;
+    message.traceparent = object.traceparent ?? "";
+    switch (object.request?.$case) {
+      case "delegateSession": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = {
+            $case: "delegateSession",
+            value: DelegateSessionRequest.fromPartial(object.request.value),
+          };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamDelegationsResponse(): StreamDelegationsResponse {
+  return { items: [], credit: 0, retiring: false };
+}
+
+export const StreamDelegationsResponse: MessageFns<StreamDelegationsResponse> = {
+  encode(message: StreamDelegationsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamDelegationsResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.credit !== undefined && message.credit !== 0) {
+      writer.uint32(16).uint32(message.credit);
+    }
+    if (message.retiring !== undefined && message.retiring !== false) {
+      writer.uint32(24).bool(message.retiring);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamDelegationsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamDelegationsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamDelegationsResponse_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.credit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.retiring = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamDelegationsResponse>): StreamDelegationsResponse {
+    return StreamDelegationsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamDelegationsResponse>): StreamDelegationsResponse {
+    const message = createBaseStreamDelegationsResponse();
+    message.items = object.items?.map((e) => StreamDelegationsResponse_Item.fromPartial(e)) || [];
+    message.credit = object.credit ?? 0;
+    message.retiring = object.retiring ?? false;
+    return message;
+  },
+};
+
+function createBaseStreamDelegationsResponse_Item(): StreamDelegationsResponse_Item {
+  return { id: 0, result: undefined };
+}
+
+export const StreamDelegationsResponse_Item: MessageFns<StreamDelegationsResponse_Item> = {
+  encode(message: StreamDelegationsResponse_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.result?.$case) {
+      case "status":
+        Status.encode(message.result.value, writer.uint32(26).fork()).join();
+        break;
+      case "delegateSession":
+        DelegateSessionResponse.encode(message.result.value, writer.uint32(42).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamDelegationsResponse_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamDelegationsResponse_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.result = { $case: "status", value: Status.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.result = {
+              $case: "delegateSession",
+              value: DelegateSessionResponse.decode(reader, reader.uint32()),
+            };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamDelegationsResponse_Item>): StreamDelegationsResponse_Item {
+    return StreamDelegationsResponse_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamDelegationsResponse_Item>): StreamDelegationsResponse_Item {
+    const message = createBaseStreamDelegationsResponse_Item();
+    message.id = object.id ?? 0;
+    switch (object.result?.$case) {
+      case "status": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "status", value: Status.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "delegateSession": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = {
+            $case: "delegateSession",
+            value: DelegateSessionResponse.fromPartial(object.result.value),
+          };
         }
         break;
       }
@@ -20046,6 +20632,21 @@ export const SessionServiceService = {
       Buffer.from(StreamValidatorWritesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): StreamValidatorWritesResponse => StreamValidatorWritesResponse.decode(value),
   },
+  /**
+   * Carries DelegateSession calls, in the same way as StreamValidations. A proxy may deny
+   * DelegateSession without knowing this method, so use it only after such a call has succeeded.
+   */
+  streamDelegations: {
+    path: "/coatcheck.v1.SessionService/StreamDelegations" as const,
+    requestStream: true as const,
+    responseStream: true as const,
+    requestSerialize: (value: StreamDelegationsRequest): Buffer =>
+      Buffer.from(StreamDelegationsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StreamDelegationsRequest => StreamDelegationsRequest.decode(value),
+    responseSerialize: (value: StreamDelegationsResponse): Buffer =>
+      Buffer.from(StreamDelegationsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StreamDelegationsResponse => StreamDelegationsResponse.decode(value),
+  },
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: {
     path: "/coatcheck.v1.SessionService/TouchSessions" as const,
@@ -20318,6 +20919,11 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   streamRevokerWrites: handleBidiStreamingCall<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
   /** Carries TouchSessions calls, in the same way as StreamIssuerWrites. */
   streamValidatorWrites: handleBidiStreamingCall<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  /**
+   * Carries DelegateSession calls, in the same way as StreamValidations. A proxy may deny
+   * DelegateSession without knowing this method, so use it only after such a call has succeeded.
+   */
+  streamDelegations: handleBidiStreamingCall<StreamDelegationsRequest, StreamDelegationsResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: handleUnaryCall<TouchSessionsRequest, TouchSessionsResponse>;
   /**
@@ -20510,6 +21116,18 @@ export interface SessionServiceClient extends Client {
     metadata: Metadata,
     options?: Partial<CallOptions>,
   ): ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  /**
+   * Carries DelegateSession calls, in the same way as StreamValidations. A proxy may deny
+   * DelegateSession without knowing this method, so use it only after such a call has succeeded.
+   */
+  streamDelegations(): ClientDuplexStream<StreamDelegationsRequest, StreamDelegationsResponse>;
+  streamDelegations(
+    options: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamDelegationsRequest, StreamDelegationsResponse>;
+  streamDelegations(
+    metadata: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamDelegationsRequest, StreamDelegationsResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(
     request: TouchSessionsRequest,

@@ -50,19 +50,22 @@ export function createGrpcServer(context: AuthorityContext, options: InternalOpt
 /** Registers SessionService, RevocationService and AdminService. */
 function addServices(server: Server, context: AuthorityContext, options: AuthorityOptions): void {
   const { pipeline, store, counters, propagation } = context;
-  const revocations = revocationContext(context, options);
   const sessions = sessionContext(context);
+  const { delegationSigner } = sessions;
+  const revocations = { ...revocationContext(context, options), delegationSigner };
   const streams = {
     pipeline,
     streams: context.itemStreams,
     backpressure: context.overloadControl.backpressure,
     shedder: context.overloadControl.shedder,
   };
-  const { streamValidations, ...writeStreams } = createStreamMethods(sessions, streams);
+  const methods = createStreamMethods(sessions, streams);
+  const { streamValidations, streamDelegations, ...writeStreams } = methods;
   server.addService(catchDecodeErrors(sessionServiceDefinition), {
     ...createSessionService(sessions, pipeline),
     ...createMigrationHandlers(sessions, pipeline),
     streamValidations,
+    streamDelegations,
     // grpc-js answers a method without a handler with UNIMPLEMENTED, as an older authority does.
     ...(options.noWriteStreams === true ? {} : writeStreams),
   });
@@ -113,7 +116,7 @@ export function sessionContext(context: AuthorityContext): SessionContext {
     },
     tenantRules: (tenantId: string) => settings.current.tenants.get(tenantId),
     rateLimits: context.overloadControl.rates,
-    delegationSigner: new DelegationSigner(() => settings.current, context.store, context.log),
+    delegationSigner: new DelegationSigner(() => settings.current, context),
     loginMarkers: new LoginMarkers(context.store, context.hub),
     propagation: context.propagation,
     incidents: context.incidents,
@@ -129,7 +132,7 @@ export function sessionContext(context: AuthorityContext): SessionContext {
 function revocationContext(
   context: AuthorityContext,
   options: AuthorityOptions,
-): RevocationContext {
+): Omit<RevocationContext, "delegationSigner"> {
   return {
     hub: context.hub,
     watchers: context.watchers,

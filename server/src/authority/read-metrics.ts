@@ -71,6 +71,7 @@ function readCounters(
     sessionsEnded: counters.ended,
     sessionsRejected: latencyMetrics.callStatistics.rejected,
     recoveries: counters.recoveries,
+    audienceMisses: counters.audienceMisses,
     callFailures: latencyMetrics.callStatistics.failures,
     limitRefusals: readLimitRefusals(context),
     handshakesClosed: new Map(Object.entries(context.overloadControl.handshakes.closed)),

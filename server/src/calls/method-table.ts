@@ -118,6 +118,7 @@ export const RPC_METHODS: MethodTable = {
   streamIssuerWrites: { roles: ["issuer"], tenants: "items" },
   streamRevokerWrites: { roles: ["revoker", "admin"], tenants: "items" },
   streamValidatorWrites: { roles: ["validator"], tenants: "items" },
+  streamDelegations: { roles: ["issuer"], tenants: "items" },
   touchSessions: {
     roles: ["validator"],
     tenants: "record",

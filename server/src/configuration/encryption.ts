@@ -20,13 +20,32 @@ export const encryptionSchema = z.strictObject({
   write_key: name().optional(),
 });
 
-export const DELEGATION_LIFETIME_MAX_MS = 3_600_000;
+/** The default of `max_lifetime` and `header_lifetime`. */
+const DELEGATION_LIFETIME_MS = 3_600_000;
+const delegationLifetime = duration({ min: 1_000, max: 30 * 86_400_000 }).optional();
 
 /** The `delegation` section, whose keys sign delegation tokens. */
-export const delegationSchema = encryptionSchema.extend({
-  keys: encryptionSchema.shape.keys.default([]),
-  max_lifetime: duration({ min: 1_000, max: 30 * 86_400_000 }).optional(),
-});
+export const delegationSchema = encryptionSchema
+  .extend({
+    keys: encryptionSchema.shape.keys.default([]),
+    max_lifetime: delegationLifetime,
+    header_lifetime: delegationLifetime,
+  })
+  .refine((set) => (set.header_lifetime ?? 0) <= (set.max_lifetime ?? DELEGATION_LIFETIME_MS), {
+    path: ["header_lifetime"],
+    message: "must not exceed delegation.max_lifetime, which is 1h by default",
+  });
+
+export interface DelegationLifetimes {
+  readonly lifetimeMaxMs: number;
+  readonly headerLifetimeMs: number;
+}
+
+export function delegationLifetimes(set?: z.output<typeof delegationSchema>): DelegationLifetimes {
+  const lifetimeMaxMs = set?.max_lifetime ?? DELEGATION_LIFETIME_MS;
+  const headerLifetimeMs = set?.header_lifetime ?? Math.min(DELEGATION_LIFETIME_MS, lifetimeMaxMs);
+  return { lifetimeMaxMs, headerLifetimeMs };
+}
 
 /**
  * Reads the keys of a section. Throws a `RangeError` that names the invalid entry. The error omits

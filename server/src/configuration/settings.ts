@@ -2,7 +2,12 @@ import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { compileDeniedNames, type DeniedNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
 import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.js";
-import { DELEGATION_LIFETIME_MAX_MS, readDelegationKeys, readKeyring } from "./encryption.js";
+import {
+  type DelegationLifetimes,
+  delegationLifetimes,
+  readDelegationKeys,
+  readKeyring,
+} from "./encryption.js";
 import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
 import { type PolicyOverrides, resolvePolicies } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";
@@ -17,8 +22,8 @@ export interface Settings {
   readonly deniedAttributes: DeniedNames;
   /** The keys that encrypt attributes in the store. */
   readonly keyring: Keyring;
-  /** The keys and the longest lifetime of delegation tokens. */
-  readonly delegation: ReturnType<typeof readDelegationKeys> & { readonly lifetimeMaxMs: number };
+  /** The keys and the lifetimes of delegation tokens. */
+  readonly delegation: ReturnType<typeof readDelegationKeys> & DelegationLifetimes;
   /** The restrictions by tenant id. A tenant that is not listed has none. */
   readonly tenants: ReadonlyMap<string, TenantRules>;
   /** The configured callers. If undefined, every client is treated as the same local caller. */
@@ -40,7 +45,7 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
     policies: resolvePolicies(policies),
     deniedAttributes: compileDeniedNames(),
     keyring: NO_KEYS,
-    delegation: { ...NO_KEYS, lifetimeMaxMs: DELEGATION_LIFETIME_MAX_MS },
+    delegation: { ...NO_KEYS, ...delegationLifetimes() },
     tenants: new Map(),
     callers: undefined,
     limits: {},
@@ -70,7 +75,7 @@ export function buildSettings(
     keyring: readKeyring(file.encryption, previous?.keyring),
     delegation: {
       ...readDelegationKeys(file.delegation, previous?.delegation, path),
-      lifetimeMaxMs: file.delegation?.max_lifetime ?? DELEGATION_LIFETIME_MAX_MS,
+      ...delegationLifetimes(file.delegation),
     },
     tenants: new Map(file.tenants.map((tenant) => [tenant.id, toTenantRules(tenant)])),
     callers: file.callers && new CallerDirectory(file.callers.map(toCallerRecord)),

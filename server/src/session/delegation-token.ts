@@ -7,6 +7,7 @@ import { checksum, encodeSecret, parseSessionId } from "./token.js";
 
 const PREFIX = "ccd1_";
 const FINGERPRINT_CHARS = 8;
+const PROOF_MAC_CHARS = 22;
 const FORMAT = /^(ccd1_(\w{24})(\w{8})([\w-]{1,1514}))(\w{43})(\w{6})$/;
 
 export interface DelegationClaims {
@@ -62,6 +63,20 @@ export function parseDelegation(text: string): ParsedDelegation | undefined {
 export function hasValidMac(token: ParsedDelegation, key: KeyObject, tenantId: string): boolean {
   const expected = macOf(key, `${token.signedText}\n${tenantId}`);
   return timingSafeEqual(Buffer.from(expected), Buffer.from(token.mac));
+}
+
+/** What a token proof states: this caller has presented this token while it was valid (P-154). */
+export interface ProofClaims {
+  readonly tokenDigest: string;
+  readonly tenantId: string;
+  readonly callerName: string;
+}
+
+export function signProof(claims: ProofClaims, tokenFamily: Revision, key: KeyObject): string {
+  const family = `${tokenFamily.generation}.${tokenFamily.sequence}`;
+  const text = ["proof", family, claims.tokenDigest, claims.callerName, claims.tenantId].join("\n");
+  const mac = createHmac("sha256", key).update(text).digest("base64url");
+  return `${family}.${mac.slice(0, PROOF_MAC_CHARS)}`;
 }
 
 function macOf(key: KeyObject, text: string): string {

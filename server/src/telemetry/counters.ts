@@ -12,6 +12,8 @@ export class Counters<Outcome extends string> {
   /** Results of RecoverSession, by outcome. */
   readonly recoveries = new Map<Outcome, number>();
   sessionsCreated = 0;
+  /** Genuine delegation tokens that a caller outside their audience presented. */
+  audienceMisses = 0;
   /** Events appended to the log by calls to this instance. */
   eventsAppended = 0;
 

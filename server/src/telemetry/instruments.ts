@@ -55,6 +55,15 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     read: ({ cacheRefusals }) => byLabel(cacheRefusals),
   },
   {
+    name: "coatcheck_delegation_audience_misses_total",
+    kind: "counter",
+    unit: "{token}",
+    labels: [],
+    meaning:
+      "Genuine delegation tokens that were rejected because their audience omits the caller. The log names both",
+    read: ({ audienceMisses }) => [[audienceMisses]],
+  },
+  {
     name: "coatcheck_sessions_created_total",
     kind: "counter",
     unit: "{session}",

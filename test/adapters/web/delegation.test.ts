@@ -4,11 +4,10 @@ import {
   forwardingHeaders,
   type GateOptions,
   type RequestSession,
-  SessionGate,
 } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { startDelegating } from "../../kit/deployment/delegation.js";
+import { gateOf, startDelegating } from "../../kit/deployment/delegation.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
 
@@ -101,15 +100,8 @@ describe("a delegation token", () => {
 describe("a gateway", () => {
   async function startGate(options: GateOptions<unknown>) {
     const started = await startDelegating();
-    const gate = new SessionGate(started.gateway, { clock: started.clock, ...options });
-    async function open(method = "GET", agent = "Firefox") {
-      const headers: Record<string, string> = {
-        cookie: `__Host-session=${started.token.reveal()}`,
-        "user-agent": agent,
-      };
-      const request = { method, header: (name: string) => headers[name], onEnd: () => undefined };
-      return (await gate.open(request)).coatcheck;
-    }
+    const admit = gateOf(started.gateway, { clock: started.clock, ...options });
+    const open = admit.bind(undefined, started.token);
     return { ...started, open, first: await delegationToken(await open(), TERMS) };
   }
 

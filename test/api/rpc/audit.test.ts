@@ -53,6 +53,7 @@ let aheadMs = 0;
 const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   beginLogin: "reads",
   delegateSession: "reads",
+  streamDelegations: "reads",
   createSession: (api, tenantId) => api.create({ tenantId }),
   validateSession: "uses",
   batchValidateSessions: "uses",

@@ -395,6 +395,7 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
     case "streamValidations":
     case "streamIssuerWrites":
     case "streamRevokerWrites":
+    case "streamDelegations":
     case "streamSyncs": {
       const [item] = METHODS[method].responseDeserialize(bytes).items;
       expect(item?.result).toMatchObject({
@@ -490,6 +491,10 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     streamRevokerWrites: oneWrite({
       $case: "revokeSubjectSessions",
       value: { ...revocation, tenantId: tenant, subject },
+    }),
+    streamDelegations: oneWrite({
+      $case: "delegateSession",
+      value: { tenantId: tenant, token, audience: ["root"] },
     }),
     streamValidatorWrites: oneWrite({
       $case: "touchSessions",

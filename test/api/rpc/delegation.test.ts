@@ -1,4 +1,4 @@
-// P-147 and P-148, on Redis.
+// P-147, P-148 and P-154, on Redis.
 
 import { systemClock } from "#server/base/clock.js";
 import { redact } from "#server/base/sanitize.js";
@@ -12,13 +12,15 @@ import {
   CALLERS,
   delegated,
   delegatingConfiguration,
+  rotated,
 } from "../../kit/deployment/delegation.js";
 import { keysSection } from "../../kit/deployment/encryption-keys.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-const { VALID, NOT_FOUND, MALFORMED } = ValidationOutcome;
+const { VALID, NOT_FOUND, MALFORMED, ROTATED } = ValidationOutcome;
 const { url } = await suiteDeployment().startRedis();
 
 async function startInstance(configuration: object = delegatingConfiguration(), options = {}) {
@@ -27,6 +29,7 @@ async function startInstance(configuration: object = delegatingConfiguration(), 
     configuration,
     redis: { url },
     log,
+    metricsListen: { host: "127.0.0.1", port: 0 },
     ...options,
   });
   await eventually(() => authority.isReady);
@@ -190,4 +193,61 @@ it("checks no audience without callers, and warns once", async () => {
     VALID,
   );
   expect(warnings()).toHaveLength(1);
+});
+
+it("logs a caller outside the audience once and counts it, but not a forged token", async () => {
+  const { authority, asGateway, gateway, token, job, warnings } = await start();
+  const other = await delegated(gateway, token, { audience: ["billing", "orders"] });
+
+  for (const delegationToken of [job, job, other])
+    expect((await asGateway.validate("", { delegationToken })).outcome).toBe(NOT_FOUND);
+  await asGateway.validate("", { delegationToken: job, tenantId: "other" });
+
+  expect(warnings().map(({ fields }) => fields)).toEqual([
+    { caller: "gateway", audience: "orders" },
+    { caller: "gateway", audience: "billing,orders" },
+  ]);
+  const { text } = await scrape(authority.metricsAddress);
+  expect(metricValue(text, "coatcheck_delegation_audience_misses_total")).toBe(3);
+});
+
+it("takes a retired token only with its own proof, from the issuer that got that proof", async () => {
+  const policies = { default: { rotation_grace: "0s" } };
+  const { asGateway, asOrders, gateway, job, ...user } = await start({
+    ...delegatingConfiguration(),
+    policies,
+  });
+  const [token, wantsProof] = [user.token.reveal(), true];
+  const { tokenProof } = await asGateway.validate(token, { wantsProof });
+  const otherProof = await asGateway.validate((await gateway.create(ADA)).token.reveal(), {
+    wantsProof,
+  });
+  const { client } = asGateway;
+  const issuers = [CALLERS.gateway, { ...CALLERS.orders, roles: CALLERS.gateway.roles }];
+  const next = await startInstance(delegatingConfiguration(undefined, issuers));
+  async function exchange(more: object, api = client) {
+    const request = { tenantId: "acme", token, audience: ["orders"], tokenProof, ...more };
+    return (await invoke(api.delegateSession.bind(api), request)).outcome;
+  }
+  expect((await asGateway.validate(token)).tokenProof).toBeUndefined();
+  expect((await asOrders.validate(token, { wantsProof })).tokenProof).toBeUndefined();
+  const audience = { audience: ["gateway"] };
+  const delegationToken = await delegated(gateway, token, audience);
+  expect(
+    (await asGateway.validate("", { delegationToken, wantsProof })).tokenProof,
+  ).toBeUndefined();
+
+  const second = await rotated(gateway, token, "periodic");
+  const third = await rotated(gateway, second, "periodic");
+
+  expect(await exchange({})).toBe(VALID);
+  expect(await exchange({ token: second.reveal() })).toBe(ROTATED);
+  expect(await exchange({}, next.asOrders.client)).toBe(ROTATED);
+  const changed = [...tokenProof].map(
+    (char, at) => tokenProof.slice(0, at) + (char === "1" ? "2" : "1") + tokenProof.slice(at + 1),
+  );
+  for (const wrong of [undefined, "", "é".repeat(40), job, otherProof.tokenProof, ...changed])
+    expect(await exchange({ tokenProof: wrong })).toBe(ROTATED);
+  await rotated(gateway, third, "reauthentication");
+  expect(await exchange({})).toBe(ROTATED);
 });

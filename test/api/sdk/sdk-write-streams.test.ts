@@ -1,64 +1,27 @@
 // The SDK's writes on their streams, at a real authority (P-111 to P-119).
 
-import { connect, constants, createServer, type ServerHttp2Stream } from "node:http2";
-import type { AddressInfo } from "node:net";
+import { constants, type ServerHttp2Stream } from "node:http2";
 
 import type { SessionClientOptions } from "@coatcheck/client";
 import { status } from "@grpc/grpc-js";
-import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import type { InstanceOptions } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import {
+  endWith,
+  type Forward,
+  type Interfere,
+  startMethodProxy,
+} from "../../kit/network/method-proxy.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { deferred } from "../../unit/client/support/fake-transport.js";
 
-/** Handles a call instead of the proxy, and returns true if it did. */
-type Interfere = (stream: ServerHttp2Stream, forward: Forward) => boolean;
-/** Opens the call to the authority, and copies its response to `stream` unless `isMuted`. */
-type Forward = (isMuted?: boolean) => NodeJS.WritableStream & NodeJS.EventEmitter;
-
-/** Starts an HTTP/2 proxy that records the methods called, and lets a test handle write streams. */
-async function startProxy(upstream: string) {
-  const session = connect(`http://${upstream}`).on("error", ignore);
-  const proxy = {
-    address: "",
-    methods: [] as string[],
-    interfere: undefined as Interfere | undefined,
-  };
-  const server = createServer().on("stream", (stream: ServerHttp2Stream, headers) => {
-    const method = String(headers[":path"]).split("/")[2] ?? "";
-    if (!/Revocations|Check/.test(method)) proxy.methods.push(method);
-    stream.on("error", ignore);
-    function forward(isMuted = false): ReturnType<Forward> {
-      const call = session.request(headers).on("error", ignore);
-      stream.on("close", () => call.destroy());
-      if (isMuted) return call.resume();
-      let trailers = {};
-      call.on("trailers", (received: object) => (trailers = received));
-      return call.on("response", (response) => {
-        if (stream.destroyed) return;
-        stream.respond(response, { waitForTrailers: true, endStream: "grpc-status" in response });
-        stream.on("wantTrailers", () => {
-          stream.sendTrailers(trailers);
-        });
-        call.pipe(stream);
-      });
-    }
-    if (!method.endsWith("Writes") || proxy.interfere?.(stream, forward) !== true)
-      stream.pipe(forward());
-  });
-  onTestFinished(() => {
-    session.destroy();
-  });
-  await new Promise<void>((resolve) => deployment.use(server).listen(0, "127.0.0.1", resolve));
-  return Object.assign(proxy, { address: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-}
-
 function ignore(): void {
-  // A reset stream is expected here.
+  // The test expects this failure.
 }
 
 function bufferRequest(stream: ServerHttp2Stream, forward: Forward): true {
@@ -68,19 +31,13 @@ function bufferRequest(stream: ServerHttp2Stream, forward: Forward): true {
   return true;
 }
 
-function endWith(stream: ServerHttp2Stream, code: status): true {
-  const headers = { ":status": 200, "content-type": "application/grpc", "grpc-status": code };
-  stream.respond(headers, { endStream: true });
-  return true;
-}
-
 async function start(client: Partial<SessionClientOptions> = {}, options: InstanceOptions = {}) {
   const intercept: Intercept = {};
   const authority = await deployment.startAuthority({
     createStore: wrappedStore(intercept),
     ...options,
   });
-  const proxy = await startProxy(authority.address);
+  const proxy = await startMethodProxy(authority.address);
   const sdk = deployment.sdk(proxy.address, client);
   /** Makes each kind of write once, and returns the distinct methods that the proxy saw. */
   async function writeAll(): Promise<string[]> {

@@ -72,10 +72,12 @@ export class AuthorityInstance {
   unreadable: number | undefined;
   readonly #clock: Clock;
   readonly #primaries: Primary[];
+  readonly #delegationKeys: string[];
   /** The revocations that it wrote or read, by event id, for replay after a failover. */
   readonly #remembered = new Map<string, RevocationEvent>();
 
-  constructor(time: SimulatedTime, primaries: readonly Primary[]) {
+  constructor(time: SimulatedTime, primaries: readonly Primary[], delegationKeys: string[]) {
+    this.#delegationKeys = delegationKeys;
     this.#primaries = [...primaries];
     this.#clock = createClock(() => time.nowMs);
     this.tails = PARTITIONS.map((partition) => this.#follow(partition));
@@ -117,8 +119,8 @@ export class AuthorityInstance {
     const leftMs = token.expiresAtMs - this.#clock.wallMs();
     if (leftMs > 0 && token.keyRemovedAtMs < Infinity) return undefined;
     const response = validate(this.primary(partition).data, token, tenantId);
-    const delegationValidForMs = token.tokenFamily && leftMs;
-    const caching = { maxStalenessMs: L_MS, cacheable: true, delegationValidForMs };
+    const verified = token.tokenFamily && { validForMs: leftMs, key: token.key };
+    const caching = { maxStalenessMs: L_MS, cacheable: true, verified };
     const bytes =
       leftMs > 0
         ? encodeValidateReply(response, caching)
@@ -144,7 +146,11 @@ export class AuthorityInstance {
       { hub: this, clock: this.#clock, maxStalenessMs: L_MS },
       { identity: { caller: "" }, position: byPartition(position), filter },
     );
-    const bytes = encodeSyncResponse(response, { deploymentId: DEPLOYMENT, maxStalenessMs: L_MS });
+    const bytes = encodeSyncResponse(response, {
+      deploymentId: DEPLOYMENT,
+      maxStalenessMs: L_MS,
+      delegationKeys: this.#delegationKeys,
+    });
     const reply = fromSyncResponse(SyncRevocationsResponse.decode(bytes));
     return isTruncated ? truncate(reply) : reply;
   }

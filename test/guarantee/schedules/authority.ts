@@ -20,6 +20,8 @@ export class Authority {
   readonly instances: AuthorityInstance[];
   /** The revocations that failovers lost, and the events that were replayed. */
   readonly counts = { lost: 0, replayed: 0 };
+  /** The only delegation key, which all instances share. */
+  readonly #keys: [string] = ["key"];
   readonly #time: SimulatedTime;
   readonly #authors = new Map<string, CachingClient | undefined>();
 
@@ -58,7 +60,11 @@ export class Authority {
     const { primary } = this.#truthOf(partition);
     primary.change((data) => createSession(data, creation));
     const deadlineMs = this.#time.nowMs + lifetimeMs;
-    const tokens = issueTokens(primary.data.records.get(session.sessionId), this.#time.nowMs);
+    const tokens = issueTokens(
+      primary.data.records.get(session.sessionId),
+      this.#time.nowMs,
+      this.#keys[0],
+    );
     this.sessions.push({ ...session, tokens, deadlineMs, endedAtMs: undefined, hasEnded: false });
   }
 
@@ -70,12 +76,13 @@ export class Authority {
     if (revision === undefined) return;
     for (const { rotations } of tokens) rotations.push(revision);
     const record = instance.primary(partition).data.records.get(sessionId);
-    tokens.push(...issueTokens(record, this.#time.nowMs));
+    tokens.push(...issueTokens(record, this.#time.nowMs, this.#keys[0]));
     this.#updateGroundTruth(partition);
   }
 
   /** Removes the key of all existing delegation tokens. Later ones have a new key. */
   removeKey(): void {
+    this.#keys[0] += "+";
     for (const token of this.sessions.flatMap(({ tokens }) => tokens)) {
       if (token.tokenFamily)
         token.keyRemovedAtMs = Math.min(token.keyRemovedAtMs, this.#time.nowMs);
@@ -143,6 +150,7 @@ export class Authority {
     return new AuthorityInstance(
       this.#time,
       this.partitions.map(({ primary }) => primary),
+      this.#keys,
     );
   }
 

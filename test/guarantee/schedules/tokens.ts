@@ -10,6 +10,7 @@ export interface TokenTruth {
   /** Only a delegation token names a family, expires and has a key. */
   readonly tokenFamily?: Revision;
   readonly expiresAtMs: number;
+  readonly key: string;
   keyRemovedAtMs: number;
   /** When a rotation, or the loss of one, ends the token on the surviving timeline. */
   endsAtMs: number;
@@ -18,10 +19,14 @@ export interface TokenTruth {
 }
 
 /** Returns a brief and a long delegation token, and then the record's current session token. */
-export function issueTokens(record: MemoryRecord | undefined, nowMs: number): TokenTruth[] {
+export function issueTokens(
+  record: MemoryRecord | undefined,
+  nowMs: number,
+  key: string,
+): TokenTruth[] {
   if (record === undefined) return [];
   const { sessionId, tokenFamily, tokens } = record;
-  const common = { sessionId, keyRemovedAtMs: Infinity, endsAtMs: Infinity };
+  const common = { sessionId, key, keyRemovedAtMs: Infinity, endsAtMs: Infinity };
   return [
     ...[L_MS, LONG_LIFETIME_MS].map((lifetimeMs) => ({
       ...common,

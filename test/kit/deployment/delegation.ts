@@ -1,12 +1,16 @@
 import type {
   DelegateOptions,
   RotateOptions,
+  SessionClient,
   SessionClientOptions,
   TenantSessions,
+  Token,
   TokenLike,
 } from "@coatcheck/client";
+import { type GateOptions, SessionGate } from "@coatcheck/client/http";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 
+import { parseSeries, scrape } from "../telemetry/prometheus.js";
 import { callersSection, keyedCaller } from "./callers.js";
 import { type Keys, keysSection } from "./encryption-keys.js";
 import { deployment } from "./vitest.js";
@@ -25,10 +29,14 @@ export const ADA = {
 const FIRST_KEY: Keys = { ids: ["one"], write: "one" };
 
 /** Returns a configuration with delegation keys, whose sessions are bound to their user agent. */
-export function delegatingConfiguration(keys = FIRST_KEY, callers = Object.values(CALLERS)) {
+export function delegatingConfiguration(
+  keys = FIRST_KEY,
+  callers = Object.values(CALLERS),
+  lifetimes = {},
+) {
   return {
     ...callersSection(callers),
-    delegation: keysSection(deployment, keys),
+    delegation: { ...keysSection(deployment, keys), ...lifetimes },
     policies: { default: { idle_timeout: "30m", binding: { user_agent: "enforce" } } },
   };
 }
@@ -50,7 +58,12 @@ export async function startDelegating() {
   const file = deployment.configurationFile(delegatingConfiguration());
   const limits = { eventLoopDelayMaxMs: 0 };
   const authority = deployment.use(
-    await startTestAuthority({ clock, limits, configurationPath: file.path }),
+    await startTestAuthority({
+      clock,
+      limits,
+      configurationPath: file.path,
+      metricsListen: { host: "127.0.0.1", port: 0 },
+    }),
   );
   async function connect(name: keyof typeof CALLERS, options?: Partial<SessionClientOptions>) {
     const client = deployment.sdk(authority, { clock, serviceKey: CALLERS[name].key, ...options });
@@ -64,6 +77,34 @@ export async function startDelegating() {
   const [gateway, orders] = await Promise.all([connect("gateway"), connect("orders")]);
   const { token, session } = await gateway.create(ADA);
   return { clock, authority, connect, reconfigure, gateway, orders, token, session };
+}
+
+export async function createUsers(gateway: TenantSessions, count: number) {
+  const subjects = Array.from({ length: count }, (_, index) => `user-${index}`);
+  return await Promise.all(subjects.map((subject) => gateway.create({ ...ADA, subject })));
+}
+
+/** Returns a function that admits a request with a session cookie or a bearer token. */
+export function gateOf(sessions: SessionClient, options: GateOptions<unknown>, Gate = SessionGate) {
+  const gate = new Gate(sessions, options);
+  return async (credential: Token | Record<string, string>, method = "GET", agent = "Firefox") => {
+    const headers: Record<string, string> = {
+      "user-agent": agent,
+      ...(typeof credential.reveal === "function"
+        ? { cookie: `__Host-session=${credential.reveal()}` }
+        : credential),
+    };
+    const request = { method, header: (name: string) => headers[name], onEnd: () => undefined };
+    return (await gate.open(request)).coatcheck;
+  };
+}
+
+/** Counts the authority's validations and exchanges, as unary calls or as stream items. */
+export async function countCalls({ metricsAddress = "" }: { metricsAddress?: string }) {
+  return parseSeries((await scrape(metricsAddress)).text)
+    .filter(({ name }) => /^rpc_server_call_duration.*_count$/.test(name))
+    .filter(({ labels }) => /(?:Validate|Delegate)Session$/.test(labels.rpc_method))
+    .reduce((sum, { value }) => sum + value, 0);
 }
 
 /** Rotates a token, and returns the new one. */

@@ -12,6 +12,7 @@ const STREAMS = [
   ["streamRevokerWrites", "revokeSession"],
   ["streamRevokerWrites", "revokeSubjectSessions"],
   ["streamValidatorWrites", "touchSessions"],
+  ["streamDelegations", "delegateSession"],
 ] as const;
 const ANY_FIELD = { has: () => true };
 const UINT32 = fc.integer({ min: 0, max: 2 ** 32 - 1 });

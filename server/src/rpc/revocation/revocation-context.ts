@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/clock.js";
+import type { Caller } from "../../configuration/callers/caller.js";
 import type { PeerStreamLimit } from "../../overload/limits/peer-stream-limit.js";
 import type { IncidentTracker } from "../../revocations/log/incident-tracker.js";
 import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
@@ -27,6 +28,7 @@ export interface RevocationContext {
   readonly streams: PeerStreamLimit;
   /** The source of expiries, or undefined if the audit trail is switched off. */
   readonly expiryTrail: Pick<AuditTrail, "readExpiries"> | undefined;
+  readonly delegationSigner: { keysFor(caller: Caller): string[] };
   readonly deploymentId: () => Promise<string>;
   readonly counters: RevocationCounters;
 }

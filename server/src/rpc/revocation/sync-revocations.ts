@@ -35,10 +35,11 @@ export async function parseSync(
 
 /** Serves a Sync in either form, and returns the encoded response. */
 export async function serveSync(
-  { hub, clock, maxStalenessMs, counters, incidents, syncClients }: RevocationContext,
+  context: RevocationContext,
   { sync, request }: { readonly sync: ParsedSync; readonly request: SyncRevocationsRequest },
-  call: Pick<AdmittedCall, "leftMs" | "leave">,
+  call: Pick<AdmittedCall, "caller" | "leftMs" | "leave">,
 ): Promise<Buffer> {
+  const { hub, clock, maxStalenessMs, counters, incidents, syncClients } = context;
   const { identity, filter, position, isRenewal } = sync;
   // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
   // that timeout unchanged, so the configured bound is used in that case.
@@ -66,6 +67,7 @@ export async function serveSync(
     coverage: isRenewal || request.tenantIds.length > 0 ? undefined : filter.coverage,
     // Read the bound again, because the pulls for this response may have changed the incident mode.
     maxStalenessMs: incidents.maxStalenessMs,
+    delegationKeys: context.delegationSigner.keysFor(call.caller),
   });
 }
 

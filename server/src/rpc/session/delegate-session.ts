@@ -15,26 +15,27 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { DELEGATE_RULES } from "../validation/session-rules.js";
 import type { SessionContext } from "./session-context.js";
-import { parseValidateRequest } from "./validate-session.js";
+import { parseValidateRequest, withProof } from "./validate-session.js";
 
 /** Exchanges a valid session token for a delegation token (P-147). */
 export async function delegateSession(
   context: SessionContext,
   request: DelegateSessionRequest,
-  { callerKey }: AdmittedCall,
+  { caller, callerKey }: AdmittedCall,
 ): Promise<DelegateSessionResponse> {
   enforceRules(DELEGATE_RULES, request);
-  const { tenantId, token, audience, lifetime } = request;
+  const { tenantId, token, audience, tokenProof } = request;
   const command = parseValidateRequest(
-    ValidateSessionRequest.create({ tenantId, token, touch: TouchMode.PEEK }),
+    ValidateSessionRequest.create({ tenantId, token, tokenProof, touch: TouchMode.PEEK }),
   );
   if (command === undefined)
     return DelegateSessionResponse.create({ outcome: toWireOutcome("malformed") });
   const { sessionId } = command;
-  const { outcome, end, tokenFamily } = await context.store.validate(command);
+  const reply = await context.store.validate(withProof(context, command, caller));
+  const { outcome, end, tokenFamily, record } = reply;
   if (outcome === "not-found") await context.rateLimits.countMiss({ caller: callerKey, sessionId });
   const result = { outcome: toWireOutcome(outcome), ended: end && toWireEnd(end) };
-  if (outcome !== "valid") return DelegateSessionResponse.create(result);
+  if (outcome !== "valid" || record === undefined) return DelegateSessionResponse.create(result);
   if (tokenFamily === undefined) {
     throw invalidField(
       "token",
@@ -43,7 +44,15 @@ export async function delegateSession(
     );
   }
   const claims = { sessionId, tokenFamily, audience };
-  const signed = context.delegationSigner.sign(claims, tenantId, lifetime && floorMillis(lifetime));
-  const validFor = millisToDuration(signed.lifetimeMs);
-  return { ...result, delegationToken: signed.token, validFor };
+  const unnamed = request.forHeader === true ? "header" : undefined;
+  const lifetime = request.lifetime === undefined ? unnamed : floorMillis(request.lifetime);
+  const terms = { tenantId, caller, lifetime, createdAtMs: record.createdAtMs };
+  const signed = context.delegationSigner.sign(claims, terms);
+  return {
+    ...result,
+    delegationToken: signed.token,
+    validFor: millisToDuration(signed.validForMs),
+    renewIn: lifetime === "header" ? millisToDuration(signed.renewInMs) : undefined,
+    delegationKey: signed.key,
+  };
 }

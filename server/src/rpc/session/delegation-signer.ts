@@ -1,44 +1,75 @@
-import { generateKeySync } from "node:crypto";
+import { generateKeySync, type KeyObject, timingSafeEqual } from "node:crypto";
+import { crc32 } from "node:zlib";
 
 import { formatDuration } from "../../base/duration.js";
 import type { Log } from "../../base/log.js";
 import { RpcError } from "../../calls/status.js";
 import type { CallerDirectory } from "../../configuration/callers/caller-directory.js";
 import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
+import type { DelegationLifetimes } from "../../configuration/encryption.js";
 import type { Keyring } from "../../session/cipher.js";
 import {
   type DelegationClaims,
   fingerprintOf,
   hasValidMac,
   type ParsedDelegation,
+  type ProofClaims,
   signDelegation,
+  signProof,
 } from "../../session/delegation-token.js";
+import { partitionOf } from "../../session/partition.js";
+import type { Revision } from "../../session/revision.js";
+import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import type { Store } from "../../store/store.js";
 import { invalidField } from "../validation/field-rules.js";
 
 const LIFETIME_DEFAULT_MS = 300_000;
 const LIFETIME_MIN_MS = 1_000;
+/** A shorter header token is replaced as often as a default token, to leave as much time for a call. */
+const HALVED_LIFETIME_MIN_MS = 480_000;
 const WARNINGS_MAX = 256;
 
 interface SignerSettings {
-  readonly delegation: Keyring & { readonly lifetimeMaxMs: number };
+  readonly delegation: Keyring & DelegationLifetimes;
   readonly callers: CallerDirectory | undefined;
 }
 
-/** Signs and verifies delegation tokens under the current configuration (P-147, P-148). */
+interface SignerContext {
+  readonly store: Pick<Store, "kind" | "now">;
+  readonly log: Log;
+  readonly counters: { audienceMisses: number };
+}
+
+interface SigningTerms {
+  readonly tenantId: string;
+  readonly caller: Caller;
+  readonly createdAtMs: number;
+  /** In ms. Undefined selects the default. */
+  readonly lifetime: number | "header" | undefined;
+}
+
+/** A verified delegation token or token proof. */
+export interface Verified {
+  readonly tokenFamily: Revision;
+  readonly validForMs: number;
+  /** The key's name in Sync responses. */
+  readonly key: string;
+}
+
+type PresentedToken = Pick<ValidateCommand, "tenantId" | "sessionId" | "tokenDigest">;
+
+/** Signs and verifies delegation tokens under the current configuration (P-147, P-148, P-154). */
 export class DelegationSigner {
   readonly #settings: () => SignerSettings;
-  readonly #store: Pick<Store, "now">;
-  readonly #log: Log;
+  readonly #context: SignerContext;
   /** A memory store's sessions end with this process, so its key need not be shared or saved. */
   readonly #memoryKeyring: Keyring | undefined;
   readonly #warned = new Set<string>();
 
-  constructor(settings: () => SignerSettings, store: Pick<Store, "kind" | "now">, log: Log) {
+  constructor(settings: () => SignerSettings, context: SignerContext) {
     this.#settings = settings;
-    this.#store = store;
-    this.#log = log;
-    if (store.kind !== "memory") return;
+    this.#context = context;
+    if (context.store.kind !== "memory") return;
     const key = generateKeySync("hmac", { length: 256 });
     this.#memoryKeyring = { keys: new Map([["", key]]), writeKey: { id: "", key } };
   }
@@ -51,9 +82,8 @@ export class DelegationSigner {
   /** Throws if there is no signing key, or if the audience or the lifetime is not allowed. */
   sign(
     claims: Omit<DelegationClaims, "expiresAtMs">,
-    tenantId: string,
-    requestedMs: number | undefined,
-  ): { readonly token: string; readonly lifetimeMs: number } {
+    { tenantId, caller, createdAtMs, lifetime }: SigningTerms,
+  ): Omit<Verified, "tokenFamily"> & { readonly token: string; readonly renewInMs: number } {
     const { writeKey } = this.#keyring;
     if (writeKey === undefined) {
       throw new RpcError(
@@ -62,29 +92,38 @@ export class DelegationSigner {
           "set delegation.keys and delegation.write_key in its configuration",
       );
     }
-    const { lifetimeMaxMs } = this.#settings().delegation;
-    const lifetimeMs = requestedMs ?? Math.min(LIFETIME_DEFAULT_MS, lifetimeMaxMs);
+    const { lifetimeMaxMs, headerLifetimeMs } = this.#settings().delegation;
+    const isHeader = lifetime === "header";
+    const lifetimeMs = isHeader
+      ? headerLifetimeMs
+      : (lifetime ?? Math.min(LIFETIME_DEFAULT_MS, lifetimeMaxMs));
     if (lifetimeMs < LIFETIME_MIN_MS || lifetimeMs > lifetimeMaxMs) {
       const bound = `from 1s to ${formatDuration(lifetimeMaxMs)} (delegation.max_lifetime)`;
       throw invalidField("lifetime", bound);
     }
     this.#checkAudience(claims.audience);
-    const nowMs = Math.floor(this.#store.now());
+    const nowMs = Math.floor(this.#context.store.now());
     // Rounding gives all gateways the same token, so that a receiver has fewer to verify.
-    const stepMs = requestedMs === undefined ? Math.floor(lifetimeMs / 5) : 1;
-    const expiresAtMs = nowMs - (nowMs % stepMs) + lifetimeMs;
+    const steps = lifetimeMs < HALVED_LIFETIME_MIN_MS ? 5 : 2;
+    const stepMs = typeof lifetime === "number" ? 1 : Math.floor(lifetimeMs / steps);
+    // A short session needs only one header token, and sessions of one instant renew at different times.
+    const ageMs = Math.max(0, nowMs - createdAtMs) + (crc32(claims.sessionId) % (stepMs / 2));
+    const spentMs = Math.floor(isHeader ? ageMs : nowMs) % stepMs;
+    const validForMs = lifetimeMs - spentMs;
+    const expiresAtMs = nowMs + validForMs;
     const token = signDelegation({ ...claims, expiresAtMs }, writeKey.key, tenantId);
-    return { token, lifetimeMs: expiresAtMs - nowMs };
+    return { token, validForMs, renewInMs: stepMs - spentMs, key: nameOf(writeKey.key, caller) };
   }
 
-  /** Returns the token's remaining lifetime in ms, or its rejection. Throws if its key is unknown. */
+  /** Verifies a delegation token, or returns its rejection. Throws if its key is unknown. */
   verify(
     token: ParsedDelegation,
     tenantId: string,
     caller: Caller,
-  ): number | "expired-absolute" | "not-found" {
-    const remainingMs = Math.floor(token.expiresAtMs - this.#store.now());
-    if (remainingMs <= 0) return "expired-absolute";
+  ): Verified | "expired-absolute" | "not-found" {
+    const { tokenFamily, expiresAtMs, audience } = token;
+    const validForMs = Math.floor(expiresAtMs - this.#context.store.now());
+    if (validForMs <= 0) return "expired-absolute";
     const keys = [...this.#keyring.keys.values()];
     const key = keys.find((candidate) => fingerprintOf(candidate) === token.fingerprint);
     if (key === undefined) {
@@ -94,8 +133,40 @@ export class DelegationSigner {
           "give every instance the same delegation.keys",
       );
     }
-    const isInAudience = caller === LOCAL_CALLER || token.audience.includes(caller.name);
-    return hasValidMac(token, key, tenantId) && isInAudience ? remainingMs : "not-found";
+    if (!hasValidMac(token, key, tenantId)) return "not-found";
+    if (caller === LOCAL_CALLER || audience.includes(caller.name))
+      return { tokenFamily, validForMs, key: nameOf(key, caller) };
+    this.#context.counters.audienceMisses += 1;
+    this.#warnOnce(
+      "a caller presented a delegation token whose audience omits it; the gateway must name every service of a chain",
+      { caller: caller.name, audience: audience.join() },
+    );
+    return "not-found";
+  }
+
+  /** Returns the proof that a token of this family is valid, if the caller can get delegation tokens. */
+  prove(token: PresentedToken, tokenFamily: Revision, caller: Caller): string | undefined {
+    const { writeKey } = this.#keyring;
+    if (writeKey === undefined || !caller.roles.has("issuer")) return undefined;
+    return signProof(claimsOf(token, caller), tokenFamily, writeKey.key);
+  }
+
+  /** Returns undefined unless `prove` has made this proof for the token and the caller. */
+  verifyProof(token: PresentedToken, proof: string, caller: Caller): Verified | undefined {
+    const [generation = NaN, sequence = NaN] = proof.split(".", 2).map(Number);
+    const tokenFamily = { partition: partitionOf(token.sessionId), generation, sequence };
+    const given = Buffer.from(proof);
+    const key = [...this.#keyring.keys.values()].find((candidate) => {
+      const expected = Buffer.from(signProof(claimsOf(token, caller), tokenFamily, candidate));
+      return expected.length === given.length && timingSafeEqual(expected, given);
+    });
+    const validForMs = this.#settings().delegation.headerLifetimeMs;
+    return key && { tokenFamily, validForMs, key: nameOf(key, caller) };
+  }
+
+  /** Lists the keys for a Sync response. */
+  keysFor(caller: Caller): string[] {
+    return Array.from(this.#keyring.keys.values(), (key) => nameOf(key, caller));
   }
 
   /** One known name is enough, or removing a caller would stop the calls to all the others. */
@@ -109,12 +180,24 @@ export class DelegationSigner {
     if (unknown.length === audience.length)
       throw invalidField("audience", "a list with the name of at least one configured caller");
     for (const name of unknown)
-      this.#warnOnce("the audience of a delegation token names an unknown caller", name);
+      this.#warnOnce("the audience of a delegation token names an unknown caller", {
+        caller: name,
+      });
   }
 
-  #warnOnce(message: string, caller?: string): void {
-    if (this.#warned.has(caller ?? "") || this.#warned.size >= WARNINGS_MAX) return;
-    this.#warned.add(caller ?? "");
-    this.#log.warn({ caller }, message);
+  #warnOnce(message: string, fields: Readonly<Record<string, string>> = {}): void {
+    const id = JSON.stringify(fields);
+    if (this.#warned.has(id) || this.#warned.size >= WARNINGS_MAX) return;
+    this.#warned.add(id);
+    this.#context.log.warn(fields, message);
   }
+}
+
+/** The name includes the caller, because the audience check must be repeated if that is renamed. */
+function nameOf(key: KeyObject, caller: Caller): string {
+  return `${fingerprintOf(key)}.${caller.name}`;
+}
+
+function claimsOf({ tenantId, tokenDigest }: PresentedToken, caller: Caller): ProofClaims {
+  return { tenantId, tokenDigest, callerName: caller.name };
 }

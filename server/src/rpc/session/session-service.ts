@@ -82,6 +82,7 @@ export const sessionServiceDefinition = {
   streamIssuerWrites: withoutCodec(SessionServiceService.streamIssuerWrites),
   streamRevokerWrites: withoutCodec(SessionServiceService.streamRevokerWrites),
   streamValidatorWrites: withoutCodec(SessionServiceService.streamValidatorWrites),
+  streamDelegations: withoutCodec(SessionServiceService.streamDelegations),
 };
 
 type RequestOf<Name extends keyof SessionServiceService> = ReturnType<
@@ -117,6 +118,7 @@ export function sharedHandlers(context: SessionContext): SharedHandlers {
     rotateSession: handler((traced, request: RotateSessionRequest, call) =>
       rotate(traced, rules.rotate, { request, call }),
     ),
+    delegateSession: handler(delegateSession),
     revokeSession: handler(revokeSession),
     revokeSubjectSessions: handler(revokeSubjectSessions),
     touchSessions: handler((traced, request: TouchSessionsRequest, { caller }) =>
@@ -167,9 +169,7 @@ export function createSessionService(
       updateSubjectSessions(withTracedStore(context), request, call),
     ),
     rotateSession: unary(calls, shared.rotateSession),
-    delegateSession: unary(calls, (request, call) =>
-      delegateSession(withTracedStore(context), request, call),
-    ),
+    delegateSession: unary(calls, shared.delegateSession),
     revokeSession: unary(calls, shared.revokeSession),
     revokeSubjectSessions: unary(calls, shared.revokeSubjectSessions),
     revokeTenantSessions: unary(calls, async (request, call) => {

@@ -15,7 +15,7 @@ const VALIDATION_COST = 0.25;
 const WRITE_COST = 0.5;
 
 /**
- * Creates the handlers of the four item streams. Each role has its own method for writes, because a
+ * Creates the handlers of the item streams. Each role has its own method for writes, because a
  * proxy may authorize by method (P-111).
  */
 export function createStreamMethods(
@@ -44,6 +44,12 @@ export function createStreamMethods(
   return {
     streamValidations: streamItems(context, {
       methods: () => [item("validateSession", wire.ValidateSessionRequest)],
+      queueCost: VALIDATION_COST,
+    }),
+    streamDelegations: streamItems(context, {
+      methods: () => [
+        item("delegateSession", wire.DelegateSessionRequest, wire.DelegateSessionResponse),
+      ],
       queueCost: VALIDATION_COST,
     }),
     streamIssuerWrites: streamItems(context, {

@@ -4,6 +4,7 @@ import {
   TouchMode,
 } from "@coatcheck/proto";
 
+import type { Caller } from "../../configuration/callers/caller.js";
 import { floorMillis, fromWireRevision } from "../../session/codec/convert.js";
 import { parseDelegation, type ParsedDelegation } from "../../session/delegation-token.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
@@ -21,13 +22,16 @@ import {
   encodeRejection,
   encodeValidateReply,
 } from "../wire/validate-reply.js";
+import type { Verified } from "./delegation-signer.js";
 import type { SessionContext } from "./session-context.js";
 
 /** A store command. With a delegation token, it has no credential until that token is verified. */
 export interface ParsedValidation extends ValidateCommand {
   readonly delegation?: ParsedDelegation;
-  /** The remaining lifetime of the verified delegation token, in ms. */
-  readonly delegationValidForMs?: number;
+  readonly wantsProof?: boolean | undefined;
+  readonly tokenProof?: string | undefined;
+  /** Set once the delegation token or the proof is verified. */
+  readonly verified?: Verified;
 }
 
 /** Validates one token and returns an encoded `ValidateSessionResponse`. */
@@ -53,13 +57,13 @@ export async function validateInStore(
   parsed: ParsedValidation,
   call: Pick<AdmittedCall, "caller" | "callerKey" | "origin">,
 ): Promise<Buffer> {
-  let command = parsed;
+  let command = withProof(context, parsed, call.caller);
   const { delegation, tenantId } = parsed;
   // If `findTenant` found no session, the store rejects the command with a revision (P-55).
   if (delegation !== undefined && tenantId !== "") {
     const verified = context.delegationSigner.verify(delegation, tenantId, call.caller);
     if (typeof verified === "string") return reject(context, verified);
-    command = { ...parsed, tokenFamily: delegation.tokenFamily, delegationValidForMs: verified };
+    command = asVerified(parsed, verified);
   }
   const reply = await context.store.validate(command);
   // A missing followed or delegated session is no guess at a session's secret. Also, after an outage
@@ -71,7 +75,24 @@ export async function validateInStore(
     });
   }
   if (reply.outcome === "binding-mismatch") context.onMismatch(call.origin, command);
-  return countAndEncode(context, command, reply);
+  return countAndEncode(context, command, { reply, caller: call.caller });
+}
+
+/** Checks a token with a genuine proof by its family, and any other token as usual (P-154). */
+export function withProof(
+  { delegationSigner }: SessionContext,
+  command: ParsedValidation,
+  caller: Caller,
+): ParsedValidation {
+  const { tokenProof: proof } = command;
+  const verified =
+    proof === undefined ? undefined : delegationSigner.verifyProof(command, proof, caller);
+  return verified === undefined ? command : asVerified(command, verified);
+}
+
+function asVerified(command: ParsedValidation, verified: Verified): ParsedValidation {
+  const { tokenFamily } = verified;
+  return { ...command, tokenDigest: "", tokenFamily, touch: false, binding: undefined, verified };
 }
 
 /**
@@ -103,7 +124,7 @@ export function parseValidateRequest(
     const delegation = parseDelegation(delegationToken);
     if (delegation === undefined) return undefined;
     const command = toCommand(request, { sessionId: delegation.sessionId, tokenDigest: "" });
-    return { ...command, touch: false, binding: undefined, delegation };
+    return { ...command, delegation };
   }
   if (followed?.tokenFamily !== undefined) {
     const { sessionId, tokenFamily } = followed;
@@ -125,17 +146,19 @@ export function parseValidateRequest(
 function countAndEncode(
   context: SessionContext,
   command: ParsedValidation,
-  storeReply: ValidateReply,
+  { reply: storeReply, caller }: { readonly reply: ValidateReply; readonly caller: Caller },
 ): Buffer {
-  const { tokenFamily, delegationValidForMs } = command;
-  const isFollowed = tokenFamily !== undefined && delegationValidForMs === undefined;
+  const { tokenFamily, verified } = command;
+  const isFollowed = tokenFamily !== undefined && verified === undefined;
   const reply = isFollowed ? storeReply : withDecryptedData(context, command, storeReply);
   context.counters.countOutcome(reply.outcome);
   const { maxStalenessMs } = context.incidents;
   if (isFollowed) return encodeFollowedSessionReply(reply, maxStalenessMs);
+  const provenFamily = command.wantsProof === true && !verified ? reply.tokenFamily : undefined;
   return encodeValidateReply(reply, {
     maxStalenessMs,
-    delegationValidForMs,
+    verified,
+    tokenProof: provenFamily && context.delegationSigner.prove(command, provenFamily, caller),
     cacheable:
       context.incidents.allowsCaching &&
       command.audienceClientIds.length === 0 &&
@@ -171,7 +194,7 @@ function reject(context: SessionContext, outcome: ValidationOutcome): Buffer {
 function toCommand(
   request: ValidateSessionRequest,
   credential: Pick<ValidateCommand, "sessionId" | "tokenDigest" | "tokenFamily">,
-): ValidateCommand {
+): ParsedValidation {
   const { binding, requirements, minRevision } = request;
   requireSamePartition("min_revision", minRevision, credential.sessionId);
   // Copy each field explicitly, because a spread would take longer than the rest of this handler.
@@ -179,6 +202,8 @@ function toCommand(
     sessionId: credential.sessionId,
     tokenDigest: credential.tokenDigest,
     tokenFamily: credential.tokenFamily,
+    wantsProof: request.wantsProof,
+    tokenProof: request.tokenProof,
     tenantId: request.tenantId,
     touch: request.touch !== TouchMode.PEEK,
     audienceClientIds: request.audienceClientIds,

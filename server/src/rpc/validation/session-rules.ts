@@ -180,6 +180,8 @@ export const DELEGATE_RULES = rulesOf<DelegateSessionRequest>({
     ),
   ],
   lifetime: [duration("lifetime", (req) => req.lifetime)],
+  forHeader: [],
+  tokenProof: [],
 });
 
 /** The rules of ValidateSession, and of each item of a batch. */
@@ -212,6 +214,9 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
         return req.delegationToken === "" || (req.token === "" && req.followed === undefined);
       }),
     ],
+    wantsProof: [],
+    // A proof that cannot be verified is ignored.
+    tokenProof: [],
     touch: [knownEnum("touch", (req) => req.touch, TouchMode)],
     audienceClientIds: [
       itemCount("audience_client_ids", (req) => req.audienceClientIds, 16),

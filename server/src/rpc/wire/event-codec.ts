@@ -94,6 +94,7 @@ export function encodeSyncResponse(
     readonly deploymentId: string;
     readonly maxStalenessMs: number;
     readonly coverage?: Coverage | undefined;
+    readonly delegationKeys?: string[];
   },
 ): Buffer {
   const rest = encodeItem(SyncRevocationsResponse, {
@@ -109,6 +110,7 @@ export function encodeSyncResponse(
     coverage: toWireCoverage(grant.coverage),
     unchangedPartitions: response.unchanged,
     nextSyncMs: response.nextSyncMs,
+    delegationKeys: grant.delegationKeys ?? [],
   });
   return Buffer.concat([rest, ...response.events]);
 }

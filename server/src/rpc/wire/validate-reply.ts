@@ -36,8 +36,9 @@ interface CachingOptions {
    * or requirements, because the result then applies to that request only (S-18).
    */
   readonly cacheable: boolean;
-  /** The remaining lifetime of the request's delegation token, in ms. */
-  readonly delegationValidForMs?: number | undefined;
+  /** The remaining lifetime of the request's delegation token, and its key. */
+  readonly verified?: { readonly validForMs: number; readonly key: string } | undefined;
+  readonly tokenProof?: string | undefined;
 }
 
 const OUTCOME_VALID = toWireOutcome("valid");
@@ -56,6 +57,8 @@ const TAG_BINDING_WARNINGS = 0x5a;
 const TAG_TOKEN_FAMILY = 0x62;
 const TAG_DELEGATION_VALID_FOR = 0x72;
 const TAG_TOUCH_DUE_IN = 0x7a;
+const TAG_DELEGATION_KEY = 0x82;
+const TAG_TOKEN_PROOF = 0x8a;
 
 // Tags of Session.
 const TAG_SESSION_STATE = 0x20;
@@ -78,7 +81,7 @@ const TAG_SEQUENCE = 0x18;
 /**
  * The buffer size for all fields except the stored session data. 5 timestamps of at most 19 bytes,
  * state and version, 3 revisions of at most 24, 5 durations, 3 scalars and 3 warnings of at most 12
- * bytes total less than 420.
+ * bytes total less than 420. A delegation key or a proof adds at most 76.
  */
 const SCRATCH_BUFFER_BYTES = 512;
 
@@ -228,9 +231,11 @@ function writeFieldsAfterSession(
     scratch.writeString(TAG_BINDING_WARNINGS, field);
   }
   if (reply.tokenFamily !== undefined) scratch.writeRevision(TAG_TOKEN_FAMILY, reply.tokenFamily);
-  if (caching.delegationValidForMs !== undefined)
-    scratch.writeTime(TAG_DELEGATION_VALID_FOR, caching.delegationValidForMs);
+  const { verified, tokenProof } = caching;
+  if (verified !== undefined) scratch.writeTime(TAG_DELEGATION_VALID_FOR, verified.validForMs);
   scratch.writeTime(TAG_TOUCH_DUE_IN, reply.touchDueInMs);
+  if (verified !== undefined) scratch.writeString(TAG_DELEGATION_KEY, verified.key);
+  if (tokenProof !== undefined) scratch.writeString(TAG_TOKEN_PROOF, tokenProof);
 }
 
 /** Writes small fields into a shared buffer, which is overwritten for the next response. */
@@ -273,8 +278,7 @@ class ScratchWriter {
 
   // Every message written here is below 128 bytes, so its length is one byte.
   #beginField(tag: number): number {
-    this.bytes[this.offset] = tag;
-    this.offset += 2;
+    this.offset = putVarint(this.bytes, this.offset, tag) + 1;
     return this.offset - 1;
   }
 

@@ -14,6 +14,7 @@ import {
   rev,
   SESSION_ID,
   sync,
+  syncReply,
   warm,
 } from "../support/fixtures.js";
 
@@ -85,6 +86,37 @@ describe("a delegation token (P-150)", () => {
     expect(hit(cache, at(hitMs), DELEGATED)).toBe("miss");
     sync(cache, rev(0), at(staleMs - 1));
     expect([hasStale(cache, staleMs - 1), hasStale(cache, staleMs)]).toEqual([true, false]);
+  });
+
+  it.each([
+    { listed: [["key"]], hitMs: 160_000 },
+    { listed: [["key"], ["new", "key"]], hitMs: 161_000 },
+    { listed: [["key"], ["new"]], hitMs: 60_000 },
+    { listed: [["key"], undefined], hitMs: 60_000 },
+  ])("lasts $hitMs ms if Syncs after 100 s list $listed", ({ listed, hitMs }) => {
+    const cache = openedCache();
+    respond(cache, { ...VERIFIED, delegationKey: "key" });
+    for (const [index, delegationKeys] of listed.entries()) {
+      const sentAtMs = 100_000 + index * 1_000;
+      const response = syncReply(rev(0), { delegationKeys });
+      cache.applySync(cache.beginSync(at(sentAtMs)), response, at(sentAtMs + 500));
+    }
+    const nowMs = Math.max(hitMs, 102_000);
+    warm(cache, { now: at(nowMs - 1), reply: reply(FAMILY) });
+
+    expect(hit(cache, at(nowMs - 1), DELEGATED)).toBe(hitMs === nowMs ? "hit" : "miss");
+    expect(hit(cache, at(nowMs), DELEGATED)).toBe("miss");
+  });
+
+  it("lasts a minute although an earlier Sync was the last to list its key", () => {
+    const cache = openedCache();
+    cache.applySync(cache.beginSync(at(0)), syncReply(rev(0), { delegationKeys: ["key"] }), at(0));
+    const response = { digest: DELEGATED, reply: reply({ ...VERIFIED, delegationKey: "key" }) };
+    cache.cacheResponse(cache.beginValidation(SESSION_ID, at(70_000)), response, at(70_000));
+
+    expect(cache.lookup({ sessionId: SESSION_ID, digest: DELEGATED }, at(70_000))).toMatchObject({
+      matchesForMs: 60_000,
+    });
   });
 
   it("is not accepted if it expired while its response was in flight", () => {

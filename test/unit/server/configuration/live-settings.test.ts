@@ -64,6 +64,24 @@ it("warns if a reload changes the limits, which need a restart", () => {
   expect(warnings).toEqual([{ path }]);
 });
 
+it.each([
+  ["{}", 3_600_000],
+  ["{ max_lifetime: 10m }", 600_000],
+  ["{ max_lifetime: 7d }", 3_600_000],
+  ["{ max_lifetime: 7d, header_lifetime: 2h }", 7_200_000],
+  ["{ header_lifetime: 2h }", undefined],
+  ["{ max_lifetime: 1m, header_lifetime: 2m }", undefined],
+])("gives the delegation section %s a header lifetime of %s ms", (section, lifetimeMs) => {
+  const path = join(folder, "coatcheck.yaml");
+  writeFileSync(path, `delegation: ${section}`);
+  function read() {
+    return openSettings({ path, policies: {}, log }).current.delegation.headerLifetimeMs;
+  }
+
+  if (lifetimeMs === undefined) expect(read).toThrow(/header_lifetime.*delegation\.max_lifetime/);
+  else expect(read()).toBe(lifetimeMs);
+});
+
 it("warns of an unreadable delegation key, but never gives up working keys for it", () => {
   const path = join(folder, "coatcheck.yaml");
   function configure(id: string): void {

@@ -1,0 +1,68 @@
+// Exchanges on StreamDelegations, at an authority with Redis (P-117).
+
+import { status } from "@grpc/grpc-js";
+import { expect, it } from "vitest";
+
+import {
+  CALLERS,
+  createUsers,
+  delegated,
+  delegatingConfiguration,
+} from "../../kit/deployment/delegation.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { endWith, startMethodProxy } from "../../kit/network/method-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
+
+const { url } = await suiteDeployment().startRedis();
+
+/** Caches sessions in a gateway behind a proxy, which denies the methods that match `denied`. */
+async function start(count: number, denied = /^$/) {
+  const configuration = delegatingConfiguration();
+  const authority = await deployment.startAuthority({ configuration, redis: { url } });
+  await eventually(() => authority.isReady);
+  const proxy = await startMethodProxy(authority.address, denied);
+  proxy.interfere = (stream) => endWith(stream, status.PERMISSION_DENIED);
+  const gateway = deployment.sdk(proxy.address, { serviceKey: CALLERS.gateway.key });
+  await gateway.ready();
+  const users = await createUsers(gateway, count);
+  await Promise.all(users.map(({ token }) => gateway.validate(token)));
+  async function exchangeAll(first = {}) {
+    const results = await Promise.allSettled(
+      users.map(({ token }, index) => delegated(gateway, token, index === 0 ? first : {})),
+    );
+    return results.filter((result) => result.status === "fulfilled").length;
+  }
+  return {
+    exchangeAll,
+    count: (name: string) => proxy.methods.filter((each) => each === name).length,
+  };
+}
+
+it("2,000 cached users all get a token at once, with one unary call", async () => {
+  const { exchangeAll, count } = await start(2_000);
+
+  expect(await exchangeAll()).toBe(2_000);
+  expect(count("DelegateSession")).toBe(1);
+});
+
+it("exchanges do not bypass a proxy's rule against the unary method", async () => {
+  const { exchangeAll, count } = await start(10, /^DelegateSession$/);
+
+  expect([await exchangeAll(), await exchangeAll(), count("StreamDelegations")]).toEqual([0, 0, 0]);
+});
+
+it("exchanges are unary calls if a proxy does not allow the stream", async () => {
+  const { exchangeAll } = await start(10, /^StreamDelegations$/);
+
+  expect(await exchangeAll()).toBe(10);
+});
+
+it("a wrong first exchange fails no other, and does not keep the stream closed", async () => {
+  const { exchangeAll, count } = await start(10);
+
+  expect(await exchangeAll({ audience: ["unknown"] })).toBe(9);
+  await exchangeAll();
+  await exchangeAll({ lifetimeMs: 60_000 });
+
+  expect(count("StreamDelegations")).toBe(1);
+});
