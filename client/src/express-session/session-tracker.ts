@@ -80,6 +80,7 @@ export class SessionTracker implements Operations {
     this.#request = state.request.native as SessionRequest;
     this.#options = options;
     this.#stored = new StoredSession(loaded);
+    state.sessionData = this;
     if (state.session !== undefined) {
       this.#load(state.session);
       return;
@@ -131,6 +132,28 @@ export class SessionTracker implements Operations {
     this.#run(done, async () => {
       await this.#end("user-logout");
     });
+  }
+
+  /**
+   * Throws if a call with this session would act for the user whom an unsaved login replaces.
+   *
+   * @public Called through `VisitState.sessionData`.
+   */
+  expectSameUser({ subject }: Session): void {
+    const { session } = this.#request;
+    if (!(session instanceof SessionObject)) return;
+    const user = subjectIfKnown(SessionObject.draftOf(session).values, this.#options);
+    if (user === "" || user === subject) return;
+    if (this.#lastDraft && user === subjectIfKnown(this.#lastDraft.values, this.#options)) return;
+    const advice = "wait for req.session.save() before you call a service";
+    if (subject !== "")
+      throw new Error(
+        `Cannot act for the user: req.session names another user than the saved session. First ${advice}`,
+      );
+    this.#reporter.warnOnce(
+      "called a service with the anonymous session, because the login is not saved yet",
+      `to act for the user, ${advice}`,
+    );
   }
 
   /** Saves the session for the response. Returns undefined if there is nothing to wait for. */
