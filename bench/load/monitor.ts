@@ -22,8 +22,11 @@ export async function commandsDuring(
   let text = "";
   socket.on("data", (chunk: string) => (text += chunk)).on("error", console.error);
   try {
-    socket.write("MONITOR\r\n");
-    await eventually(() => text.startsWith("+OK"));
+    const { username, password } = new URL(redis.url);
+    const opening = [...(password === "" ? [] : [`AUTH ${username} ${password}`]), "MONITOR"];
+    socket.write(opening.map((command) => `${command}\r\n`).join(""));
+    const replies = "+OK\r\n".repeat(opening.length);
+    await eventually(() => text.startsWith(replies));
     await work();
     const marker = await redis.admin.echo(randomUUID());
     await eventually(() => text.includes(marker));

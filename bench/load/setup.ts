@@ -24,6 +24,7 @@ type Variables = Readonly<Record<string, string | undefined>>;
 export interface Setup {
   readonly child: Child;
   readonly redis: BenchRedis;
+  readonly directory: string;
   /** Returns a caller's `COATCHECK_TARGET` and the variables that name its certificate files. */
   readonly caller: (name: "login" | "orders" | "operator" | "load-test") => Variables;
   /** The variables of the instance. */
@@ -46,10 +47,17 @@ export function hasDefaultTimeouts({ quick, profileFolder }: Bench): boolean {
   return !quick && profileFolder === undefined;
 }
 
-/** Starts a setup that ends with the scenario. `name` is that of the instance's CPU profile. */
+interface SetupOptions extends BuildOptions {
+  /** The name of the instance's CPU profile. */
+  readonly name?: string;
+  /** Changes the files of `init` before anything starts. */
+  readonly edit?: (directory: string) => void;
+}
+
+/** Starts a setup that ends with the scenario. */
 export async function startSetup(
   bench: Bench,
-  { name = "server", build }: BuildOptions & { readonly name?: string } = {},
+  { name = "server", build, edit }: SetupOptions = {},
 ): Promise<Setup> {
   const directory = mkdtempSync(join(bench.folder, "setup-"));
   const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
@@ -61,6 +69,7 @@ export async function startSetup(
   assert.equal((await init.exited).code, 0, init.stderr);
   const limits = { ...RATE_LIMITS, ...(!hasDefaultTimeouts(bench) && RELAXED_LIMITS) };
   appendFileSync(join(directory, "coatcheck.yaml"), `limits: ${JSON.stringify(limits)}\n`);
+  edit?.(directory);
   function variablesOf(file: string): Variables {
     return { ...parseEnv(readFileSync(join(directory, `${file}.env`), "utf8")) };
   }
@@ -83,7 +92,7 @@ export async function startSetup(
     timeoutMs: 120_000,
   });
   assert(!child.hasEnded, child.stderr);
-  return { child, redis, caller: variablesOf, variables, startInstance };
+  return { child, redis, directory, caller: variablesOf, variables, startInstance };
 }
 
 async function startRedisOf(bench: Bench, directory: string, port: number): Promise<BenchRedis> {
