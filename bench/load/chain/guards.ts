@@ -1,0 +1,139 @@
+import assert from "node:assert/strict";
+import { randomBytes, subtle } from "node:crypto";
+
+import { createSessionClient, type SessionClientOptions } from "@coatcheck/client";
+import * as web from "@coatcheck/client/express";
+import * as rpc from "@coatcheck/client/grpc";
+import { type Metadata, type ServerInterceptor, status } from "@grpc/grpc-js";
+import { parse } from "cookie";
+import type { Request, RequestHandler, Response } from "express";
+import { jwtVerify, SignJWT } from "jose";
+import { createClient } from "redis";
+
+/* The only code that differs between the variants of the chain. */
+
+export interface GuardOptions {
+  readonly sdk: Pick<SessionClientOptions, "target" | "credentials" | "clientName">;
+  readonly redisUrl: string;
+  readonly jwtSecret: string;
+  /** The timeout of a call to the authority or to Redis. */
+  readonly timeoutMs: number;
+}
+
+/** A request's user, and the headers that identify the user to the next service. */
+interface Caller {
+  readonly user: string | undefined;
+  readonly headers: () => Record<string, string>;
+}
+
+export interface Guard {
+  /** Returns the gateway's middleware for all routes, and for those that need a user. */
+  readonly middleware?: () => Record<"all" | "required", RequestHandler[]>;
+  readonly interceptor?: () => ServerInterceptor;
+  login(request: Request, response: Response, user: string): Promise<unknown>;
+  logout(request: Request, response: Response): Promise<unknown>;
+  /** Returns the headers for the gateway's call to the first service. */
+  headersOf(request: Request): Promise<Record<string, string>>;
+  callerOf(call: { readonly metadata: Metadata }): Caller | Promise<Caller>;
+}
+
+/** A credential that is the cookie's value and, unchanged, the services' bearer token. */
+interface Tokens {
+  issue(user: string): string | Promise<string>;
+  /** Returns the user, or undefined if the token is invalid. */
+  check(token: string): string | undefined | Promise<string | undefined>;
+  revoke?(token: string): Promise<unknown>;
+}
+
+const COOKIE = "__Host-session";
+const COOKIE_OPTIONS = { httpOnly: true, secure: true, sameSite: "lax" } as const;
+const IDLE_SECONDS = 1_800;
+
+export const GUARDS = {
+  none: () => tokenGuard({ issue: (user) => user, check: (token) => token }),
+
+  async coatcheck({ sdk, timeoutMs }): Promise<Guard> {
+    const sessions = createSessionClient({ ...sdk, tenantId: "acme", deadlineMs: timeoutMs });
+    await sessions.ready();
+    const options = { maxStaleOnErrorMs: 60_000 };
+    const terms = { audience: ["orders", "billing"] };
+    return {
+      middleware() {
+        const auth = web.coatcheck(sessions, options);
+        return { all: [auth], required: [auth.require()] };
+      },
+      interceptor: () => rpc.coatcheck(sessions, { ...options, acceptDelegation: true }),
+      login: (request, _response, subject) => request.coatcheck.login({ subject }),
+      logout: (request) => request.coatcheck.logout(),
+      headersOf: (request) => web.delegationHeaders(request.coatcheck, terms),
+      callerOf(call) {
+        const caller = rpc.coatcheckOf(call);
+        return { user: caller.session?.subject, headers: () => rpc.forwardingHeaders(caller) };
+      },
+    };
+  },
+
+  async redis({ redisUrl: url, timeoutMs: timeout }): Promise<Guard> {
+    // Without `rejectInFlight`, the timeout ends when the command is sent.
+    const redis = createClient({ url, commandOptions: { timeout, rejectInFlight: true } });
+    await redis.on("error", console.error).connect();
+    const expiration = { type: "EX", value: IDLE_SECONDS } as const;
+    return tokenGuard({
+      async issue(user) {
+        const id = randomBytes(24).toString("base64url");
+        await redis.set(`sess:${id}`, JSON.stringify({ user }), { expiration });
+        return id;
+      },
+      async check(id) {
+        const json = await redis.getEx(`sess:${id}`, expiration);
+        return json === null ? undefined : (JSON.parse(json) as { user: string }).user;
+      },
+      revoke: (id) => redis.del(`sess:${id}`),
+    });
+  },
+
+  async jwt({ jwtSecret }): Promise<Guard> {
+    const [bytes, hmac] = [Buffer.from(jwtSecret, "hex"), { name: "HMAC", hash: "SHA-256" }];
+    const key = await subtle.importKey("raw", bytes, hmac, false, ["sign", "verify"]);
+    return tokenGuard({
+      issue: (sub) =>
+        new SignJWT({ sub })
+          .setProtectedHeader({ alg: "HS256" })
+          .setExpirationTime("15m")
+          .sign(key),
+      check: (token) =>
+        jwtVerify(token, key, { algorithms: ["HS256"] }).then(
+          ({ payload }) => payload.sub,
+          () => undefined,
+        ),
+    });
+  },
+} satisfies Record<string, (options: GuardOptions) => Guard | Promise<Guard>>;
+
+export type Variant = keyof typeof GUARDS;
+
+function tokenGuard(tokens: Tokens): Guard {
+  function cookieOf(request: Request): string {
+    return parse(request.headers.cookie ?? "")[COOKIE] ?? "";
+  }
+  async function admit(token: string): Promise<Caller> {
+    const user = await tokens.check(token);
+    if (user === undefined)
+      throw Object.assign(new Error("No session"), { status: 401, code: status.UNAUTHENTICATED });
+    return { user, headers: () => ({ authorization: `Bearer ${token}` }) };
+  }
+  return {
+    login: async (_request, response, user) =>
+      response.cookie(COOKIE, await tokens.issue(user), COOKIE_OPTIONS),
+    async logout(request, response) {
+      await tokens.revoke?.(cookieOf(request));
+      response.clearCookie(COOKIE, COOKIE_OPTIONS);
+    },
+    headersOf: async (request) => (await admit(cookieOf(request))).headers(),
+    callerOf({ metadata }) {
+      const [header] = metadata.get("authorization");
+      assert(typeof header === "string");
+      return admit(header.slice("Bearer ".length));
+    },
+  };
+}

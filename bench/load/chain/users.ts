@@ -1,0 +1,178 @@
+import assert from "node:assert/strict";
+import { randomInt } from "node:crypto";
+import { Agent, type IncomingMessage, request } from "node:http";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { type ServiceError, status } from "@grpc/grpc-js";
+
+import { paced } from "../../runner/concurrency.js";
+import type { Variant } from "./guards.js";
+import { type Chain, REPLICAS } from "./start.js";
+
+/** A user logs out and in again in one of this many turns. */
+export const TURNS_PER_SESSION = 50;
+
+const agent = new Agent({ keepAlive: true });
+
+export interface Click {
+  readonly variant: Variant;
+  readonly isServed: boolean;
+  readonly latencyMs: number;
+  readonly endMs: number;
+}
+
+/** One user of one variant. It uses node:http, because `fetch` needs several times the CPU. */
+class Browser {
+  readonly chain: Chain;
+  readonly user: string;
+  cookie = "";
+  /** Settles when the user's latest turn has ended. */
+  idle: Promise<unknown> = Promise.resolve();
+
+  constructor(chain: Chain, user: string) {
+    this.chain = chain;
+    this.user = user;
+  }
+
+  async send(method: string, path: string): Promise<{ status: number; body: string }> {
+    const headers = { cookie: this.cookie, "sec-fetch-site": "same-origin" };
+    const options = { host: "127.0.0.1", port: this.chain.port, method, path, headers, agent };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(options, resolve).on("error", reject).end();
+    });
+    const body = await text(response);
+    // The logout's cookies are ignored, so that the old cookie can be replayed.
+    const cookies = path === "/logout" ? undefined : response.headers["set-cookie"];
+    if (cookies && response.statusCode === 200)
+      this.cookie = cookies.map((cookie) => cookie.split(";", 1).join("")).join("; ");
+    return { status: response.statusCode ?? 0, body };
+  }
+
+  /** Retries after a 503, as a user would. A busy machine can make the authority shed a call. */
+  async insist(method: string, path: string): Promise<string> {
+    for (let attempt = 1; ; attempt += 1) {
+      const response = await this.send(method, path);
+      if (response.status === 200) return response.body;
+      assert(response.status === 503 && attempt < 20, `${path} returned ${response.body}`);
+      await sleep(250);
+    }
+  }
+
+  async logIn(): Promise<void> {
+    this.cookie = "";
+    await this.insist("POST", `/login/${this.user}`);
+  }
+
+  /** Returns false after a 503. Throws if a hop refused the session or saw another user. */
+  async click(): Promise<boolean> {
+    const response = await this.send("GET", "/orders");
+    if (response.status === 503) return false;
+    assert.equal(response.body, JSON.stringify([this.user, this.user]));
+    return true;
+  }
+
+  /** Logs in, and reaches every replica `passes` times. */
+  async arrive(passes: number): Promise<void> {
+    await this.logIn();
+    for (let pass = 0; pass < passes; pass += 1) {
+      for (const replica of REPLICAS) await this.insist("GET", `/orders/${replica}`);
+    }
+  }
+}
+
+/** The same users in every variant. They take turns, and each turn happens in all variants. */
+export class Crowd {
+  readonly #users: readonly (readonly Browser[])[];
+  readonly #variants: number;
+  #turn = 0;
+
+  constructor(chains: readonly Chain[], size: number) {
+    this.#variants = chains.length;
+    this.#users = Array.from({ length: size }, (_none, index) =>
+      chains.map((chain) => new Browser(chain, `user-${index}`)),
+    );
+  }
+
+  /** Spreads the logins over `seconds`, so that the sessions' touches are not due together. */
+  async arrive(seconds: number): Promise<void> {
+    const browsers = this.#users.flat();
+    const pace = { count: browsers.length, perSecond: browsers.length / seconds, width: 8 };
+    await paced(pace, async (index) => await browsers[index]?.arrive(2));
+  }
+
+  /** Starts `perSecond` turns in each variant. Latency counts from a click's scheduled time. */
+  async browse(seconds: number, perSecond: number, { hasLogouts = true } = {}): Promise<Click[]> {
+    const clicks: Click[] = [];
+    const { length } = this.#users;
+    const count = Math.ceil(seconds * perSecond) * this.#variants;
+    const pace = { count, perSecond: perSecond * this.#variants, width: Infinity };
+    let waiting: Browser[] = [];
+    const startMs = performance.now();
+    await paced(pace, async (index) => {
+      // A timer can fire slightly early.
+      const dueMs = Math.min(performance.now(), startMs + ((index + 1) * 1000) / pace.perSecond);
+      if (waiting.length === 0) waiting = [...(this.#users[++this.#turn % length] ?? [])];
+      // In a fixed order, each variant would always compete with the same other variant.
+      const browser = waiting.splice(randomInt(waiting.length), 1)[0] ?? assert.fail();
+      const isLogout = (this.#turn + Math.floor(this.#turn / length)) % TURNS_PER_SESSION === 0;
+      browser.idle = browser.idle.then(async () => {
+        if (hasLogouts && isLogout) {
+          await browser.insist("POST", "/logout");
+          await browser.logIn();
+          return;
+        }
+        const [isServed, endMs] = [await browser.click(), performance.now()];
+        clicks.push({
+          variant: browser.chain.variant,
+          isServed,
+          latencyMs: endMs - dueMs,
+          endMs,
+        });
+      });
+      await browser.idle;
+    });
+    return clicks;
+  }
+}
+
+/**
+ * Logs a user out, and replays the credentials at all five processes until each refuses them.
+ * Returns the ms from the logout's response to the start of the last accepted request, or
+ * `Infinity` if a process still accepted them after `watchMs`.
+ */
+export async function lastAcceptance(chain: Chain, watchMs: number): Promise<number> {
+  const browser = new Browser(chain, "leaver");
+  await browser.arrive(1);
+  const headers = JSON.parse(await browser.insist("GET", "/headers")) as Record<string, string>;
+  async function gatewayAccepts(): Promise<boolean> {
+    const response = await browser.send("GET", "/headers");
+    assert([200, 401].includes(response.status), `The gateway returned ${response.status}`);
+    return response.status === 200;
+  }
+  const probes = chain.services.flatMap((service) =>
+    REPLICAS.map((replica) => async () => {
+      try {
+        assert.deepEqual(await service(headers, { replica, isLocal: true }), [browser.user]);
+        return true;
+      } catch (error) {
+        if ((error as ServiceError).code === status.UNAUTHENTICATED) return false;
+        throw error;
+      }
+    }),
+  );
+  probes.push(gatewayAccepts);
+  for (const accepts of probes) assert(await accepts(), "A live session was refused");
+  await browser.insist("POST", "/logout");
+  const logoutMs = performance.now();
+  const times = probes.map(async (accepts) => {
+    let lastMs = 0;
+    for (let sentMs = performance.now(); await accepts(); sentMs = performance.now()) {
+      lastMs = sentMs - logoutMs;
+      if (lastMs > watchMs) return Infinity;
+      if (lastMs > 20) await sleep(lastMs / 10);
+    }
+    return lastMs;
+  });
+  return Math.max(...(await Promise.all(times)));
+}
