@@ -80,3 +80,22 @@ it("compares the data with the loaded data, if the stored subject differs by des
 
   expect(await actsFor("")).toBe("ada");
 });
+
+it("does not fall back to the session of another application that a login leaves alive", async () => {
+  const {
+    visitor,
+    sessions,
+    start: startInstance,
+  } = await openShop({ subject: userIdOf }, (app) => {
+    app.get("/call", async (request, response) => {
+      const { token } = await request.coatcheck.login({ subject: "bob" });
+      await sessions.rotate(token, { trigger: "privilege-change" });
+      response.json(await delegationHeaders(request.coatcheck, TERMS));
+    });
+  });
+  await visitor.open("/set?userId=ada");
+
+  visitor.instances = [await startInstance({ clientId: "admin" }, sessions)];
+
+  await expect(visitor.open("/call")).rejects.toThrow("401");
+});

@@ -248,6 +248,8 @@ it("takes a retired token only with its own proof, from the issuer that got that
   );
   for (const wrong of [undefined, "", "é".repeat(40), job, otherProof.tokenProof, ...changed])
     expect(await exchange({ tokenProof: wrong })).toBe(ROTATED);
-  await rotated(gateway, third, "reauthentication");
-  expect(await exchange({})).toBe(ROTATED);
+  const raised = await rotated(gateway, third, "reauthentication");
+  const { generation, sequence } = (await asGateway.validate(raised.reveal())).tokenFamily;
+  for (const each of [tokenProof, tokenProof.replace(/^\d+\.\d+/, `${generation}.${sequence}`)])
+    expect(await exchange({ tokenProof: each })).toBe(ROTATED);
 });
