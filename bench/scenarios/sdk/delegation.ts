@@ -25,7 +25,6 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    // All rounds must fit into the minute for which a verification lasts (P-150).
     const [sessions, ms] = bench.quick ? [100, 50] : [1_000, 400];
     const { caller } = await startSetup(bench);
     const args = [caller("login"), caller("orders"), sessions].map((each) => JSON.stringify(each));
@@ -54,7 +53,7 @@ export const scenario: Scenario = {
         ...throughputFigures(rounds),
       ],
       notes: [
-        `One process validates ${formatNumber(sessions)} sessions in turn, without a cache miss. Delegation tokens and JWTs name two services. Only a session token records activity. The rounds exclude the call that verifies a delegation token again each minute. jose has its keys as \`CryptoKey\` objects, and 300 verifications in flight.`,
+        `One process validates ${formatNumber(sessions)} sessions in turn, without a cache miss. Delegation tokens and JWTs name two services. Only a session token records activity. jose has its keys as \`CryptoKey\` objects, and 300 verifications in flight.`,
         SETUP_NOTE,
       ],
     };

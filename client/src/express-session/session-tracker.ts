@@ -140,10 +140,14 @@ export class SessionTracker implements Operations {
    * @public Called through `VisitState.sessionData`.
    */
   expectSameUser({ subject }: Session): void {
-    const { session } = this.#request;
-    if (!(session instanceof SessionObject)) return;
-    const user = subjectIfKnown(SessionObject.draftOf(session).values, this.#options);
-    if (user === "" || user === subject) return;
+    let user: string | undefined;
+    try {
+      const { session } = this.#request;
+      user = session ? subjectIfKnown(SessionObject.draftOf(session).values, this.#options) : "";
+    } catch {
+      // The handler may still remove a value that cannot be saved.
+    }
+    if (user === undefined || user === "" || user === subject) return;
     if (this.#lastDraft && user === subjectIfKnown(this.#lastDraft.values, this.#options)) return;
     const advice = "wait for req.session.save() before you call a service";
     if (subject !== "")

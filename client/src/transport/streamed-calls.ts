@@ -37,6 +37,11 @@ type Context = CallContext<wire.SessionServiceClient>;
 const VALIDATION_AGE_CHECK_MS = 2_000;
 const WRITE_AGE_CHECK_MS = 100;
 
+/** How often an exchange is a unary call, which notices a proxy's new rule, in ms. */
+const PROBE_INTERVAL_MS = 60_000;
+/** Failures that show that a call has reached the authority. */
+const AUTHORITY_REASONS = new Set(["invalid-field", "key-unavailable", "store-unavailable"]);
+
 const VALIDATE = itemMethod("ValidateSession", wire.ITEM_FIELDS.validateSession);
 
 /** A write that can be sent as an item or as a unary call. */
@@ -158,7 +163,7 @@ export function writeStream(context: Context, name: string, batching: boolean): 
 
 /**
  * Returns a function that sends exchanges on StreamDelegations calls. A proxy may deny
- * DelegateSession without knowing the stream, so a unary call must succeed first (P-117).
+ * DelegateSession without knowing the stream, so a unary call must get through first (P-117).
  */
 export function delegationStream(
   context: Context,
@@ -168,19 +173,23 @@ export function delegationStream(
   const unary = writeStream(context, "StreamDelegations", false);
   const { clock } = context.retries;
   let isAllowed: Promise<boolean> | undefined;
+  let probeAtMs = 0;
   return async (call, { deadlineMs }) => {
     const write = { request: toDelegateRequest(call), sessionId: sliceSessionId(call.token) };
-    if (isAllowed === undefined || !batching) {
-      const first = unary(METHODS.delegate, write, { deadlineMs });
-      isAllowed = first.then(Boolean, () => {
+    const nowMs = clock.monotonicMs();
+    if (isAllowed === undefined || nowMs >= probeAtMs || !batching) {
+      probeAtMs = nowMs + PROBE_INTERVAL_MS;
+      const probe = unary(METHODS.delegate, write, { deadlineMs });
+      const hasPassed = probe.then(Boolean, (error: unknown) => {
+        if (AUTHORITY_REASONS.has(toSessionAuthorityError(error).reason)) return true;
         isAllowed = undefined;
         return false;
       });
-      return await first;
+      isAllowed ??= hasPassed;
+      return await probe;
     }
-    const endsAtMs = clock.monotonicMs() + deadlineMs;
     const send = (await isAllowed) ? streamed : unary;
-    const leftMs = endsAtMs - clock.monotonicMs();
+    const leftMs = nowMs + deadlineMs - clock.monotonicMs();
     if (leftMs <= 0) throw METHODS.delegate.expired;
     return await send(METHODS.delegate, write, { deadlineMs: leftMs });
   };

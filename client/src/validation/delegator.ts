@@ -71,8 +71,15 @@ interface AdapterRequest {
   readonly staleMaxMs: number;
   /** True if the request has already waited for the authority in vain. */
   readonly isStale: boolean;
-  /** The token with which the gate admitted the request, and the result of that validation. */
-  readonly admitted: { readonly token: string; readonly session: Session } | undefined;
+  admitted: Admission | undefined;
+}
+
+/** A request's token, and the session with which it was last found valid. */
+export interface Admission {
+  readonly token: string;
+  readonly session: Session;
+  /** True while only the token's proof is valid. */
+  isRetired?: boolean;
 }
 
 /** A header token is replaced before a call if it has less time left than this, in ms. */
@@ -157,25 +164,24 @@ export class Delegator {
     const scope = { tenantIds: [given.tenantId], isChecked: true };
     const tokenProof = admitted && TOKEN_PROOFS.get(admitted.session);
     const proved = admitted && tokenProof ? { token: admitted.token, tokenProof } : undefined;
-    const text = Token.charactersOf(token) ?? "";
-    // The proof also covers a token whose grace period ends before the exchange arrives.
-    const own = proved?.token === text ? proved : { token: text };
-    const atOnce = { ...given, [OUTAGE_MAX_MS]: isStale ? staleMaxMs : 0 };
-    const cached = validator.validateCached(token, atOnce, scope);
-    if (cached !== undefined) return [cached, own];
     const options = { ...given, [OUTAGE_MAX_MS]: staleMaxMs };
+    if (proved === undefined || admitted?.isRetired !== true) {
+      const text = Token.charactersOf(token) ?? "";
+      const result =
+        validator.validateCached(token, isStale ? options : given, scope) ??
+        (await validator.validate(token, options, scope));
+      const { validation } = result;
+      // The token may be one that the handler has issued, and its proof may have a newer key.
+      if (request && validation.kind === "valid" && TOKEN_PROOFS.has(validation.session))
+        request.admitted = { token: text, session: validation.session };
+      // The proof also covers a token whose grace period ends before the exchange arrives.
+      if (proved === undefined || !mayBeRetired(validation))
+        return [result, proved?.token === text ? proved : { token: text }];
+    }
     const withProof = { ...options, [TOKEN_PROOF]: tokenProof };
-    const verified =
-      proved &&
-      validator.validateCached(proved.token, { ...atOnce, [TOKEN_PROOF]: tokenProof }, scope);
-    if (proved && verified) return [verified, proved];
-    const result = await validator.validate(token, options, scope);
-    if (proved === undefined) return [result, own];
-    if (mayBeRetired(result.validation))
-      return [await validator.validate(proved.token, withProof, scope), proved];
-    const isOutage = result.validation.kind === "unavailable";
-    const stale = isOutage ? validator.validateCached(proved.token, withProof, scope) : undefined;
-    return stale === undefined ? [result, own] : [stale, proved];
+    const result = await validator.validate(proved.token, withProof, scope);
+    if (admitted) admitted.isRetired = result.sourceEntry !== undefined;
+    return [result, proved];
   }
 
   /** Returns an earlier token if it may be reused, and renews it with `call` if that is due. */
@@ -234,7 +240,7 @@ export class Delegator {
 }
 
 /** The authority remembers only a session's most recent retired tokens. */
-function mayBeRetired(result: Validation): boolean {
+export function mayBeRetired(result: Validation): boolean {
   return result.kind === "invalid" && ["rotated", "not-found"].includes(result.outcome);
 }
 

@@ -1,7 +1,7 @@
 import { SessionAuthorityError } from "../base/errors.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Token } from "../base/token.js";
-import { ADAPTER_REQUEST, type DelegationTerms } from "../validation/delegator.js";
+import { ADAPTER_REQUEST, type DelegationTerms, mayBeRetired } from "../validation/delegator.js";
 import { encodeForwarded, type Forwarded, FORWARDED_HEADER } from "./forwarding.js";
 import { SessionRefusal } from "./refusal.js";
 import type { RequestSession } from "./request-session.js";
@@ -46,8 +46,13 @@ async function exchange(
       throw new SessionRefusal("unavailable", { cause });
     }),
   );
-  if (result.kind === "invalid") throw state.refuse(result);
-  return result.token;
+  state.admitted = request.admitted;
+  if (result.kind === "delegated") return result.token;
+  const { validation } = state;
+  const refusal = state.refuse(result);
+  // The next call may reach an instance that can verify the proof.
+  if (request.admitted && mayBeRetired(result)) state.validation = validation;
+  throw refusal;
 }
 
 /**

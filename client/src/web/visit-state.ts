@@ -11,6 +11,7 @@ import type { FollowOptions } from "../follow/attribute-listener.js";
 import type { Follow } from "../follow/followers.js";
 import { untrustedString } from "../options/option-validators.js";
 import type { TenantSessions } from "../session-client.js";
+import type { Admission } from "../validation/delegator.js";
 import {
   type AdapterValidateOptions,
   OUTAGE_MAX_MS,
@@ -90,8 +91,8 @@ export class VisitState<Native> {
   /** The label of the sessions that this request starts. */
   label: string | undefined;
   login: RequestLogin | undefined;
-  /** The token that `validate` found valid, and its session at that time (P-154). */
-  admitted: { readonly token: string; readonly session: Session } | undefined;
+  /** Set once the request's token has been found valid (P-154). */
+  admitted: Admission | undefined;
   /** Set if the handler has a copy of the session's data, which it may have changed. */
   sessionData: { expectSameUser(session: Session): void } | undefined;
   readonly #cookieHeader: string | undefined;

@@ -59,13 +59,11 @@ function addServices(server: Server, context: AuthorityContext, options: Authori
     backpressure: context.overloadControl.backpressure,
     shedder: context.overloadControl.shedder,
   };
-  const methods = createStreamMethods(sessions, streams);
-  const { streamValidations, streamDelegations, ...writeStreams } = methods;
+  const { streamValidations, ...writeStreams } = createStreamMethods(sessions, streams);
   server.addService(catchDecodeErrors(sessionServiceDefinition), {
     ...createSessionService(sessions, pipeline),
     ...createMigrationHandlers(sessions, pipeline),
     streamValidations,
-    streamDelegations,
     // grpc-js answers a method without a handler with UNIMPLEMENTED, as an older authority does.
     ...(options.noWriteStreams === true ? {} : writeStreams),
   });

@@ -99,3 +99,17 @@ it("does not fall back to the session of another application that a login leaves
 
   await expect(visitor.open("/call")).rejects.toThrow("401");
 });
+
+it("ignores a value that cannot be saved, which the handler removes later", async () => {
+  const { visitor } = await openShop({ subject: userIdOf }, (app) => {
+    app.get("/call", (request, response) => {
+      request.session.cart = request.session;
+      const headers = forwardingHeaders(request.coatcheck);
+      delete request.session.cart;
+      response.json(headers);
+    });
+  });
+  await visitor.open("/set?userId=ada");
+
+  expect(await visitor.open("/call")).toHaveProperty("authorization");
+});

@@ -270,7 +270,7 @@ describe("a long-lived request", () => {
     },
   );
 
-  it("gets 401 once the key of its proof is removed", async () => {
+  it("gets 401 while the authority lacks the key of its proof", async () => {
     const { clock, reconfigure, connection } = await startRotated({}, 1);
     await tokenOf(connection);
 
@@ -278,6 +278,31 @@ describe("a long-lived request", () => {
     await clock.advance(MINUTE);
 
     await expect(tokenOf(connection)).rejects.toMatchObject({ status: 401, code: "rotated" });
+    reconfigure();
+    expect(await tokenOf(connection)).toMatch(/^ccd1_/);
+  });
+
+  it("takes the proof of a token that its handler has issued and delegated", async () => {
+    const { clock, gateway, admit, token } = await start();
+    const connection = await admit(token);
+    const raised = await connection.rotate({ trigger: "privilege-change" });
+    const first = await tokenOf(connection);
+
+    await rotated(gateway, raised.token, "periodic");
+    await clock.advance(2 * MINUTE);
+
+    expect(await tokenOf(connection)).toBe(first);
+  });
+
+  it("makes one call after a change of its session", async () => {
+    const { gateway, session, connection, calls } = await startRotated();
+    await tokenOf(connection);
+    const before = await calls();
+
+    await gateway.update(session.sessionId, { set: { cart: "hat" }, invalidateCaches: true });
+    await tokenOf(connection);
+
+    expect(await calls()).toBe(before + 1);
   });
 
   it.each([0, 1])(

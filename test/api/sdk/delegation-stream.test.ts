@@ -12,6 +12,7 @@ import {
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { endWith, startMethodProxy } from "../../kit/network/method-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 
 const { url } = await suiteDeployment().startRedis();
 
@@ -22,17 +23,20 @@ async function start(count: number, denied = /^$/) {
   await eventually(() => authority.isReady);
   const proxy = await startMethodProxy(authority.address, denied);
   proxy.interfere = (stream) => endWith(stream, status.PERMISSION_DENIED);
-  const gateway = deployment.sdk(proxy.address, { serviceKey: CALLERS.gateway.key });
+  const clock = new ShiftedClock();
+  const gateway = deployment.sdk(proxy.address, { clock, serviceKey: CALLERS.gateway.key });
   await gateway.ready();
   const users = await createUsers(gateway, count);
   await Promise.all(users.map(({ token }) => gateway.validate(token)));
-  async function exchangeAll(first = {}) {
+  async function exchangeAll(terms = {}, first = terms) {
     const results = await Promise.allSettled(
-      users.map(({ token }, index) => delegated(gateway, token, index === 0 ? first : {})),
+      users.map(({ token }, index) => delegated(gateway, token, index === 0 ? first : terms)),
     );
     return results.filter((result) => result.status === "fulfilled").length;
   }
   return {
+    clock,
+    proxy,
     exchangeAll,
     count: (name: string) => proxy.methods.filter((each) => each === name).length,
   };
@@ -57,12 +61,26 @@ it("exchanges are unary calls if a proxy does not allow the stream", async () =>
   expect(await exchangeAll()).toBe(10);
 });
 
-it("a wrong first exchange fails no other, and does not keep the stream closed", async () => {
+it("a wrong first exchange fails no other, and does not keep them from the stream", async () => {
   const { exchangeAll, count } = await start(10);
 
-  expect(await exchangeAll({ audience: ["unknown"] })).toBe(9);
-  await exchangeAll();
-  await exchangeAll({ lifetimeMs: 60_000 });
+  expect(await exchangeAll({}, { audience: ["unknown"] })).toBe(9);
+  expect(count("DelegateSession")).toBe(1);
+});
 
-  expect(count("StreamDelegations")).toBe(1);
+it("exchanges obey a proxy's new rule within a minute, and return to the stream without it", async () => {
+  const { clock, proxy, exchangeAll, count } = await start(10, /^DelegateSession$/);
+  const deny = proxy.interfere;
+  proxy.interfere = undefined;
+  await exchangeAll();
+
+  proxy.interfere = deny;
+  clock.shiftMs = 60_000;
+  await exchangeAll({ lifetimeMs: 100_000 });
+  expect(await exchangeAll({ lifetimeMs: 200_000 })).toBe(0);
+
+  proxy.interfere = undefined;
+  const before = count("DelegateSession");
+  expect(await exchangeAll({ lifetimeMs: 300_000 })).toBe(10);
+  expect(count("DelegateSession")).toBe(before + 1);
 });
