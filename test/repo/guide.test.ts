@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
+import { appendFileSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { createSessionClient } from "@coatcheck/client";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 
 import { PRODUCTION_TIMING } from "../kit/deployment/timing.js";
-import { type CodeBlock, codeBlocksOf } from "../kit/docs/code-blocks.js";
+import { type CodeBlock, codeBlocksOf, docsCodeBlock } from "../kit/docs/code-blocks.js";
 import { filesUnder } from "../kit/docs/files.js";
 import { GuideProject } from "../kit/docs/guide-project.js";
 import type { Child } from "../kit/process/child.js";
@@ -14,6 +17,7 @@ import { REDIS_PROGRAM } from "../kit/redis/program.js";
 import { startRedis } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { readWithinBound } from "../kit/time/within-bound.js";
+import { readPage, startShell } from "../store/redis/guide-shell.js";
 
 /*
  * Follows the guide as a user does: saves each file, runs each command, and compares the output
@@ -57,7 +61,7 @@ it("the guide's examples print what its pages show", { timeout: 300_000 }, async
 });
 
 it("the guide's services work with the Redis and the certificates of the quickstart", async () => {
-  const ports = await freePorts("7443", "7444", "3000", "3001");
+  const ports = await freePorts("7443", "7444", "3000", "3001", "3003");
   const project = projectWith(ports);
   const quickstart = codeBlocksOf("docs/quickstart.md");
   const [init = "", redis = "", ...rest] = marked(quickstart, "quickstart").code.trim().split("\n");
@@ -70,30 +74,51 @@ it("the guide's services work with the Redis and the certificates of the quickst
     else await project.run(line);
   }
 
-  await new Reader(project).follow([
+  await new Reader(project, "trial").follow([
     marked(quickstart, "quickstart client"),
-    ...codeBlocksOf(pathOf("express")),
-    ...codeBlocksOf(pathOf("logout")).slice(0, 2),
+    ...["express", "logout", "attributes", "long-connections", "services"].flatMap((page) =>
+      codeBlocksOf(pathOf(page)),
+    ),
   ]);
-});
+}, 300_000);
+
+it("the guide's gRPC service works with the production setup", async () => {
+  const project = projectWith(await freePorts("7443", "3000", "3001", "3003"));
+  const [init, start, doctor, client = ""] = (await readPage(pathOf(LAST_PAGE))).blocks;
+  const run = startShell(project.folder);
+  for (const block of [init, start]) await run(block);
+  await eventually(
+    async () => (await run(doctor)).match(/^ok +(replicas|voters) /gm)?.length === 2,
+  );
+
+  await new Reader(project, "production").follow([
+    { location: pathOf(LAST_PAGE), language: "js", code: client, marker: undefined },
+    ...["express", "services"].flatMap((page) => codeBlocksOf(pathOf(page))),
+  ]);
+}, 300_000);
 
 class Reader {
   readonly #project: GuideProject;
+  readonly #setup: string | undefined;
   #authority: Child | undefined;
   /** An open stream of events, and the output that the page has shown for it so far. */
   #stream: { readonly curl: Child; readonly shown: string } | undefined;
   /** The time until which a service may not know of the latest change. */
   #staleUntilMs = 0;
 
-  constructor(project: GuideProject) {
+  /** `setup` is the directory that `init` wrote, unless the authority is the development one. */
+  constructor(project: GuideProject, setup?: string) {
     this.#project = project;
+    this.#setup = setup;
   }
 
   async follow(blocks: readonly CodeBlock[]): Promise<void> {
     for (const [index, block] of blocks.entries()) {
       const next = blocks[index + 1];
       try {
-        if (block.language === "sh") {
+        if (block.marker === "in the setup") {
+          await this.#changeSetup(block);
+        } else if (block.language === "sh") {
           await this.#type(block, next?.language === "text" ? next.code : undefined);
         } else if (block.language === "text") {
           if (blocks[index - 1]?.language !== "sh") await this.#expectEndOfStream(block.code);
@@ -106,10 +131,25 @@ class Reader {
     }
   }
 
+  /** Adds an entry to `callers`, which ends the file, or runs a command that needs `issue`. */
+  async #changeSetup({ language, code }: CodeBlock): Promise<void> {
+    if (this.#setup === undefined) return;
+    const folder = join(this.#project.folder, this.#setup);
+    if (language === "yaml") {
+      appendFileSync(join(folder, "coatcheck.yaml"), code.replace(/^callers:\n/, ""));
+    } else {
+      await startShell(folder)(docsCodeBlock("certificates.md", "issue()") + code);
+      await untilReloaded(folder);
+    }
+  }
+
   async #type({ code, marker }: CodeBlock, output: string | undefined): Promise<void> {
     if (marker === "freeze the authority") this.#authority?.pause();
     if (marker === "resume the authority") this.#authority?.resume();
-    const command = code.trim();
+    let command = code.trim();
+    if (this.#setup !== undefined && command.includes("coatcheck sessions ")) {
+      command += ` --env ${this.#setup}/operator.env`;
+    }
     if (/^npm install /m.test(command)) return;
 
     if (command.endsWith("coatcheck serve")) {
@@ -179,6 +219,29 @@ class Reader {
       return curl.stdout + (curl.hasEnded ? "(closed)" : "");
     }
     expect(await readWithinBound(read, options)).toBe(expected);
+  }
+}
+
+/** Waits until every authority instance knows `billing`. A reader is slower than the reload. */
+async function untilReloaded(setup: string): Promise<void> {
+  const credentials = {
+    rootCertificatesFile: join(setup, "certificates/ca.pem"),
+    certificateChainFile: join(setup, "certificates/billing.pem"),
+    privateKeyFile: join(setup, "secrets/billing.key"),
+  };
+  const targets = readFileSync(join(setup, "login.env"), "utf8").match(/127\.0\.0\.1:\d+/g) ?? [];
+  for (const target of targets) {
+    const sessions = createSessionClient({
+      target,
+      credentials,
+      tenantId: "acme",
+      clientName: "test",
+    });
+    try {
+      await eventually(() => sessions.ready().then(() => true));
+    } finally {
+      await sessions.close();
+    }
   }
 }
 

@@ -17,7 +17,7 @@ const HEADER = /^ ?\/\/ ([\w.]+\.(?:mjs|proto))(?:: add before (.+))?\n/;
  * Coatcheck packages, and finds all others in the repository.
  */
 export class GuideProject {
-  readonly #folder = createTemporaryFolder("guide");
+  readonly folder = createTemporaryFolder("guide");
   readonly #ports: ReadonlyMap<string, number>;
   readonly #children: Child[] = [];
   /** The running services, by their file. */
@@ -26,7 +26,7 @@ export class GuideProject {
   /** `build` is a compiled tree, and `ports` has a replacement for each port that the pages name. */
   constructor(build: string, ports: ReadonlyMap<string, number>) {
     this.#ports = ports;
-    const modules = join(this.#folder, "node_modules");
+    const modules = join(this.folder, "node_modules");
     mkdirSync(join(modules, ".bin"), { recursive: true });
     symlinkSync(join(build, "node_modules/@coatcheck"), join(modules, "@coatcheck"));
     symlinkSync(`${ROOT}node_modules/.bin/vitest`, join(modules, ".bin/vitest"));
@@ -34,7 +34,7 @@ export class GuideProject {
     writeFileSync(join(modules, ".bin/coatcheck"), `#!/bin/sh\nexec node "${cli}" "$@"\n`, {
       mode: 0o755,
     });
-    writeFileSync(join(this.#folder, "package.json"), "{}");
+    writeFileSync(join(this.folder, "package.json"), "{}");
   }
 
   /** Saves a file, an addition or a diff, and restarts the file's service if it is running. */
@@ -45,7 +45,7 @@ export class GuideProject {
     let text = body;
     if (language === "diff") text = patch(this.#read(file), body);
     if (position !== undefined) text = replace(this.#read(file), position, body + position);
-    writeFileSync(join(this.#folder, file), text);
+    writeFileSync(join(this.folder, file), text);
 
     const service = this.#services.get(file);
     if (service === undefined) return;
@@ -57,7 +57,7 @@ export class GuideProject {
   start(command: string): Child {
     const script = `cd "$0" && exec env ${this.#withPorts(command)}`;
     const address = this.#withPorts("127.0.0.1:7443");
-    const child = startProcess("sh", ["-c", script, this.#folder], {
+    const child = startProcess("sh", ["-c", script, this.folder], {
       env: {
         COATCHECK_LISTEN: address,
         COATCHECK_TARGET: address,
@@ -110,7 +110,7 @@ export class GuideProject {
   }
 
   #read(file: string): string {
-    return readFileSync(join(this.#folder, file), "utf8");
+    return readFileSync(join(this.folder, file), "utf8");
   }
 
   #withPorts(text: string): string {
