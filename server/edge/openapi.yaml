@@ -131,7 +131,7 @@ paths:
               schema: &refusal { $ref: "#/components/schemas/Refusal" }
               example: { code: no-token, message: Please log in. }
         "403": &forbidden
-          description: The session does not meet the rule's requirements, or the request failed the CSRF check.
+          description: The session does not meet the rule's requirements, the request failed the CSRF check, or it has a delegation token and refuse_delegation applies.
           content:
             application/json:
               schema: *refusal

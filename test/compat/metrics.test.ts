@@ -11,7 +11,6 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { warmCache } from "../kit/clients/sdk.js";
 import { Deployment } from "../kit/deployment/deployment.js";
 import { LONG_TIMING } from "../kit/deployment/timing.js";
-import { ROOT } from "../kit/process/child.js";
 import { freePort } from "../kit/process/free-port.js";
 import { declaredMetrics, parseSeries, scrape } from "../kit/telemetry/prometheus.js";
 import { eventually } from "../kit/time/eventually.js";
@@ -100,7 +99,14 @@ async function exposedBy(build: Build): Promise<Map<string, string[]>> {
 
   if (build.name !== "12c9e9ef") {
     const [http, ofEdge, ofProbe] = [await freeAddress(), await freeAddress(), await freeAddress()];
-    const edge = ["edge", `${ROOT}server/edge/edge.yaml`, "--http", http, "--metrics", ofEdge];
+    const edge = [
+      "edge",
+      join(build.root, "server/edge/edge.yaml"),
+      "--http",
+      http,
+      "--metrics",
+      ofEdge,
+    ];
     const probe = ["probe", "--instances", "1", "--interval", "1s", "--keep-going"];
     const edgeProcess = own.adopt(build.start(["--target", address, ...edge]));
     const probeProcess = build.start(["--target", address, ...probe, "--metrics", ofProbe]);

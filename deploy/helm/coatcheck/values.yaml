@@ -91,7 +91,8 @@ edge:
   enabled: false
   replicas: 2
   # The edge's configuration file. `tenant` and `rules` are required. With `subset_size: 3`, each
-  # pod connects to three authority instances instead of all.
+  # pod connects to three authority instances instead of all. Set `refuse_delegation: true` unless
+  # your own services send delegation tokens through the proxy.
   config: {}
   tls:
     # mutual: the proxy needs a certificate.

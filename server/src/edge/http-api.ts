@@ -155,7 +155,10 @@ async function authorize(decider: Decider, request: IncomingMessage, rule: strin
   // service.
   if (original.target?.startsWith("/") === false)
     return badRequest(400, "X-Forwarded-Uri must begin with /");
-  const decision = await decider.decide({ rule, action: "pass", ...original });
+  // Node builds `headersDistinct` on first use, which a request with only a cookie can skip.
+  const authorizations =
+    "authorization" in request.headers ? request.headersDistinct["authorization"] : undefined;
+  const decision = await decider.decide({ rule, action: "pass", authorizations, ...original });
   const { identity, assertion, loginUrl } = decision;
   // Envoy appends the client's own path and query to `path=`.
   const flags = request.url?.split("?", 2)[1]?.split("path=", 1)[0]?.split("&") ?? [];

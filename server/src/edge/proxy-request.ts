@@ -17,6 +17,8 @@ export interface ProxyRequest {
   /** The client's IP address, or undefined if the edge could not determine it. */
   readonly ipAddress: string | undefined;
   readonly header: HeaderReader;
+  /** Every `Authorization` header, if `header` returns only the first. */
+  readonly authorizations?: readonly string[] | undefined;
   /**
    * `pass` returns the identity for a service, with an assertion if the rule has an audience.
    * `show` returns it for the user, without an assertion. `logout` revokes the session.

@@ -48,6 +48,7 @@ const rule = z
     csrf: z.boolean().default(true),
     passive: z.boolean().default(false),
     strip_token: z.boolean().optional(),
+    refuse_delegation: z.boolean().optional(),
     max_stale_on_error: duration({ min: 1_000, max: 300_000, zero: "off" }).default(0),
   })
   .refine(
@@ -112,6 +113,7 @@ export const edgeSchema = z.strictObject({
     .strictObject({ url: loginUrl, return_parameter: name().default("return_to") })
     .optional(),
   strip_token: z.boolean().default(false),
+  refuse_delegation: z.boolean().default(false),
   cache_entries_max: wholeNumber({ min: 0, max: 10_000_000 }).optional(),
   subset_size: wholeNumber({ min: 1, max: 1_000 }).optional(),
 });

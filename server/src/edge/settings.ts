@@ -27,6 +27,8 @@ export interface EdgeRule {
   readonly audience: string | undefined;
   /** True if the rule's services do not receive the token. */
   readonly stripsToken: boolean;
+  /** True if a request with a delegation token is refused. */
+  readonly refusesDelegation: boolean;
   /** How long after its last confirmation a cached session passes during an outage, or 0. */
   readonly maxStaleOnErrorMs: number;
 }
@@ -145,6 +147,7 @@ function toRule(rule: EdgeFile["rules"][string], file: EdgeFile): EdgeRule {
     attributes: rule.attributes,
     audience: rule.audience,
     stripsToken: rule.strip_token ?? file.strip_token,
+    refusesDelegation: rule.refuse_delegation ?? file.refuse_delegation,
     maxStaleOnErrorMs: rule.max_stale_on_error,
   };
 }

@@ -1,10 +1,22 @@
 import { SessionCookies } from "@coatcheck/client/cookies";
 import type { GateOptions } from "@coatcheck/client/http";
 
-import type { HeaderReader } from "./proxy-request.js";
+import type { HeaderReader, ProxyRequest } from "./proxy-request.js";
 
 /** The values of the headers that can hold a token. An empty string stands for no header. */
 export type Credentials = Readonly<Record<"cookie" | "authorization", string>>;
+
+/*
+ * These match a bearer token in any of several headers that were joined with commas. The SDK trims
+ * a Latin-1 no-break space before the token, which arrives over ext_authz as `!` or U+FFFD.
+ */
+const ANY_TOKEN = /(?:^|,)\s*bearer\s\W*ccd?1_/i;
+const DELEGATION_TOKEN = /(?:^|,)\s*bearer\s\W*ccd1_/i;
+
+/** True if a service could read a delegation token from the request. */
+export function hasDelegationToken({ authorizations, header }: ProxyRequest): boolean {
+  return DELEGATION_TOKEN.test(authorizations?.join(",") ?? header("authorization") ?? "");
+}
 
 /** Returns a request's credentials unchanged. */
 export function credentialsOf(header: HeaderReader): Credentials {
@@ -30,7 +42,7 @@ export class TokenStripper {
         .map((pair) => pair.replace(/^[\t ,]+/, ""))
         .filter((pair) => pair !== "")
         .join("; "),
-      authorization: /(?:^|,)\s*bearer\s+cc1_/i.test(authorization) ? "" : authorization,
+      authorization: ANY_TOKEN.test(authorization) ? "" : authorization,
     };
   }
 

@@ -17,6 +17,7 @@ const IS_WEAKER: Readonly<Record<string, (before: Terms, after: Terms) => boolea
   csrf: rises((rule) => !rule.checksCsrf),
   passive: rises((rule) => !rule.isPassive),
   strip_token: rises((rule) => !rule.stripsToken),
+  refuse_delegation: rises((rule) => !rule.refusesDelegation),
   max_stale_on_error: rises((rule) => rule.maxStaleOnErrorMs),
   "csrf.secret_files": (before, after) =>
     after.checksCsrf && rises((rule) => !rule.gateOptions.csrf?.secrets)(before, after),

@@ -87,6 +87,23 @@ describe("ext_authz", () => {
     });
   });
 
+  // Envoy joins repeated headers, and replaces a byte that is not UTF-8, such as a Latin-1 no-break
+  // space, which the SDK trims.
+  it.for(["Bearer ", "Basic YTpi,bearer  ", "Bearer !", "Bearer \ufffd"])(
+    "strips or refuses a delegation token after %j",
+    async (prefix) => {
+      const rules = { strips: { strip_token: true }, refuses: { refuse_delegation: true } };
+      const { check, cookie } = await start({ rules });
+      const headers = { cookie, authorization: `${prefix}ccd1_x` };
+
+      const stripped = await check({ rule: "strips" }, headers);
+      const refused = await check({ rule: "refuses" }, headers);
+
+      expect(stripped?.okResponse?.headersToRemove).toContain("authorization");
+      expect(refused?.status.code).toBe(status.PERMISSION_DENIED);
+    },
+  );
+
   it("overrides a service's CDN caching headers if it sets a cookie", async () => {
     const { check } = await start();
     const { logIn } = await startEdgeDeployment();

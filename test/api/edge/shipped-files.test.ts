@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 
 import { expect, it } from "vitest";
 
+import { filesUnder } from "../../kit/docs/files.js";
 import { ROOT } from "../../kit/process/child.js";
 
 it.each([
@@ -11,4 +12,15 @@ it.each([
   ["Caddyfile", "request>headers delete"],
 ])("%s has the line %s", (file, line) => {
   expect(readFileSync(`${ROOT}server/edge/${file}`, "utf8").split(/\n\s*/)).toContain(line);
+});
+
+it("every sample of the edge's file refuses delegation tokens", () => {
+  const blocks = filesUnder("docs", ".md")
+    .flatMap(({ text }) => text.match(/^```yaml\n.*?^```/gms) ?? [])
+    .filter((block) => /^ *tenant:/m.test(block) && /^ *rules:/m.test(block));
+
+  expect(blocks).not.toEqual([]);
+  for (const sample of [readFileSync(`${ROOT}server/edge/edge.yaml`, "utf8"), ...blocks]) {
+    expect(sample).toMatch(/^ *refuse_delegation: true$/m);
+  }
 });
