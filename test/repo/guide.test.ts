@@ -116,7 +116,7 @@ class Reader {
     for (const [index, block] of blocks.entries()) {
       const next = blocks[index + 1];
       try {
-        if (block.marker === "in the setup") {
+        if (block.language === "yaml" || block.marker === "in the setup") {
           await this.#changeSetup(block);
         } else if (block.language === "sh") {
           await this.#type(block, next?.language === "text" ? next.code : undefined);
