@@ -24,6 +24,10 @@ export interface TokenRef {
   readonly lifeMs: number | null;
   /** The requested lifetime of a delegation token. It is absent for a session token. */
   readonly delegatedForMs?: number;
+  /** The shortest lifetime, if the authority chooses it. `delegatedForMs` is then the longest. */
+  readonly delegatedAtLeastMs?: number;
+  /** The fingerprint of a delegation token's key. */
+  readonly key?: string;
 }
 
 /** The calls that a service makes besides validations. */
@@ -174,6 +178,14 @@ interface StreamBroken {
   readonly sentence: string;
 }
 
+/** Every authority instance has reloaded its configuration without this delegation key, or has exited. */
+interface KeyRemoved {
+  readonly kind: "key-removed";
+  readonly atMs: number;
+  /** The key's fingerprint. */
+  readonly key: string;
+}
+
 /** A service's calls of one kind since it started, by transport. */
 export interface CallCounts {
   /** The results that arrived on a stream. */
@@ -200,6 +212,7 @@ type Entry =
   | EventRead
   | ResetRead
   | StreamBroken
+  | KeyRemoved
   | ({ readonly kind: "carried"; readonly atMs: number } & TransportCounts);
 
 /** A record with the name of the process that wrote it. */

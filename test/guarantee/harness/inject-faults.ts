@@ -7,8 +7,9 @@ import { seededRandom } from "../../kit/random/seeded-random.js";
 import type { Violation } from "./checks/violation.js";
 import { L_MS, type SystemUnderTest } from "./deployment/deployment.js";
 import type { Episode } from "./faults/fault.js";
+import type { KeyRemovals } from "./faults/key-removals.js";
 import { OPERATIONS } from "./history.js";
-import { type Plan, scheduleFaults } from "./schedule.js";
+import { type Plan, scheduleKeepingCaches } from "./schedule.js";
 
 /** Generous, so that a busy machine does not cause a violation. */
 const RECOVERY_TIMEOUT_MS = 120_000;
@@ -32,12 +33,22 @@ interface InjectionResult {
 }
 
 /** Injects one fault after another. Stops early if a process crashes or recovery fails. */
-export async function injectFaults(system: SystemUnderTest, plan: Plan): Promise<InjectionResult> {
+export async function injectFaults(
+  system: SystemUnderTest,
+  plan: Plan,
+  removeKeys?: () => KeyRemovals,
+): Promise<InjectionResult> {
   const random = seededRandom(plan.seed);
   const episodes: Episode[] = [];
   let { violation } = await waitForRecovery(system);
   const startMs = machineNowMs();
-  for (const fault of scheduleFaults(plan, () => machineNowMs() - startMs)) {
+  const removals = removeKeys?.();
+  const faults = scheduleKeepingCaches(
+    plan,
+    () => machineNowMs() - startMs,
+    () => removals?.mustKeepCaches === true,
+  );
+  for (const fault of faults) {
     if (violation !== undefined) break;
     const beganMs = machineNowMs();
     const { hits, hasHit, end } = await fault.begin(system, random);
@@ -54,6 +65,9 @@ export async function injectFaults(system: SystemUnderTest, plan: Plan): Promise
     print(formatEpisode(episode, recovery));
   }
   const runViolations = violation === undefined ? [] : [violation];
+  const sentence = await removals?.stop();
+  if (sentence !== undefined)
+    runViolations.push({ label: NO_FAULT, atMs: machineNowMs(), sentence });
   return { episodes, violations: [...runViolations, ...episodes.flatMap(checkEffect)] };
 }
 

@@ -1,4 +1,5 @@
 import type { Evidence } from "./checks/evidence.js";
+import { findRemovedKeyResults, KEY_BOUND_MS } from "./checks/removed-keys.js";
 import { findStaleAccepts } from "./checks/staleness.js";
 import type { Violation } from "./checks/violation.js";
 import { type Episode, episodeAt } from "./faults/fault.js";
@@ -90,6 +91,26 @@ export function countDelegations({ history, lifetimes, boundMs, mayBeLost }: Evi
     if (isTrial && accepted.has(ticket)) checked.add(ticket);
   }
   return { accepted: accepted.size, checked: checked.size };
+}
+
+/**
+ * Counts the key removals, and the tokens that one process accepted from its cache and validated
+ * again past the bound, when only the removal could have ended them.
+ */
+export function countKeyRemovals(evidence: Evidence) {
+  const { history, lifetimes } = evidence;
+  const [cached, probed] = [new Set<string>(), new Set<string>()];
+  let latestMs = 0;
+  for (const { by, ticket, answer, source, lastMs, afterMs } of findRemovedKeyResults(evidence)) {
+    if (source === "cache") cached.add(`${by} ${ticket}`);
+    if (answer === "valid") latestMs = Math.max(latestMs, afterMs);
+    const expiryMs = lifetimes.delegationExpiryOf(ticket)?.earliestMs ?? 0;
+    const isLive =
+      lastMs < Math.min(lifetimes.endOf(ticket), lifetimes.deadlineOf(ticket), expiryMs);
+    if (afterMs > KEY_BOUND_MS && isLive && cached.has(`${by} ${ticket}`)) probed.add(ticket);
+  }
+  const removals = history.filter(({ kind }) => kind === "key-removed").length;
+  return { removals, probed: probed.size, latestMs };
 }
 
 /** Formats "count of trials". A zero gets its 95 % upper bound, 3/n by the rule of three. */

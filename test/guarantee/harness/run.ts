@@ -12,11 +12,13 @@ import { type Bounds, gatherEvidence } from "./checks/evidence.js";
 import type { CheckResult, Violation } from "./checks/violation.js";
 import { L_MS, MAX_LAG_MS, SystemUnderTest } from "./deployment/deployment.js";
 import { faultFamilies, faultFamiliesWithVotes, filterFaults } from "./faults/faults.js";
+import { KEY_REMOVAL_RUN_S, KeyRemovals } from "./faults/key-removals.js";
 import { PAIR_PREFIX } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
 import { NO_FAULT, injectFaults } from "./inject-faults.js";
 import {
   countDelegations,
+  countKeyRemovals,
   countKinds,
   outOf,
   formatReach,
@@ -79,7 +81,12 @@ async function main(plan: Run): Promise<void> {
   print(`seed ${seed}: ${countKinds(families)} kinds of faults, ${length}, L ${L_MS} ms\n`);
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-faults-"));
   const system = await SystemUnderTest.start(folder, plan);
-  const { episodes, violations: runViolations } = await injectFaults(system, { ...plan, families });
+  const removesKeys = (seconds ?? 0) >= KEY_REMOVAL_RUN_S;
+  const { episodes, violations: runViolations } = await injectFaults(
+    system,
+    { ...plan, families },
+    removesKeys ? () => new KeyRemovals(system, folder, seed) : undefined,
+  );
   await system.stop();
 
   const records = readHistories(folder);
@@ -97,6 +104,11 @@ async function main(plan: Run): Promise<void> {
   print(
     `Delegation tokens: ${accepted} accepted from a cache, ${checked} of them checked more than L after their invalidation`,
   );
+  const { removals, probed, latestMs } = countKeyRemovals(evidence);
+  print(
+    `Key removals: ${removals}, with ${probed} tokens accepted from a cache and probed past the bound; ` +
+      `latest acceptance ${latestMs.toFixed(0)} ms after a removal`,
+  );
   const unstreamed = (["validations", "writes", "syncs"] as const).filter((kind) => {
     const { streamed, late, cut, unary } = totalTransportCounts(records, kind);
     print(
@@ -113,7 +125,9 @@ async function main(plan: Run): Promise<void> {
     const isIncomplete = seconds === undefined && episodes.length < countKinds(plan.families);
     if (isIncomplete) print("NOT TESTED: the skipped kinds of faults");
     if (checked === 0) print("NOT TESTED: delegation tokens");
-    if (checked === 0 || unstreamed.length > 0 || isIncomplete) {
+    const missesRemovals = removesKeys && probed === 0;
+    if (missesRemovals) print("NOT TESTED: key removals");
+    if (checked === 0 || missesRemovals || unstreamed.length > 0 || isIncomplete) {
       process.exitCode = EXIT.inconclusive;
     }
     return;

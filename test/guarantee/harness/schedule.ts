@@ -35,3 +35,23 @@ function interleave(families: readonly Family[], random: () => number): Fault[] 
     .sort((a, b) => a.turn - b.turn)
     .map(({ fault }) => fault);
 }
+
+/** The families whose faults reset no cache, except that of a killed service. */
+const CACHE_KEEPING = new Set(["processes", "network", "item streams", "resources"]);
+
+/** Like `scheduleFaults`, but inserts faults that reset no cache while `mustKeepCaches` holds. */
+export function* scheduleKeepingCaches(
+  plan: Plan,
+  elapsedMs: () => number,
+  mustKeepCaches: () => boolean,
+): Generator<Fault> {
+  const families = plan.families.filter(({ name }) => CACHE_KEEPING.has(name));
+  const scheduled = scheduleFaults(plan, elapsedMs);
+  const inserted = scheduleFaults({ ...plan, families }, elapsedMs);
+  for (;;) {
+    const fault = (families.length > 0 && mustKeepCaches() ? inserted : scheduled).next();
+    if (fault.done === true) break;
+    yield fault.value;
+  }
+  yield* scheduled;
+}

@@ -14,7 +14,7 @@ import type {
   TokenRef,
   ValidationRun,
 } from "../../guarantee/harness/history.js";
-import { countDelegations } from "../../guarantee/harness/report.js";
+import { countDelegations, countKeyRemovals } from "../../guarantee/harness/report.js";
 
 const SESSION_ID = "00aaaaaaaaaaaaaaaaaaaaaa";
 const OTHER_ID = "00bbbbbbbbbbbbbbbbbbbbbb";
@@ -369,5 +369,43 @@ describe("a delegation token", () => {
     const evidence = gatherEvidence(history, QUIET, { maxStalenessMs: 1_000, maxLagMs: 3_000 });
 
     expect(countDelegations(evidence)).toEqual({ accepted: 1, checked });
+  });
+});
+
+describe("a delegation token whose key was removed", () => {
+  const result = { ticket: { ...ticket("d1"), delegatedForMs: 10 * MINUTE_MS, key: "old" } };
+  const issued = [...CREATED, ...call("delegate", 20, { result })];
+  const hit = validated("d1", "valid from memory", 30);
+
+  function removed(key: string): HistoryRecord {
+    return { by: "operator", kind: "key-removed", atMs: 1_000, key };
+  }
+
+  it.each([
+    ["valid from memory", 61_020, "old", []],
+    ["valid from memory", 61_040, "old", ["P-150"]],
+    ["valid", 61_040, "old", ["P-150"]],
+    ["valid", 61_040, "another", []],
+    ["unavailable", 61_040, "old", []],
+    ["not-found", 61_040, "old", ["F-29"]],
+  ])("and is %s at %i ms, for the key %s, violates %j", (...[answer, atMs, key, labels]) => {
+    expect(violations([...issued, hit, removed(key), validated("d1", answer, atMs)])).toEqual(
+      labels,
+    );
+  });
+
+  it.each([
+    ["past the bound", 1, [hit], 62_000],
+    ["within the bound", 0, [hit], 60_000],
+    ["without a cache hit", 0, [], 62_000],
+    ["after a cache hit in another process", 0, [{ ...hit, by: "b" }], 62_000],
+    ["after a revocation", 0, [hit, ...revoked(100)], 62_000],
+    ["after its expiry", 0, [hit], 11 * MINUTE_MS],
+  ])("and is probed %s counts as %i", (...[, probed, records, atMs]) => {
+    const results = [validated("d1", "valid", 1_500), validated("d1", "unavailable", atMs)];
+    const history = [...issued, ...records, removed("old"), ...results];
+    const evidence = gatherEvidence(history, QUIET, { maxStalenessMs: 1_000, maxLagMs: 3_000 });
+
+    expect(countKeyRemovals(evidence)).toEqual({ removals: 1, probed, latestMs: 500 });
   });
 });

@@ -5,7 +5,11 @@ import { describe, expect, it } from "vitest";
 import type { Fault } from "../../guarantee/harness/faults/fault.js";
 import { faultFamilies, filterFaults } from "../../guarantee/harness/faults/faults.js";
 import { formatReach } from "../../guarantee/harness/report.js";
-import { type Plan, scheduleFaults } from "../../guarantee/harness/schedule.js";
+import {
+  type Plan,
+  scheduleFaults,
+  scheduleKeepingCaches,
+} from "../../guarantee/harness/schedule.js";
 import { SEED } from "../../kit/random/seed.js";
 
 const FAMILIES = faultFamilies(SEED);
@@ -35,6 +39,24 @@ describe("the schedule of faults", () => {
   it("starts no further fault when the time is up", () => {
     expect(injected(4_000)).toHaveLength(15);
   });
+
+  it.each([0, 10, Infinity])(
+    "postpones its faults while %d faults must keep the caches",
+    (count) => {
+      const plan = { families: FAMILIES, seed: SEED, seconds: 60 };
+      const faults: Fault[] = [];
+      const schedule = scheduleKeepingCaches(
+        plan,
+        () => faults.length * 2_000,
+        () => faults.length < count,
+      );
+      for (const fault of schedule) faults.push(fault);
+      const inserted = faults.splice(0, Math.min(count, 30));
+
+      expect(inserted.filter(({ loses }) => loses !== undefined)).toEqual([]);
+      expect(faults).toEqual(injected(2_000).slice(0, Math.max(30 - count, FAMILIES.length)));
+    },
+  );
 
   it("has each kind once before any repeats", () => {
     const faults = injected(1_000, { seconds: 2 * KINDS.length });

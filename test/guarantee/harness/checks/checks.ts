@@ -1,6 +1,7 @@
 import { checkCauses } from "./causes.js";
 import type { Evidence } from "./evidence.js";
 import { checkFollowed } from "./followed.js";
+import { checkRemovedKeys } from "./removed-keys.js";
 import {
   checkBarrier,
   checkBound,
@@ -16,7 +17,7 @@ import { checkAppliedOnce, checkNoLostWrite, checkNotApplied } from "./writes.js
 
 export const CHECKS: readonly ((evidence: Evidence) => CheckResult)[] = [
   ...[checkBound, checkProof, checkBarrier, checkDeadlines, checkResurrection],
-  ...[checkRevisions, checkConditions, checkCauses, checkFollowed],
+  ...[checkRevisions, checkConditions, checkCauses, checkFollowed, checkRemovedKeys],
   ...[checkStreams, checkNothingMissed],
   ...[checkNoLostWrite, checkAppliedOnce, checkNotApplied],
 ];

@@ -42,7 +42,7 @@ export type Bounds = { readonly maxStalenessMs: number } & (
 );
 
 /** The clock drift that the guarantee allows. */
-const CLOCK_DRIFT = 500e-6;
+export const CLOCK_DRIFT = 500e-6;
 /** Added to the replication lag if the primary may have been replaced. */
 const FAILOVER_MARGIN_MS = 2_000;
 /** How often a log read stores the time that the authority instances advance. */

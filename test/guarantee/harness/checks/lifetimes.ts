@@ -112,13 +112,14 @@ export class Lifetimes {
       barrierMs: Infinity,
       isReplicated: false,
     };
-    const { delegatedForMs } = ticket;
+    const { delegatedForMs, delegatedAtLeastMs } = ticket;
     const expiry =
       delegatedForMs === undefined
         ? undefined
         : {
             // A reused token has spent up to half of its lifetime (P-153).
-            earliestMs: sent.atMs + delegatedForMs / 2 - CLOCK_ESTIMATE_ERROR_MS,
+            earliestMs:
+              sent.atMs + (delegatedAtLeastMs ?? delegatedForMs / 2) - CLOCK_ESTIMATE_ERROR_MS,
             latestMs: atMs + delegatedForMs + CLOCK_ESTIMATE_ERROR_MS,
           };
     const token = { session, sinceMs: atMs, expiry, endedMs: Infinity };

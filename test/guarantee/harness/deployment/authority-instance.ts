@@ -1,5 +1,8 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { ConfigurationOnDisk } from "../../../kit/deployment/callers.js";
 import type { Deployment } from "../../../kit/deployment/deployment.js";
-import { keysSection } from "../../../kit/deployment/encryption-keys.js";
+import { type Keys, keysSection } from "../../../kit/deployment/encryption-keys.js";
 import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { freePort } from "../../../kit/process/free-port.js";
 import { parseSeries } from "../../../kit/telemetry/prometheus.js";
@@ -17,7 +20,11 @@ interface AuthorityOptions {
 }
 
 const METRICS_TIMEOUT_MS = 5_000;
-const SHARED_KEY = { ids: ["shared"], write: "shared" };
+const RELOAD_TIMEOUT_MS = 120_000;
+const RELOAD_POLL_MS = 25;
+/** The log lines that end a reload. */
+const RELOAD_RESULTS = /the configuration (?:was reloaded|file was rejected)/g;
+export const FIRST_KEY = "key-0";
 const POLICY = { max_sessions_per_subject: 0, touch_interval: "1s" };
 const POLICIES = {
   default: POLICY,
@@ -30,6 +37,8 @@ export class AuthorityInstance extends RestartableProcess {
   readonly #metricsPort: number;
   readonly redisLink: TcpProxy;
   readonly #options: AuthorityOptions;
+  readonly #file: ConfigurationOnDisk;
+  #started: Promise<void> | undefined;
 
   private constructor(
     options: AuthorityOptions,
@@ -41,6 +50,8 @@ export class AuthorityInstance extends RestartableProcess {
     this.#metricsPort = metricsPort;
     this.redisLink = redisLink;
     this.#options = options;
+    const keys = { ids: [FIRST_KEY], write: FIRST_KEY };
+    this.#file = options.owner.configurationFile(this.#configuration(keys));
   }
 
   static async open(options: AuthorityOptions): Promise<AuthorityInstance> {
@@ -59,13 +70,46 @@ export class AuthorityInstance extends RestartableProcess {
   }
 
   override async start(): Promise<void> {
+    await (this.#started = this.#start());
+  }
+
+  /**
+   * Replaces the delegation keys in the configuration file. Returns when the process has logged the
+   * reload or has exited, because its successor starts with the new file.
+   */
+  async setKeys(keys: Keys, signal: AbortSignal): Promise<void> {
+    const deadlineMs = performance.now() + RELOAD_TIMEOUT_MS;
+    // A starting process could read either file without logging a reload.
+    await this.#started;
+    const { child } = this;
+    function results(): readonly string[] {
+      return (child.stdout + child.stderr).match(RELOAD_RESULTS) ?? [];
+    }
+    // An instance without free file descriptors rejects the file, and needs another change.
+    do {
+      const count = results().length;
+      this.#file.write(this.#configuration(keys));
+      while (!child.hasEnded && results().length === count) {
+        if (performance.now() > deadlineMs) throw new Error(`${this.name} did not reload its keys`);
+        await sleep(RELOAD_POLL_MS, undefined, { signal });
+      }
+    } while (!child.hasEnded && results().at(-1)?.endsWith("rejected") === true);
+  }
+
+  #configuration(keys: Keys): object {
+    return { policies: POLICIES, delegation: keysSection(this.#options.owner, keys) };
+  }
+
+  async #start(): Promise<void> {
     const { owner, maxStalenessMs, voter } = this.#options;
     const { child } = await owner.startAuthorityProcess({
       redisUrl: `redis://${this.redisLink.address}`,
       port: this.port,
-      configuration: { policies: POLICIES, delegation: keysSection(owner, SHARED_KEY) },
       env: {
         ...this.clock.env,
+        COATCHECK_CONFIG: this.#file.path,
+        // A reload is logged at this level.
+        COATCHECK_LOG_LEVEL: "info",
         COATCHECK_METRICS_LISTEN: String(this.#metricsPort),
         COATCHECK_MAX_STALENESS: String(maxStalenessMs),
         ...(voter !== undefined && {

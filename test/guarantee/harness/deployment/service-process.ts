@@ -86,6 +86,10 @@ export class ServiceProcess extends RestartableProcess {
     this.send(broadcast);
   }
 
+  issueExemptTokens(): void {
+    this.send({ kind: "issue-exempt" });
+  }
+
   clearReports(): void {
     this.#report = undefined;
     this.#succeeded.clear();

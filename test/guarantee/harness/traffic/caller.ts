@@ -1,10 +1,11 @@
 import { machineNowMs } from "#server/base/clock.js";
 import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
+import { delegationHeaders, SessionGate, SessionRefusal } from "@coatcheck/client/http";
 
 import { pick, shuffled } from "../../../kit/random/seeded-random.js";
 import { type HistoryWriter, type Operation, OPERATIONS } from "../history.js";
 import type { IssuedToken, RevokedToken } from "./messages.js";
-import { type Outcome, PLANS, snapshotOf, type Target } from "./operations.js";
+import { delegated, type Outcome, PLANS, snapshotOf, type Target } from "./operations.js";
 import type { ProbedToken, Prober } from "./prober.js";
 
 /** Enough live sessions that every call has a target. */
@@ -22,6 +23,10 @@ const BRIEF_MS = 4_000;
 const ANONYMOUS_FRACTION = 0.2;
 /** The calls that do not apply to an anonymous session. */
 const SUBJECT_OPERATIONS: ReadonlySet<Operation> = new Set(["revoke-subject", "list"]);
+/** The terms of the exempt tokens, and the range of lifetimes that `delegationHeaders` may get. */
+const EXEMPT_TERMS = { audience: ["services"] };
+const EXEMPT_MS = 600_000;
+const HEADER_LIFETIME = { delegatedAtLeastMs: 180_000, delegatedForMs: 3_600_000 };
 
 interface CallerContext {
   readonly name: string;
@@ -69,6 +74,15 @@ export class Caller {
     call.finally(() => this.#waiting.delete(call)).catch(() => undefined);
   }
 
+  /**
+   * Issues long-lived delegation tokens for a new session. No random call can end that session,
+   * because it has a subject of its own, and the prober never gets its session token.
+   */
+  issueExemptTokens(): void {
+    const call = this.#issueExemptTokens().finally(() => this.#waiting.delete(call));
+    this.#waiting.add(call);
+  }
+
   async finish(): Promise<void> {
     await Promise.all(this.#waiting);
   }
@@ -106,6 +120,32 @@ export class Caller {
       const lifeMs = isBrief ? BRIEF_MS : null;
       const ticket = { id: requestId, sessionId, subject, deviceId, issued: revision, lifeMs };
       return { ...this.#issue({ ticket, token: token.reveal() }), sessions: [snapshotOf(session)] };
+    });
+  }
+
+  async #issueExemptTokens(): Promise<void> {
+    const { name, client } = this.#context;
+    const [subject, deviceId] = [`${name}-exempt`, DEVICES[0]];
+    let token = "";
+    const created = await this.#record("create", { subject }, async (id) => {
+      const result = await client.create({ subject, requestId: id, device: { id: deviceId } });
+      token = result.token.reveal();
+      const { session, revision: issued } = result;
+      const ticket = { id, sessionId: session.sessionId, subject, deviceId, issued, lifeMs: null };
+      return { outcome: "done", ticket };
+    });
+    const ticket = created?.ticket;
+    if (ticket === undefined) return;
+    await this.#record("delegate", { ticket }, async (id) => {
+      const result = await client.delegate(token, { ...EXEMPT_TERMS, lifetimeMs: EXEMPT_MS });
+      if (result.kind === "invalid") return { outcome: "declined" };
+      const exempt = { ...ticket, id, delegatedForMs: EXEMPT_MS };
+      return this.#issue(delegated(exempt, result.token.reveal()));
+    });
+    await this.#record("delegate", { ticket }, async (id) => {
+      const header = await headerTokenOf(client, token);
+      if (header === undefined) return { outcome: "declined" };
+      return this.#issue(delegated({ ...ticket, id, ...HEADER_LIFETIME }, header));
     });
   }
 
@@ -169,5 +209,23 @@ export class Caller {
       history.write({ kind: "returned", call, atMs: machineNowMs(), outcome, reason });
       return undefined;
     }
+  }
+}
+
+/** Gets a delegation token as a gateway does. Returns undefined if the gate refuses the request. */
+async function headerTokenOf(client: SessionClient, token: string): Promise<string | undefined> {
+  const { coatcheck } = await new SessionGate(client).open({
+    native: undefined,
+    method: "GET",
+    ipAddress: undefined,
+    header: (name) => (name === "authorization" ? `Bearer ${token}` : undefined),
+    onEnd: () => undefined,
+  });
+  try {
+    const headers = await delegationHeaders(coatcheck, EXEMPT_TERMS);
+    return headers["authorization"]?.replace("Bearer ", "");
+  } catch (error) {
+    if (error instanceof SessionRefusal) return undefined;
+    throw error;
   }
 }

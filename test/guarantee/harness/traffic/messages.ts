@@ -49,4 +49,4 @@ export interface Report {
 export type Success = Operation | "validate";
 
 /** A message from the harness to a service or the listener. */
-export type Command = Broadcast | { readonly kind: "stop" };
+export type Command = Broadcast | { readonly kind: "issue-exempt" | "stop" };

@@ -1,7 +1,7 @@
 import type { Revocation, Session, SessionClient, SubjectRevocation } from "@coatcheck/client";
 
 import { pick } from "../../../kit/random/seeded-random.js";
-import type { Operation, CallReturned, CallSent, SessionSnapshot } from "../history.js";
+import type { Operation, CallReturned, CallSent, SessionSnapshot, TokenRef } from "../history.js";
 import type { IssuedToken } from "./messages.js";
 
 export type Target = Pick<CallSent, "ticket" | "subject" | "exceptSessionId" | "deviceId">;
@@ -81,8 +81,7 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
       const lifetimeMs = pick(random, DELEGATION_LIFETIMES_MS);
       const result = await client.delegate(token, { audience: ["services"], lifetimeMs });
       if (result.kind === "invalid") return { outcome: "declined" };
-      const delegated = { ...ticket, id, delegatedForMs: lifetimeMs };
-      return issue({ ticket: delegated, token: result.token.reveal() });
+      return issue(delegated({ ...ticket, id, delegatedForMs: lifetimeMs }, result.token.reveal()));
     },
   }),
   update: ({ ticket }, { client }) => ({
@@ -112,6 +111,11 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
     },
   }),
 };
+
+/** Adds the fingerprint of a delegation token's key to its ticket. */
+export function delegated(ticket: TokenRef, token: string): IssuedToken {
+  return { ticket: { ...ticket, key: token.slice(29, 37) }, token };
+}
 
 /** An update's value is its session's id, because a login copies attributes to a new session. */
 export function snapshotOf({ sessionId, version, attributes }: Session): SessionSnapshot {

@@ -11,6 +11,9 @@ const ENDED_PAUSE_MS = 200;
 const ENDED_PAUSE_FRACTION = 0.3;
 /** How long an invalid token is still validated. After that, it would count as token reuse. */
 const RETENTION_MS = 20_000;
+/** The pause and the retention for a token whose key is unknown. The retention exceeds P-150's bound. */
+const KEYLESS_PAUSE_MS = 500;
+const KEYLESS_RETENTION_MS = 90_000;
 /** The longest time that one record covers, in ms. */
 const RECORD_MS = 1_000;
 /** The fraction of validations that are repeated with a requirement that no session meets. */
@@ -24,6 +27,8 @@ export interface ProbedToken extends IssuedToken {
   /** True after the first cache hit. */
   isWarm: boolean;
   endedMs: number | undefined;
+  /** The first `key-unavailable` result since an authority instance last accepted the token. */
+  keylessMs: number | undefined;
   nextMs: number;
   isInFlight: boolean;
   record: ValidationRun | undefined;
@@ -51,15 +56,18 @@ export class Prober {
       sinceMs: machineNowMs(),
       isWarm: false,
       endedMs: undefined,
+      keylessMs: undefined,
       nextMs: 0,
       isInFlight: false,
       record: undefined,
     });
   }
 
-  /** The tokens that this service has not yet seen rejected. */
+  /** The tokens that this service has not yet seen rejected, and whose key is known. */
   get liveTokens(): readonly ProbedToken[] {
-    return [...this.#tokens.values()].filter(({ endedMs }) => endedMs === undefined);
+    return [...this.#tokens.values()].filter(
+      ({ endedMs, keylessMs }) => endedMs === undefined && keylessMs === undefined,
+    );
   }
 
   /** Validates a session's tokens with its revocation's revision, which no older entry satisfies. */
@@ -78,7 +86,8 @@ export class Prober {
   probeDueTokens(): void {
     const nowMs = machineNowMs();
     for (const probed of this.#tokens.values()) {
-      if (probed.endedMs !== undefined && nowMs - probed.endedMs > RETENTION_MS) {
+      const { endedMs = nowMs, keylessMs = nowMs } = probed;
+      if (nowMs - endedMs > RETENTION_MS || nowMs - keylessMs > KEYLESS_RETENTION_MS) {
         this.#flush(probed);
         this.#tokens.delete(probed.ticket.id);
       } else if (!probed.isInFlight && nowMs >= probed.nextMs) {
@@ -119,6 +128,12 @@ export class Prober {
     if (answer.kind === "valid") onSuccess();
     if (answer.kind === "valid" && answer.source === "cache") {
       probed.isWarm = true;
+      return;
+    }
+    if (answer.kind === "valid") probed.keylessMs = undefined;
+    if (answer.kind === "unavailable" && answer.reason === "key-unavailable") {
+      probed.keylessMs ??= answeredMs;
+      probed.nextMs = answeredMs + KEYLESS_PAUSE_MS;
       return;
     }
     // Keep validating, to detect a token that becomes valid again.

@@ -87,6 +87,7 @@ client.onRevoked(({ eventId, kind, target: about, cutoff, revision }) => {
 process.on("message", (command: Command) => {
   if (command.kind === "issued") prober.add(command.issued);
   else if (command.kind === "revoked") prober.probeMinRevision(command.revoked);
+  else if (command.kind === "issue-exempt") caller.issueExemptTokens();
   else isStopping = true;
 });
 // The harness is gone, however it ended.
