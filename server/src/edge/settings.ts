@@ -171,6 +171,7 @@ function toGateOptions(
   };
   return {
     tenantId: (rule) => rule.tenantId,
+    acceptDelegation: false,
     passive: (rule) => rule.isPassive,
     maxStaleOnErrorMs: (rule) => rule.maxStaleOnErrorMs,
     cookie: {

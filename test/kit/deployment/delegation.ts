@@ -95,7 +95,7 @@ export function gateOf(sessions: SessionClient, options: GateOptions<unknown>, G
         : credential),
     };
     const request = { method, header: (name: string) => headers[name], onEnd: () => undefined };
-    return (await gate.open(request)).coatcheck;
+    return (await gate.open({ ...request, native: undefined, ipAddress: undefined })).coatcheck;
   };
 }
 
@@ -103,7 +103,7 @@ export function gateOf(sessions: SessionClient, options: GateOptions<unknown>, G
 export async function countCalls({ metricsAddress = "" }: { metricsAddress?: string }) {
   return parseSeries((await scrape(metricsAddress)).text)
     .filter(({ name }) => /^rpc_server_call_duration.*_count$/.test(name))
-    .filter(({ labels }) => /(?:Validate|Delegate)Session$/.test(labels.rpc_method))
+    .filter(({ labels }) => /(?:Validate|Delegate)Session$/.test(labels["rpc_method"] ?? ""))
     .reduce((sum, { value }) => sum + value, 0);
 }
 

@@ -46,7 +46,7 @@ export async function delegateSession(
   const claims = { sessionId, tokenFamily, audience };
   const unnamed = request.forHeader === true ? "header" : undefined;
   const lifetime = request.lifetime === undefined ? unnamed : floorMillis(request.lifetime);
-  const terms = { tenantId, caller, lifetime, createdAtMs: record.createdAtMs };
+  const terms = { tenantId, caller, lifetime, createdAtMs: record.createdAtMs } as const;
   const signed = context.delegationSigner.sign(claims, terms);
   return {
     ...result,
