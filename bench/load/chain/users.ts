@@ -101,6 +101,15 @@ export class Crowd {
     await paced(pace, async (index) => await browsers[index]?.arrive(2));
   }
 
+  /** Clicks as fast as possible, so that V8 compiles the code as in a service that has run for hours. */
+  async warmUp(clicks: number): Promise<void> {
+    for (let variant = 0; variant < this.#variants; variant += 1) {
+      await paced({ count: clicks, perSecond: Infinity, width: 16 }, async (index) => {
+        await this.#users[index % this.#users.length]?.[variant]?.click();
+      });
+    }
+  }
+
   /** Starts `perSecond` turns in each variant. Latency counts from a click's scheduled time. */
   async browse(seconds: number, perSecond: number, { hasLogouts = true } = {}): Promise<Click[]> {
     const clicks: Click[] = [];

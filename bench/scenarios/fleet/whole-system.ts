@@ -22,6 +22,7 @@ const VARIANTS = Object.keys(LABELS) as Variant[];
 /** A round lasts one `touch_interval`, so that it has its share of all periodic work. */
 const FULL = {
   users: 1_000,
+  warmUpClicks: 8_000,
   rounds: 3,
   seconds: 60,
   stallSeconds: 10,
@@ -30,6 +31,7 @@ const FULL = {
 };
 const QUICK = {
   users: 10,
+  warmUpClicks: 10,
   rounds: 1,
   seconds: 0.5,
   stallSeconds: 0.3,
@@ -96,6 +98,7 @@ export const scenario: Scenario = {
     const system = { bench, plan, perSecond, chains, crowd, stores, authority: setup.child.pid };
     bench.progress("warm-up");
     await crowd.arrive(0.8 * plan.seconds);
+    await crowd.warmUp(plan.warmUpClicks);
     await crowd.browse(0.2 * plan.seconds, perSecond);
 
     const figures: Figure[] = [];
@@ -260,7 +263,7 @@ function notesOf({ plan, perSecond }: System): string[] {
   return [
     "A click passes through an Express gateway and the gRPC services `orders` and `billing`, which have two replicas each. Each call picks a replica at random and uses TLS. The handlers do no other work, and every successful response named the right user at both services.",
     "With Coatcheck, each service has its own caller and certificate, the gateway sends a delegation token, and all five processes set `maxStaleOnErrorMs: 60_000`. The Redis variant reads the session and extends its expiry with one `GETEX` of node-redis, where connect-redis would send `GET` and `EXPIRE`. Its Redis also has an append-only file and no TLS, and its timeout is 1 s, like the SDK's. The JWT variant verifies an HS256 token of 15 minutes with jose and a key that is imported once, and its logout only clears the cookie. Both send the user's own credential to the services, and neither has a CSRF check.",
-    `All four variants run at the same time in separate processes, so a drift of the machine affects them equally, and no pause distorts touches or lease renewals. Each has ${formatNumber(plan.users)} users, who take turns at a fixed ${formatNumber(perSecond)} per second. One turn in ${TURNS_PER_SESSION} is a logout and a login instead of a click. In the warm-up, every user reaches every replica. Latency counts from a click's scheduled time, and the added figures subtract those of the variant without a check in the same round. CPU times and commands per click include the logins, the logouts and all background work.`,
+    `All four variants run at the same time in separate processes, so a drift of the machine affects them equally, and no pause distorts touches or lease renewals. Each has ${formatNumber(plan.users)} users, who take turns at a fixed ${formatNumber(perSecond)} per second. One turn in ${TURNS_PER_SESSION} is a logout and a login instead of a click. In the warm-up, every user reaches every replica, and each variant serves ${formatNumber(plan.warmUpClicks)} further clicks. Latency counts from a click's scheduled time, and the added figures subtract those of the variant without a check in the same round. CPU times and commands per click include the logins, the logouts and all background work.`,
     `After ${plan.rounds} rounds of ${plan.seconds} s, another round counts the commands that clients send to Redis. A session read is a \`GETEX\`, or one session in a validation or touch script, which can handle several. Users who click less often cause more of Coatcheck's reads per click.`,
     `Under the same load, each of ${plan.logouts} logouts is followed by replays of the cookie at the gateway and of the internal credential at all four replicas, until each refuses. A last acceptance of 0 means that each refused its first replay. Finally, both Redis processes are frozen while the users click for ${plan.stallSeconds} s without logging in or out. A click counts as served only if it succeeded before Redis resumed.`,
     SETUP_NOTE,
