@@ -123,11 +123,12 @@ export class Delegator {
     input: DelegateOptions & { readonly [ADAPTER_REQUEST]?: AdapterRequest },
     tenantId: string,
   ): Promise<Delegation> {
-    const { audience: names, lifetimeMs, ...conditions } = readOptions(input, DELEGATE);
+    const options = readOptions(input, DELEGATE);
+    const { audience: names, lifetimeMs } = options;
     const audience = [...(names ?? readArgument(names, "audience", DELEGATE.audience))].sort();
     const request = input[ADAPTER_REQUEST];
-    const options = { ...conditions, tenantId, touch: false };
-    const [{ validation, sourceEntry }, credential] = await this.#validate(token, options, request);
+    const given = Object.assign(options, { tenantId, touch: false });
+    const [{ validation, sourceEntry }, credential] = await this.#validate(token, given, request);
     if (validation.kind === "invalid") return validation;
     if (validation.kind === "unavailable") throw cannotDelegate(validation);
     const { sessionId } = validation.session;
@@ -164,12 +165,14 @@ export class Delegator {
     const scope = { tenantIds: [given.tenantId], isChecked: true };
     const tokenProof = admitted && TOKEN_PROOFS.get(admitted.session);
     const proved = admitted && tokenProof ? { token: admitted.token, tokenProof } : undefined;
-    const options = { ...given, [OUTAGE_MAX_MS]: staleMaxMs };
+    function withStale(): AdapterValidateOptions {
+      return { ...given, [OUTAGE_MAX_MS]: staleMaxMs };
+    }
     if (proved === undefined || admitted?.isRetired !== true) {
       const text = Token.charactersOf(token) ?? "";
       const result =
-        validator.validateCached(token, isStale ? options : given, scope) ??
-        (await validator.validate(token, options, scope));
+        validator.validateCached(token, isStale ? withStale() : given, scope) ??
+        (await validator.validate(token, withStale(), scope));
       const { validation } = result;
       // The token may be one that the handler has issued, and its proof may have a newer key.
       if (request && validation.kind === "valid" && TOKEN_PROOFS.has(validation.session))
@@ -178,7 +181,7 @@ export class Delegator {
       if (proved === undefined || !mayBeRetired(validation))
         return [result, proved?.token === text ? proved : { token: text }];
     }
-    const withProof = { ...options, [TOKEN_PROOF]: tokenProof };
+    const withProof = { ...withStale(), [TOKEN_PROOF]: tokenProof };
     const result = await validator.validate(proved.token, withProof, scope);
     if (admitted) admitted.isRetired = result.sourceEntry !== undefined;
     return [result, proved];

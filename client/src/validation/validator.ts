@@ -139,9 +139,12 @@ export class Validator {
     if (input.kind !== "input") return { validation: input };
     if (input.staleMaxMs > 0) this.#context.synchronizer.recordStaleAllowed();
     if (input.ridesOutage) this.#context.cache.prepareForOutages();
-    return input.versionHint > 0
-      ? this.#versionHintValidator.validate({ ...input })
-      : this.#validate(input);
+    if (input.versionHint === 0) return this.#validate(input);
+    // Every call between services has a hint, which the cache usually meets.
+    const version = this.#context.cache.findById(input.sessionId)?.snapshot.session.version ?? 0;
+    const hit =
+      version < input.versionHint ? undefined : this.#fromCache(input, instantOf(this.#clock));
+    return hit ?? this.#versionHintValidator.validate({ ...input });
   }
 
   /** Checks that a followed session is still live and still has the same token family. */

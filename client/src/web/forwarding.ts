@@ -15,7 +15,9 @@ export interface Forwarded {
 
 /** Encodes the header's value in printable ASCII, which both HTTP and gRPC can carry. */
 export function encodeForwarded(forwarded: Partial<Forwarded>): string {
-  const { binding = {}, version, isPassive = false } = forwarded;
+  const { binding, version, isPassive = false } = forwarded;
+  // A delegation token travels without device data.
+  if (binding === undefined) return `version=${String(version)}`;
   const deviceId = textOf(binding.deviceId);
   return new URLSearchParams({
     ip: storableAddress(textOf(binding.ipAddress)),
@@ -28,6 +30,8 @@ export function encodeForwarded(forwarded: Partial<Forwarded>): string {
 
 /** Decodes the header's value, which may be untrusted. A missing field matches no device. */
 export function decodeForwarded(value: string): Forwarded {
+  if (/^version=\d{1,15}$/.test(value))
+    return { binding: {}, version: Number(value.slice("version=".length)), isPassive: false };
   const fields = new URLSearchParams(value);
   const version = fields.get("version") ?? "";
   return {

@@ -55,6 +55,10 @@ const STALE_REUSE_MS = 1_000;
 
 export const NO_TOKEN: Validation = { kind: "invalid", outcome: "no-token" };
 
+type OwnOptions = {
+  -readonly [Name in keyof AdapterValidateOptions]: AdapterValidateOptions[Name];
+};
+
 /** The marker for a request's login. */
 interface RequestLogin {
   /** Rejects with a 503 refusal if no marker could be taken. */
@@ -217,11 +221,12 @@ export class VisitState<Native> {
     return this.#validate(options, allowsStale ? this.staleMaxMs : 0);
   }
 
-  #validate(given: AdapterValidateOptions, staleMaxMs: number): Awaitable<Validation> {
+  /** Adds to `options`, because copying it is a noticeable part of a cache hit. */
+  #validate(options: OwnOptions, staleMaxMs: number): Awaitable<Validation> {
     const { sessions, token = "", context } = this;
-    const strict = this.isDelegated ? { acceptDelegation: true, ...given } : given;
-    if (staleMaxMs === 0) return this.#callValidate(strict);
-    const options: AdapterValidateOptions = { [OUTAGE_MAX_MS]: staleMaxMs, ...strict };
+    if (this.isDelegated) options.acceptDelegation = true;
+    if (staleMaxMs === 0) return this.#callValidate(options);
+    options[OUTAGE_MAX_MS] = staleMaxMs;
     const staleMs = this.#staleAt ? ageMs(this.#staleAt, instantOf(context.clock)) : Infinity;
     // The cache still knows of revocations and expiry, without another wait for the deadline.
     const cached = staleMs < STALE_REUSE_MS ? sessions.peek(token, options) : undefined;
