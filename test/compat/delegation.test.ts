@@ -9,8 +9,8 @@ import {
   gateOf,
   rotated,
 } from "../kit/deployment/delegation.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { LONG_TIMING } from "../kit/deployment/timing.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT, PATIENT } from "./support/build.js";
 import { fleetOf, fleetsBefore, fleetsSince } from "./support/fleets.js";
@@ -101,7 +101,7 @@ it.each(fleetsSince("89ad1710"))(
 
     for (const { isCurrent, client, http, admit } of ends) {
       const { token } = await client.create({ subject: "ada" });
-      const connection = await admit(token);
+      const connection = await admit({ authorization: `Bearer ${token.reveal()}` });
       // The second exchange tries the stream.
       await http.delegationHeaders(connection, { audience: ["billing"] });
       const headers = await http.delegationHeaders(connection, { audience: ["orders"] });

@@ -54,7 +54,7 @@ export const scenario: Scenario = {
   question:
     "What does each way of checking a session cost a chain of services, and how does it handle a logout and a stall of Redis?",
   options: {
-    rate: { type: "string", description: "clicks per second in each variant", default: "60" },
+    rate: { type: "string", description: "clicks per second in each variant", default: "50" },
     users: { type: "string", description: "users in each variant" },
     seconds: { type: "string", description: "length of a round; under 60 only as a check" },
   },

@@ -139,7 +139,8 @@ export class SessionTracker implements Operations {
    *
    * @public Called through `VisitState.sessionData`.
    */
-  expectSameUser({ subject }: Session): void {
+  expectSameUser(): void {
+    const subject = this.#state.session?.subject ?? "";
     let user: string | undefined;
     try {
       const { session } = this.#request;
@@ -148,14 +149,19 @@ export class SessionTracker implements Operations {
       // The handler may still remove a value that cannot be saved.
     }
     if (user === undefined || user === "" || user === subject) return;
-    if (this.#lastDraft && user === subjectIfKnown(this.#lastDraft.values, this.#options)) return;
-    const advice = "wait for req.session.save() before you call a service";
+    if (
+      subject !== "" &&
+      this.#lastDraft &&
+      user === subjectIfKnown(this.#lastDraft.values, this.#options)
+    )
+      return;
+    const advice = "call the service in the callback of req.session.save()";
     if (subject !== "")
       throw new Error(
-        `Cannot act for the user: req.session names another user than the saved session. First ${advice}`,
+        `Cannot act for the user: req.session names another user than the saved session. To act for the new user, ${advice}`,
       );
     this.#reporter.warnOnce(
-      "called a service with the anonymous session, because the login is not saved yet",
+      "an outgoing call has an anonymous session or none, because the login is not saved yet",
       `to act for the user, ${advice}`,
     );
   }

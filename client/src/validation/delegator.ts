@@ -123,7 +123,7 @@ export class Delegator {
     input: DelegateOptions & { readonly [ADAPTER_REQUEST]?: AdapterRequest },
     tenantId: string,
   ): Promise<Delegation> {
-    const options = readOptions(input, DELEGATE);
+    const options: Partial<DelegateOptions> = readOptions(input, DELEGATE);
     const { audience: names, lifetimeMs } = options;
     const audience = [...(names ?? readArgument(names, "audience", DELEGATE.audience))].sort();
     const request = input[ADAPTER_REQUEST];
@@ -164,7 +164,8 @@ export class Delegator {
     const { staleMaxMs = 0, isStale = false, admitted } = request ?? {};
     const scope = { tenantIds: [given.tenantId], isChecked: true };
     const tokenProof = admitted && TOKEN_PROOFS.get(admitted.session);
-    const proved = admitted && tokenProof ? { token: admitted.token, tokenProof } : undefined;
+    const proved =
+      admitted && tokenProof !== undefined ? { token: admitted.token, tokenProof } : undefined;
     function withStale(): AdapterValidateOptions {
       return { ...given, [OUTAGE_MAX_MS]: staleMaxMs };
     }
@@ -177,9 +178,10 @@ export class Delegator {
       // The token may be one that the handler has issued, and its proof may have a newer key.
       if (request && validation.kind === "valid" && TOKEN_PROOFS.has(validation.session))
         request.admitted = { token: text, session: validation.session };
-      // The proof also covers a token whose grace period ends before the exchange arrives.
+      // The proof also covers a token whose grace period ends before the exchange arrives. The
+      // authority ignores that of another token.
       if (proved === undefined || !mayBeRetired(validation))
-        return [result, proved?.token === text ? proved : { token: text }];
+        return [result, { token: text, tokenProof }];
     }
     const withProof = { ...withStale(), [TOKEN_PROOF]: tokenProof };
     const result = await validator.validate(proved.token, withProof, scope);

@@ -357,13 +357,14 @@ export class Validator {
     const { cache, options, synchronizer } = this.#context;
     const { tenantId = "", token, tokenProof, minRevision } = input;
     const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
+    const delegated =
+      tokenProof === undefined ? { token: "", delegationToken: token } : { token, tokenProof };
     this.#flights.recordStart();
     return this.#sendValidation({
       call: {
         tenantId,
         anyTenant: allowedTenantIds,
-        ...(input.isDelegated && !tokenProof ? { token: "", delegationToken: token } : { token }),
-        ...(tokenProof && { tokenProof }),
+        ...(input.isDelegated ? delegated : { token }),
         followed: followedSessionOf(input),
         touch: countsAsTouch,
         minRevision,

@@ -27,9 +27,9 @@ async function exchange(
 ): Promise<Token> {
   const { session, staleMaxMs, admitted } = state;
   if (state.gateRefusal !== undefined) throw state.gateRefusal;
+  state.sessionData?.expectSameUser();
   if (session === undefined) throw state.refuse();
   state.expectOwnToken();
-  state.sessionData?.expectSameUser(session);
   const request = {
     isHeader,
     staleMaxMs,
@@ -80,8 +80,8 @@ export function forwardingHeaders(coatcheck: RequestSession): Record<string, str
   const state = stateOf(coatcheck);
   const { token = "", binding, session, validation, isPassive, isDelegated } = state;
   if (validation.kind === "unavailable") throw state.refuse();
+  state.sessionData?.expectSameUser();
   if (session === undefined) return {};
-  state.sessionData?.expectSameUser(session);
   return headersOf(token, {
     version: session.version,
     ...(!isDelegated && { binding, isPassive }),

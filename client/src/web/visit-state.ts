@@ -98,7 +98,7 @@ export class VisitState<Native> {
   /** Set once the request's token has been found valid (P-154). */
   admitted: Admission | undefined;
   /** Set if the handler has a copy of the session's data, which it may have changed. */
-  sessionData: { expectSameUser(session: Session): void } | undefined;
+  sessionData: { expectSameUser(): void } | undefined;
   readonly #cookieHeader: string | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;

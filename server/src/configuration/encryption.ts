@@ -6,6 +6,7 @@ import { z } from "zod";
 import { UnreadableFileError } from "../base/files.js";
 import { readSecretFile } from "../base/text.js";
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
+import type { DelegationLifetimes } from "../session/delegation-token.js";
 import { duration, name } from "./fields.js";
 
 /** The maximum number of keys. It allows a monthly rotation over the longest session lifetime. */
@@ -33,13 +34,8 @@ export const delegationSchema = encryptionSchema
   })
   .refine((set) => (set.header_lifetime ?? 0) <= (set.max_lifetime ?? DELEGATION_LIFETIME_MS), {
     path: ["header_lifetime"],
-    message: "must not exceed delegation.max_lifetime, which is 1h by default",
+    error: "at most delegation.max_lifetime, which is 1h by default",
   });
-
-export interface DelegationLifetimes {
-  readonly lifetimeMaxMs: number;
-  readonly headerLifetimeMs: number;
-}
 
 export function delegationLifetimes(set?: z.output<typeof delegationSchema>): DelegationLifetimes {
   const lifetimeMaxMs = set?.max_lifetime ?? DELEGATION_LIFETIME_MS;

@@ -1,13 +1,9 @@
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
+import type { DelegationLifetimes } from "../session/delegation-token.js";
 import { compileDeniedNames, type DeniedNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
 import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.js";
-import {
-  type DelegationLifetimes,
-  delegationLifetimes,
-  readDelegationKeys,
-  readKeyring,
-} from "./encryption.js";
+import { delegationLifetimes, readDelegationKeys, readKeyring } from "./encryption.js";
 import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
 import { type PolicyOverrides, resolvePolicies } from "./policies.js";
 import { toPolicyOverride } from "./policy-schema.js";

@@ -19,6 +19,11 @@ export interface DelegationClaims {
   readonly audience: readonly string[];
 }
 
+export interface DelegationLifetimes {
+  readonly lifetimeMaxMs: number;
+  readonly headerLifetimeMs: number;
+}
+
 /** A well-formed delegation token. Its claims are untrusted until `hasValidMac` accepts it. */
 export interface ParsedDelegation extends DelegationClaims {
   readonly fingerprint: string;

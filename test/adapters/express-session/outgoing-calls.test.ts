@@ -70,12 +70,21 @@ it("acts for an anonymous session before an unsaved login, and warns once", asyn
   ]);
 });
 
+it("explains the refusal of a call before the first login is saved", async () => {
+  const warnings = collectWarnings();
+  const { actsFor } = await start("delegationHeaders");
+
+  await expect(actsFor("userId=ada")).rejects.toThrow("401");
+
+  expect(warnings).toContainEqual(expect.stringContaining("callback of req.session.save()"));
+});
+
 it("compares the data with the loaded data, if the stored subject differs by design", async () => {
   const { visitor, actsFor, start: startInstance } = await start("delegationHeaders");
   await visitor.open("/set?userId=ada&email=ada@shop.example");
 
   visitor.instances = [
-    await startInstance({ subject: ({ email }) => email, keepStoredSubject: true }),
+    await startInstance({ subject: ({ email }) => String(email), keepStoredSubject: true }),
   ];
 
   expect(await actsFor("")).toBe("ada");

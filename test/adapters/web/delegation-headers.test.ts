@@ -108,7 +108,9 @@ describe("a header token", () => {
     const { clock, connect, gateway, admit } = await start();
     const users = await createUsers(gateway, 40);
     const createdAtMs = clock.wallMs();
-    const tokens = await Promise.all(users.map(async ({ token }) => tokenOf(await admit(token))));
+    const tokens = await Promise.all(
+      users.map(async ({ token }) => await tokenOf(await admit(token))),
+    );
 
     await clock.advance(14 * MINUTE);
 

@@ -243,9 +243,11 @@ it("takes a retired token only with its own proof, from the issuer that got that
   expect(await exchange({})).toBe(VALID);
   expect(await exchange({ token: second.reveal() })).toBe(ROTATED);
   expect(await exchange({}, next.asOrders.client)).toBe(ROTATED);
-  const changed = [...tokenProof].map(
-    (char, at) => tokenProof.slice(0, at) + (char === "1" ? "2" : "1") + tokenProof.slice(at + 1),
-  );
+  const changed = tokenProof
+    .split("")
+    .map(
+      (char, at) => tokenProof.slice(0, at) + (char === "1" ? "2" : "1") + tokenProof.slice(at + 1),
+    );
   for (const wrong of [undefined, "", "é".repeat(40), job, otherProof.tokenProof, ...changed])
     expect(await exchange({ tokenProof: wrong })).toBe(ROTATED);
   const raised = await rotated(gateway, third, "reauthentication");

@@ -9,12 +9,7 @@ import { describe, expect, it, vi } from "vitest";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import type { InstanceOptions } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import {
-  endWith,
-  type Forward,
-  type Interfere,
-  startMethodProxy,
-} from "../../kit/network/method-proxy.js";
+import { endWith, type Forward, startMethodProxy } from "../../kit/network/method-proxy.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";

@@ -83,6 +83,7 @@ export class SyncService {
     this.#context = {
       ...dependencies,
       counters: { syncs: 0, staleAccepts: 0 },
+      delegationSigner: { keysFor: (): string[] => [] },
       syncClients: new SyncClientRegistry(dependencies.clock, () => false),
       deploymentId: async () => await Promise.resolve(this.deploymentId),
     } as RevocationContext;

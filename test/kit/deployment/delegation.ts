@@ -1,11 +1,11 @@
-import type {
-  DelegateOptions,
-  RotateOptions,
-  SessionClient,
-  SessionClientOptions,
-  TenantSessions,
+import {
+  type DelegateOptions,
+  type RotateOptions,
+  type SessionClient,
+  type SessionClientOptions,
+  type TenantSessions,
   Token,
-  TokenLike,
+  type TokenLike,
 } from "@coatcheck/client";
 import { type GateOptions, SessionGate } from "@coatcheck/client/http";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
@@ -90,7 +90,7 @@ export function gateOf(sessions: SessionClient, options: GateOptions<unknown>, G
   return async (credential: Token | Record<string, string>, method = "GET", agent = "Firefox") => {
     const headers: Record<string, string> = {
       "user-agent": agent,
-      ...(typeof credential.reveal === "function"
+      ...(credential instanceof Token
         ? { cookie: `__Host-session=${credential.reveal()}` }
         : credential),
     };

@@ -6,10 +6,10 @@ import type { Log } from "../../base/log.js";
 import { RpcError } from "../../calls/status.js";
 import type { CallerDirectory } from "../../configuration/callers/caller-directory.js";
 import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
-import type { DelegationLifetimes } from "../../configuration/encryption.js";
 import type { Keyring } from "../../session/cipher.js";
 import {
   type DelegationClaims,
+  type DelegationLifetimes,
   fingerprintOf,
   hasValidMac,
   type ParsedDelegation,

@@ -78,7 +78,8 @@ it.each([
     return openSettings({ path, policies: {}, log }).current.delegation.headerLifetimeMs;
   }
 
-  if (lifetimeMs === undefined) expect(read).toThrow(/header_lifetime.*delegation\.max_lifetime/);
+  if (lifetimeMs === undefined)
+    expect(read).toThrow(/header_lifetime.*it must be at most delegation\.max_lifetime/);
   else expect(read()).toBe(lifetimeMs);
 });
 
