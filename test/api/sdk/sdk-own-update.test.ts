@@ -1,5 +1,6 @@
 // The writer's cache keeps the result of its own update (P-125).
 
+import { TOKEN_PROOFS } from "#client/validation/token-proofs.js";
 import { describe, expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
@@ -40,6 +41,24 @@ describe("after a client's own update", () => {
       expect(writer.peek(token, { requirements: { maxAuthAgeMs: 30_000 } })?.kind).toBe("invalid");
     },
   );
+
+  it("the token's proof survives if the update's event arrives before its response (P-154)", async () => {
+    const authority = await deployment.startAuthority();
+    const proxy = await deployment.startProxy(authority);
+    const writer = deployment.sdk(proxy.address, { watchTarget: authority.address });
+    const { token, session } = await writer.create({ subject: "ada" });
+    await warmCache(writer, token);
+    proxy.stall("server-to-client");
+
+    const changes = { set: { cart: "1" }, invalidateCaches: true };
+    const updated = writer.update(session.sessionId, changes);
+    await eventually(() => writer.peek(token) === undefined);
+    proxy.heal();
+    await updated;
+
+    const cached = writer.peek(token);
+    expect(cached?.kind === "valid" && TOKEN_PROOFS.has(cached.session)).toBe(true);
+  });
 
   it("a later revocation still ends the session", async () => {
     const { writer, other, token, update } = await start();
