@@ -164,7 +164,11 @@ export class DelegationSigner {
     return key && { tokenFamily, validForMs, key: nameOf(key, caller) };
   }
 
-  /** Lists the keys for a Sync response. */
+  /**
+   * Lists the keys for a Sync response.
+   *
+   * @public Called through `RevocationContext`.
+   */
   keysFor(caller: Caller): string[] {
     return Array.from(this.#keyring.keys.values(), (key) => nameOf(key, caller));
   }
