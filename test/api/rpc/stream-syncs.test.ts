@@ -93,15 +93,16 @@ describe("a complete Sync on a stream (P-126)", () => {
 });
 
 describe.each([false, true])("a renewal with may_wait %s (P-127)", (mayWait) => {
-  it("states only the bits, the bound and advice if nothing has changed", async () => {
+  it("states only the bits, the bound, the keys and advice if nothing has changed", async () => {
     const { stream, response } = await start();
-    const { maxStaleness } = response;
+    const { maxStaleness, delegationKeys } = response;
 
     const renewed = await stream.send("renewal", { mayWait });
 
     expect({ ...renewed, nextSyncMs: 0 }).toEqual(
-      SyncRevocationsResponse.create({ unchangedPartitions: ALL, maxStaleness }),
+      SyncRevocationsResponse.create({ unchangedPartitions: ALL, maxStaleness, delegationKeys }),
     );
+    expect(delegationKeys).toHaveLength(1);
     expect(renewed.nextSyncMs !== 0).toBe(mayWait);
   });
 
