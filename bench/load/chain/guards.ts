@@ -26,7 +26,7 @@ interface Caller {
   readonly headers: () => Record<string, string>;
 }
 
-export interface Guard {
+interface Guard {
   /** Returns the gateway's middleware for all routes, and for those that need a user. */
   readonly middleware?: () => Record<"all" | "required", RequestHandler[]>;
   readonly interceptor?: () => ServerInterceptor;

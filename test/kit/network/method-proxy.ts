@@ -7,7 +7,7 @@ import { onTestFinished } from "vitest";
 import { deployment } from "../deployment/vitest.js";
 
 /** Handles a call instead of the proxy, and returns true if it did. */
-export type Interfere = (stream: ServerHttp2Stream, forward: Forward) => boolean;
+type Interfere = (stream: ServerHttp2Stream, forward: Forward) => boolean;
 /** Opens the call to the authority, and copies its response to `stream` unless `isMuted`. */
 export type Forward = (isMuted?: boolean) => NodeJS.WritableStream & NodeJS.EventEmitter;
 
