@@ -1,5 +1,6 @@
 // Turns a program's options into the two instances of an application.
 
+import type { SessionActions } from "#client/web/session-actions.js";
 import type { SessionClient } from "@coatcheck/client";
 import type { RequestSession } from "@coatcheck/client/express";
 import type { LoginDetails } from "@coatcheck/client/express-session";
@@ -70,9 +71,9 @@ export function deployCoatcheck(
   const common = { clock, ...(options.rotates && { rotation: { everyMs: MINUTE } }) };
   function inspect(coatcheck: RequestSession): Partial<View> {
     const { session, validation } = coatcheck;
-    const token =
-      session && sdk.express.forwardingHeaders(coatcheck)["authorization"]?.slice("Bearer ".length);
-    return { session, validation, token };
+    // `forwardingHeaders` would throw between a handler's change of the user and its save.
+    const actions = coatcheck.constructor as typeof SessionActions;
+    return { session, validation, token: session && actions.stateOf(coatcheck).token };
   }
   if (adapter !== "express-session") {
     const imported = {
