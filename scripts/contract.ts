@@ -71,9 +71,22 @@ function takeMessages(folder: string): string {
       ([from, names]) => `import { ${[...new Set(names)].join(", ")} } from "${from}";`,
     ),
     "",
-    ...sources.map((source) => source.replaceAll(IMPORT, "").replace(HELPERS, "")),
+    ...sources.map((source) => omitIfUnset(source.replaceAll(IMPORT, "").replace(HELPERS, ""))),
     HELPERS.exec(sources[0] ?? "")?.[0],
   ].join("\n");
+}
+
+/** A released program may compare a message with a literal that lacks these members. */
+const OMITTED_IF_UNSET = "forHeader|renewIn|delegationKey|wantsProof|tokenProof";
+
+/** Keeps `decode` and `create` from adding those members with the value `undefined`. */
+function omitIfUnset(source: string): string {
+  return source
+    .replaceAll(new RegExp(`,\\s+(?:${OMITTED_IF_UNSET}): undefined`, "g"), "")
+    .replaceAll(
+      new RegExp(`message\\.(${OMITTED_IF_UNSET}) = (?=\\(?object\\.)`, "g"),
+      "if (object.$1 !== undefined) $&",
+    );
 }
 
 /** Copies the enums into a module without imports, so that a command's help loads no codec. */

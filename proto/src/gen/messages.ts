@@ -12661,8 +12661,6 @@ function createBaseValidateSessionRequest(): ValidateSessionRequest {
     followed: undefined,
     anyTenant: undefined,
     delegationToken: "",
-    wantsProof: undefined,
-    tokenProof: undefined,
   };
 }
 
@@ -12858,8 +12856,8 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
       ? AnyTenant.fromPartial(object.anyTenant)
       : undefined;
     message.delegationToken = object.delegationToken ?? "";
-    message.wantsProof = object.wantsProof ?? undefined;
-    message.tokenProof = object.tokenProof ?? undefined;
+    if (object.wantsProof !== undefined) message.wantsProof = object.wantsProof ?? undefined;
+    if (object.tokenProof !== undefined) message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
@@ -12881,8 +12879,6 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
     recoverableFor: undefined,
     delegationValidFor: undefined,
     touchDueIn: undefined,
-    delegationKey: undefined,
-    tokenProof: undefined,
   };
 }
 
@@ -13148,14 +13144,14 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     message.touchDueIn = (object.touchDueIn !== undefined && object.touchDueIn !== null)
       ? Duration.fromPartial(object.touchDueIn)
       : undefined;
-    message.delegationKey = object.delegationKey ?? undefined;
-    message.tokenProof = object.tokenProof ?? undefined;
+    if (object.delegationKey !== undefined) message.delegationKey = object.delegationKey ?? undefined;
+    if (object.tokenProof !== undefined) message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
 
 function createBaseDelegateSessionRequest(): DelegateSessionRequest {
-  return { tenantId: "", token: "", audience: [], lifetime: undefined, forHeader: undefined, tokenProof: undefined };
+  return { tenantId: "", token: "", audience: [], lifetime: undefined };
 }
 
 export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
@@ -13270,8 +13266,8 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
     message.lifetime = (object.lifetime !== undefined && object.lifetime !== null)
       ? Duration.fromPartial(object.lifetime)
       : undefined;
-    message.forHeader = object.forHeader ?? undefined;
-    message.tokenProof = object.tokenProof ?? undefined;
+    if (object.forHeader !== undefined) message.forHeader = object.forHeader ?? undefined;
+    if (object.tokenProof !== undefined) message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
@@ -13282,8 +13278,6 @@ function createBaseDelegateSessionResponse(): DelegateSessionResponse {
     delegationToken: "",
     validFor: undefined,
     ended: undefined,
-    renewIn: undefined,
-    delegationKey: undefined,
   };
 }
 
@@ -13396,10 +13390,10 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
     message.ended = (object.ended !== undefined && object.ended !== null)
       ? SessionEnd.fromPartial(object.ended)
       : undefined;
-    message.renewIn = (object.renewIn !== undefined && object.renewIn !== null)
+    if (object.renewIn !== undefined) message.renewIn = (object.renewIn !== undefined && object.renewIn !== null)
       ? Duration.fromPartial(object.renewIn)
       : undefined;
-    message.delegationKey = object.delegationKey ?? undefined;
+    if (object.delegationKey !== undefined) message.delegationKey = object.delegationKey ?? undefined;
     return message;
   },
 };
