@@ -23,6 +23,9 @@ const MESSAGES = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, DESC
   .filter((type) => type.kind === "message")
   .filter(({ typeName }) => typeName.startsWith("coatcheck."));
 
+/** These would make a message differ from a released program's literal. */
+const OMITTED_IF_UNSET = ["forHeader", "renewIn", "delegationKey", "wantsProof", "tokenProof"];
+
 describe("a message literal with missing fields", () => {
   it.each(MESSAGES.map((message) => [nameOf(message), message] as const))(
     "encodes a %s as if its missing fields had their defaults, at any depth",
@@ -40,7 +43,10 @@ describe("a message literal with missing fields", () => {
       expect(encode({})).toBe("");
       expect(functions.decode(new Uint8Array())).toEqual(functions.create());
       expect(Object.keys(functions.create()).sort()).toEqual(
-        message.members.map(({ localName }) => localName).sort(),
+        message.members
+          .map(({ localName }) => localName)
+          .filter((each) => !OMITTED_IF_UNSET.includes(each))
+          .sort(),
       );
     },
   );
