@@ -62,10 +62,10 @@ describe("forty users, a gateway and three instances of a service", () => {
     const users = await createUsers(gateway, 40);
     let round = 0;
     /** Lets each user click once, and returns how many were served. */
-    async function click() {
+    async function click(active = users) {
       const service = services[round++ % 3];
       const results = await Promise.allSettled(
-        users.map(async ({ token }) => {
+        active.map(async ({ token }) => {
           const headers = await delegationHeaders(await admit(token), TERMS);
           await (await service(headers)).require();
         }),
@@ -77,6 +77,11 @@ describe("forty users, a gateway and three instances of a service", () => {
         await clock.advance(20_000);
         expect(await click()).toBe(40);
       }
+    }
+    // The users arrive in different rounds, so their cache entries differ in age.
+    for (const arrived of [10, 25]) {
+      await clock.advance(20_000);
+      expect(await click(users.slice(0, arrived))).toBe(arrived);
     }
     await clickThrice();
     return { ...started, click, clickThrice };
