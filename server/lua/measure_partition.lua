@@ -19,6 +19,7 @@
 --   archive  ended sessions that wait to be written out
 
 -- @include lib/base.lua
+-- @include lib/enterprise.lua
 -- @include lib/trail.lua
 
 local function measure_trail(trail)
@@ -50,7 +51,7 @@ for position, value in ipairs(redis.call('HMGET', head_key, unpack(ARGV, 2))) do
 end
 local kept = redis.call('ZCARD', prefix .. 'x')
 local due = redis.call('ZRANGE', prefix .. 'x', 0, 0, 'WITHSCORES')[2]
-local info = redis.call('INFO', 'memory')
+local info = read_info('memory')
 local counts = redis.call('HMGET', head_key, 'live', 'expired')
 return {
   text(math.max(0, tonumber(counts[1] or 0))),

@@ -20,9 +20,10 @@
 --   "PULLED"  head, verdict, through, deployment, entries as XRANGE gives them, the
 --             incident mode as set_incident wrote it, with the time left for its end,
 --             the replication id, and what there is to tell of the history: "elsewhere",
---             "begun", "restored", "returned", "unfollowed" or nothing; the incident's rank and
---             stored mode; the longest session lifetime; and, if Redis was restarted or promoted
---             since the last pull, the latest time in its data; the latest probe for votes
+--             "begun", "restored", "returned", "unfollowed", "lost", "gap" or nothing; the
+--             incident's rank and stored mode; the longest session lifetime; and, if Redis was
+--             restarted or promoted since the last pull, the latest time in its data; the latest
+--             probe for votes
 --
 -- The only way anything reads the log. It is not `no-writes` on purpose: Redis then
 -- refuses it on a replica, and a replica's history proves nothing.
@@ -46,7 +47,13 @@ load_head({})
 local has_changed, found = compare_history(command)
 has_changed = has_changed or head.gen < (command.lowest or 0)
 local data_until = has_changed and head.gen and head.rid ~= replication_id() and text(head.now) or ''
-if not has_changed and command.asked and not was_idle(command.pulled) then
+if enterprise and head.gen then
+  if find_loss(data_until ~= '') and not has_changed then
+    has_changed, found = true, 'lost'
+  elseif not has_changed and is_generation_due() then
+    has_changed, found = true, 'gap'
+  end
+elseif not has_changed and command.asked and not was_idle(command.pulled) then
   local number = ask_witness(command.asked)
   if number and not command.alone then
     return { 'UNWITNESSED', text(number) }

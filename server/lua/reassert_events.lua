@@ -148,7 +148,7 @@ for _, event in ipairs(command.events) do
   end
   searched = searched + 1
   -- A replica that was led astray comes back to a history that knows the first place alone.
-  if not has_place(event.first) then
+  if not has_event(event) then
     lost = lost + 1
     if say_again(event) then
       said = said + 1

@@ -12,7 +12,7 @@
 
 -- luacheck: read globals text require_head require_same_run parse_revision kept_through load_session
 -- luacheck: read globals prefix load_cutoffs judge lost_key write_lost version_text record_order
--- luacheck: read globals head_number append_changed
+-- luacheck: read globals head_number append_changed has_event
 -- luacheck: globals head_changes
 
 -- @include lib/base.lua
@@ -31,10 +31,8 @@ local command = cjson.decode(ARGV[3])
 
 require_head({})
 require_same_run()
-for _, revision in ipairs({ command.first, command.place }) do
-  local gen, seq = parse_revision(revision)
-  if seq <= kept_through(gen) then return {} end
-end
+local gen, seq = parse_revision(command.place)
+if seq <= kept_through(gen) or has_event(command) then return {} end
 local s, proof = load_session(prefix .. 's:' .. command.session), command.proof
 if not s or redis.call('HGET', lost_key, 'u:' .. command.event) then return {} end
 load_cutoffs(s)

@@ -13,7 +13,7 @@
 --
 -- The progress is stored in Redis, so that a restore also takes the progress back.
 
--- luacheck: read globals head head_key prefix text
+-- luacheck: read globals head head_key head_number prefix text
 -- luacheck: read globals kept_through refuse_history refuse_moving_slot require_head
 -- luacheck: read globals lost_key write_lost
 
@@ -33,6 +33,10 @@ if head.gen ~= command.generation then
   refuse_history()
 end
 refuse_moving_slot()
+-- An earlier replay has skipped the events whose revisions turned out to be reused.
+if command.segment and head_number('reused') then
+  command.segment = command.segment .. ':' .. text(head_number('reused'))
+end
 if command.pass then
   local field = 'j:' .. command.segment .. ':' .. command.pass
   if command.lines then

@@ -16,6 +16,7 @@
 -- only where link/replica-proofs.ts proves that they follow.
 
 -- @include lib/base.lua
+-- @include lib/enterprise.lua
 -- @include lib/liveness.lua
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
@@ -26,7 +27,7 @@
 -- @include lib/answer.lua
 
 may_write = false
-if not string.find(redis.call('INFO', 'replication'), 'role:master', 1, true) then
+if not string.find(read_info('replication'), 'role:master', 1, true) then
   error({ err = 'NOTPRIMARY this Redis may not be the primary any more' })
 end
 return answer_rest({}, ARGV[2] ~= '' and cjson.decode(ARGV[2]))

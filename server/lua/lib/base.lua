@@ -14,6 +14,8 @@
 local head_key = KEYS[1]
 local prefix = string.sub(head_key, 1, -5)
 
+-- On Redis Enterprise, a JSON object follows them (lib/enterprise.lua).
+local enterprise = string.byte(ARGV[#ARGV]) == 123 and cjson.decode(table.remove(ARGV))
 local last = #ARGV
 local floor, known_gen, known_seq = ARGV[last - 2] + 0, ARGV[last - 1] + 0, ARGV[last] + 0
 ARGV[last - 2], ARGV[last - 1], ARGV[last] = nil, nil, nil
@@ -161,6 +163,11 @@ local function keep_time(age)
   end
 end
 
+-- Returns the newest entry of the log up to a revision. Its first two fields are its time and its id.
+local function newest_entry(revision)
+  return redis.call('XREVRANGE', prefix .. 'log', revision, '-', 'COUNT', 1)[1]
+end
+
 -- Wraps a script's reply. A deadline that was told as passed has to stay so for every replica,
 -- also for one that starts just now and was told nothing. After the reply come the events that
 -- the script appended or confirmed, if any: the calling replica has to remember them.
@@ -182,5 +189,10 @@ local function told(ok, reply)
   if not ok then
     error({ err = error_message(reply) })
   end
-  return { now or false, head.gen or false, head.seq or false, reply or false, appended[1] and appended }
+  local envelope = { now or false, head.gen or false, head.seq or false, reply or false, appended[1] and appended }
+  if enterprise and enterprise.observed then
+    local entry = newest_entry('+')
+    return { envelope, entry and entry[2][2] + 0 or 0 }
+  end
+  return envelope
 end

@@ -43,9 +43,9 @@ end
 --   to the wrong one. Two that take turns under one name would both be answered for, so
 --   the replica returns only once it has heard nothing of the other for a while.
 -- - The instance relies on votes, and has not seen the newer log for `window` ms. That log may
---   never have had a majority, so the voters decide.
+--   never have had a majority, so the voters decide. On Redis Enterprise, the service's proxy does.
 local function compare_history(seen)
-  local info = redis.call('INFO', 'replication')
+  local info = read_info('replication')
   local own, former = info_field(info, 'master_replid:'), info_field(info, 'master_replid2:')
   local found = compare_place(seen, own, former)
   if not head.gen or head.rid ~= own then

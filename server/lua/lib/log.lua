@@ -13,6 +13,8 @@
 -- Only a pull opens a generation, because the replica that pulls has to say again what is
 -- gone before anything is answered or changed: reassert_events.lua.
 
+-- @include lib/enterprise.lua
+
 -- The schema of the data that this version writes; `link/keys.ts` has it too.
 local SCHEMA = 1
 local FORKS_MAX = 16
@@ -47,7 +49,7 @@ local function record_fork(next_gen)
 end
 
 local function replication_id()
-  return info_field(redis.call('INFO', 'replication'), 'master_replid:')
+  return info_field(read_info('replication'), 'master_replid:')
 end
 
 -- Opens a generation, under this replication id; `above` is the latest that anybody may have seen.
@@ -70,7 +72,7 @@ end
 local function require_same_run()
   refuse_moving_slot()
   -- Searching for the known id is quicker than parsing the current one.
-  local info = redis.call('INFO', 'replication')
+  local info = read_info('replication')
   if not (head.rid and string.find(info, 'master_replid:' .. head.rid .. '\r', 1, true)) then
     refuse_history()
   end

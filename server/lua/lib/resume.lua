@@ -35,6 +35,9 @@ local function decide_resume(gen, seq)
     if not fork then
       return judge_unknown(gen)
     end
+    if gen <= (head_number('reused') or 0) then
+      return 'history-forked'
+    end
     local last, next_gen = string.match(fork, '^(%d+):(%d+)$')
     if seq > tonumber(last) then
       return 'history-forked'

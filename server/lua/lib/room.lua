@@ -1,6 +1,8 @@
 -- Room: keeps memory free for what must always work. Redis itself refuses a script that may not
 -- run above its memory limit; this refuses before that.
 
+-- @include lib/enterprise.lua
+
 -- The share of the memory up to which sessions are created. The rest is left to those who are
 -- logged in and to revocations.
 local ROOM_FOR_SESSIONS = 0.85
@@ -14,7 +16,7 @@ local memory_info
 
 local function read_memory()
   if not memory_info then
-    local info = redis.call('INFO', 'memory')
+    local info = read_info('memory')
     local max = info_field(info, 'maxmemory:') + 0
     local uncounted = max > 0 and info_field(info, 'mem_not_counted_for_evict:') or 0
     memory_info = { max = max, used = info_field(info, 'used_memory:') - uncounted, info = info }
@@ -31,7 +33,7 @@ end
 
 -- Refuses where there is less room, as Redis does where there is none.
 local function require_room(share)
-  if not has_room(share) then
+  if not (enterprise and charge_memory or has_room)(share) then
     error({ err = share < ROOM_FOR_SESSIONS and 'RESERVED the free memory is for logins'
       or 'OOM less memory is free than revocations may need' })
   end

@@ -66,7 +66,7 @@ const LIMITS: Readonly<Record<string, Counterexample>> = {
     "logOut A, snapshot, setClockBack, logOut A, failOver 1, logOut B",
     UNDONE,
   ],
-  "the fork is forgotten before the journal returns": [
+  "the fork is forgotten, and the log is empty, when the journal returns": [
     `logOut A, crash A, failOver, ${`${NEW_GENERATION}, `.repeat(17)}restart A`,
     UNDONE,
   ],

@@ -48,6 +48,8 @@ interface Data extends Feed {
   /** The number of trimmed entries. They stay in `log`, which also stands for the sessions. */
   readonly trimmed: number;
   readonly marker: number;
+  /** The latest generation that a new marker ended. */
+  readonly moved?: number;
   readonly openedAt: number;
   readonly isRequested: boolean;
 }
@@ -239,6 +241,7 @@ export class World {
   #pullScript(known: Revision, carried: Observation[], request: Instance["request"]): void {
     const observations = this.#has("a pull checks observations") ? carried : [];
     const { generation, sequence, forks, openedAt } = this.#data;
+    if (this.#hasNewMarker()) this.#update({ moved: generation });
     const marks = observations.flatMap((each) => this.#findReused(each));
     const hasEvidence =
       this.#hasNewMarker() ||
@@ -271,7 +274,11 @@ export class World {
       ? entry.time !== seen.entryTime
       : entry.time > seen.time;
     const isLost = this.#isBeyondFork({ generation: seen.generation, sequence: 0 });
-    return differs || (isLost && this.#has("a lost generation sets the mark"))
+    const isOnlyShorter =
+      seen.generation === this.#data.moved &&
+      compare(entry, seen) < 0 &&
+      entry.time < (seen.entryTime ?? 0);
+    return (differs && !isOnlyShorter) || (isLost && this.#has("a lost generation sets the mark"))
       ? [entry.generation]
       : [];
   }

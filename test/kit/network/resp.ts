@@ -14,10 +14,14 @@ export function rewriteCommands(rewrite: Rewrite): Transform {
   return ({ toServer, toClient }) => ({
     fromServer: toClient,
     fromClient: respDecoder(({ strings }) => {
-      const words = rewrite(strings).map((word) => `$${word.length}\r\n${word}\r\n`);
-      toServer(Buffer.from(`*${words.length}\r\n${words.join("")}`, "latin1"));
+      toServer(encodeCommand(rewrite(strings)));
     }),
   });
+}
+
+export function encodeCommand(words: readonly string[]): Buffer {
+  const strings = words.map((word) => `$${word.length}\r\n${word}\r\n`);
+  return Buffer.from(`*${words.length}\r\n${strings.join("")}`, "latin1");
 }
 
 /**
@@ -70,7 +74,7 @@ interface RespValue {
 }
 
 /** Returns a function that takes chunks of a stream, and calls `onValue` for each complete value. */
-function respDecoder(onValue: (value: RespValue) => void): (chunk: Buffer) => void {
+export function respDecoder(onValue: (value: RespValue) => void): (chunk: Buffer) => void {
   let pending: Buffer = Buffer.alloc(0);
   return (chunk) => {
     pending = Buffer.concat([pending, chunk]);

@@ -167,6 +167,11 @@ describe("an emulated provider", () => {
 describe("a Redis that cannot run Coatcheck's scripts", () => {
   // Redis forbids AUTH in scripts, so this gives INFO the real error while the ACL allows it.
   const noInfo = beforeScriptCalls("if words[1] == 'INFO' then words[1] = 'AUTH' end");
+  const noTime = beforeScriptCalls("if words[1] == 'TIME' then real.call('AUTH', '-') end");
+  function needsKeys(words: readonly string[]): readonly string[] {
+    const refusal = "return { err = 'ERR Lua scripts without any input keys are not supported.' }";
+    return words[0] === "eval" && words[2] === "0" ? ["eval", refusal, "0"] : words;
+  }
 
   it("makes the doctor exit 1 and the authority log it if INFO is forbidden in scripts", async () => {
     const server = await deployment.startRedis({ config: SAFE });
@@ -196,6 +201,11 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
         "if words[2] == 'replication' then return '# Replication\\r\\nrole:master' end",
       ),
     ],
+    // The refusal ends the whole script, even inside `redis.pcall`.
+    ["TIME in scripts", noTime],
+    // ElastiCache Serverless also refuses a script without keys.
+    ["TIME in scripts", (words) => noTime(needsKeys(words))],
+    ["EVAL without keys, or redis.acl_check_cmd", needsKeys],
     // Redis 6 fails to compile the first line.
     ["EVAL with #!lua flags", (words) => words.map((word) => word.replace(/^#!lua/, " $&"))],
     ["XADD in scripts", (words) => words, withoutCommands("XADD", "PFADD")],

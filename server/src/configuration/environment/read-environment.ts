@@ -126,6 +126,7 @@ const schema = z.strictObject({
   COATCHECK_REDIS_MAX_LAG: z.string().optional(),
   COATCHECK_REDIS_TEMPORARY_REPLICAS: z.string().optional(),
   COATCHECK_REDIS_DURABILITY: z.string().optional(),
+  COATCHECK_REDIS_ENTERPRISE: z.string().optional(),
   COATCHECK_VOTER: z.string().optional(),
   COATCHECK_REQUIRE_VOTES: flag,
   COATCHECK_ALLOW_FAILBACK: flag,

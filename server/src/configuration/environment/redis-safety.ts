@@ -8,6 +8,12 @@ const NEED_REPLICAS = [
   "COATCHECK_REDIS_MAX_LAG",
   "COATCHECK_REDIS_TEMPORARY_REPLICAS",
 ] as const;
+const NOT_ON_ENTERPRISE = [
+  "COATCHECK_VOTER",
+  "COATCHECK_REQUIRE_VOTES",
+  "COATCHECK_REDIS_REPLICAS",
+  "COATCHECK_REDIS_DURABILITY",
+] as const;
 const SKIPPABLE_CHECKS = ["version", "eviction-policy", "clock"];
 
 /** The variables that declare properties of Redis that the preflight checks cannot detect. */
@@ -37,6 +43,12 @@ export const REDIS_SAFETY_VARIABLES = {
     bound: "synchronous, or off",
     meaning:
       "Declares that the service keeps every acknowledged write through a failover and never serves outdated reads from a primary, as MemoryDB does. The authority then does not check the replicas. Never set it for an ordinary Redis",
+  },
+  COATCHECK_REDIS_ENTERPRISE: {
+    bound:
+      'a size of at least 10mb, such as 800mb or 9.6gb, with an optional ",noeviction", or off',
+    meaning:
+      "Turns on the mode for [Azure Managed Redis and Redis Cloud](../operations/redis-enterprise.md), and gives the database's memory limit. The suffix declares the eviction policy if the service does not report it",
   },
   COATCHECK_VOTER: {
     bound: "a whole number, or a name that ends in a hyphen and a whole number, or off",
@@ -80,6 +92,7 @@ export interface RedisSafety {
   readonly voter?: number;
   readonly needsVotes?: boolean;
   readonly allowsFailback?: boolean;
+  readonly enterprise?: { readonly limitBytes: number; readonly policy?: string };
 }
 
 type Flag = "COATCHECK_REQUIRE_VOTES" | "COATCHECK_ALLOW_FAILBACK";
@@ -102,7 +115,30 @@ export function readRedisSafety(variables: Variables, refuse: Refuse): RedisSafe
     refuse("COATCHECK_REDIS_SKIP_CHECKS");
   }
   const replicas = readReplicas(variables, refuse);
-  return { replicas, skippedChecks, ...readVotes(variables, refuse) };
+  return {
+    replicas,
+    skippedChecks,
+    ...readVotes(variables, refuse),
+    ...readEnterprise(variables, refuse),
+  };
+}
+
+function readEnterprise(variables: Variables, refuse: Refuse): Pick<RedisSafety, "enterprise"> {
+  const { COATCHECK_REDIS_ENTERPRISE: text, COATCHECK_REDIS_URL: url = "" } = variables;
+  if (text === undefined) return {};
+  const [, size, unit, policy] =
+    /^([\d.]{1,7}) ?([mg])i?b?(?: ?, ?(noeviction))?$/.exec(text.toLowerCase()) ?? [];
+  const limitBytes = Math.floor(Number(size) * 2 ** (unit === "g" ? 30 : 20));
+  if (!(limitBytes >= 10 * 2 ** 20)) refuse("COATCHECK_REDIS_ENTERPRISE");
+  if (!/^rediss?(\+cluster)?:/.test(url)) {
+    refuse(
+      "COATCHECK_REDIS_ENTERPRISE",
+      "set together with a COATCHECK_REDIS_URL without Sentinel",
+    );
+  }
+  const conflict = NOT_ON_ENTERPRISE.find((name) => (variables[name] ?? false) !== false);
+  if (conflict !== undefined) refuse(conflict, "unset if COATCHECK_REDIS_ENTERPRISE is set");
+  return { enterprise: { limitBytes, ...(policy !== undefined && { policy }) } };
 }
 
 function readVotes(

@@ -3,7 +3,6 @@ import type { IncidentMode } from "../incident.js";
 import { PULL_MAX, type PullResult, type ResumeVerdict } from "../revocation-log.js";
 import { UnsupportedSchemaError } from "../store-error.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
-import { VOTE_WINDOW_MS } from "./connection/vote-proofs.js";
 import type { PullFindings } from "./failover/loss-repair.js";
 import { decodeEvents } from "./scripts/decode-event.js";
 import { SCHEMA } from "./scripts/keys.js";
@@ -74,7 +73,7 @@ export async function pullRevocations(
           partition,
           above: Math.max(runner.state.newGenerationFloor(partition), command.lowestGeneration),
           lowest: command.lowestGeneration,
-          window: runner.needsVotes ? VOTE_WINDOW_MS : undefined,
+          window: runner.mode.deposedForMs,
           lmax: command.leaseMaxMs,
           limit: Math.min(Math.max(command.limit, 1), PULL_MAX),
           gen: from?.generation,

@@ -176,7 +176,7 @@ class RedisStore implements Store {
     const { client } = this.#connections;
     const noAudit = options.auditLength === 0;
     const user = target.username;
-    this.#permissions = new PermissionMonitor({ client, keys, user, noAudit, clock, log });
+    this.#permissions = new PermissionMonitor({ ...shared, client, user, noAudit, clock, log });
     this.#preflight = new Preflight({ ...shared, client, skippedChecks, clock, log });
     this.audit = createAuditTrail(this.#connections.calls);
     this.#log = new RedisLog({
@@ -213,7 +213,7 @@ class RedisStore implements Store {
   }
 
   async start(): Promise<void> {
-    await this.#repair.start();
+    await this.#repair.start(this.#mode);
     await this.#voter?.start();
     this.#sentinels?.watch({
       signal: this.#closing.signal,

@@ -5,6 +5,7 @@ import type { Revision } from "../../session/revision.js";
 import { StoreUnavailableError } from "../store-error.js";
 import type { Replication, Store } from "../store.js";
 import { parseRedisUrl } from "./connection/redis-url.js";
+import { TrustMode } from "./connection/trust-mode.js";
 import { INSPECTION_TIMEOUT_MS, withClient } from "./connection/with-client.js";
 import { defectsOf } from "./journal/defects.js";
 import { codeOf, JournalDirectory, type JournalScan } from "./journal/journal-directory.js";
@@ -203,8 +204,9 @@ async function withStore(
     const revisions = await Promise.all(
       PARTITIONS.map((partition) => onceConnected(() => repair(store, partition))),
     );
-    await withClient(parseRedisUrl(options.url), options.credentials, (client) =>
-      overrideElections(client, createKeySpace(options.namespace)),
+    const target = parseRedisUrl(options.url);
+    await withClient(target, options.credentials, (client) =>
+      overrideElections(client, createKeySpace(options.namespace), new TrustMode(target, options)),
     );
     const replication = await store.replicate(revisions, INSPECTION_TIMEOUT_MS);
     return { revocations: store.health().eventsReplayed, replication };

@@ -8,6 +8,7 @@ import { silentLog } from "#server/base/log.js";
 import { connectOnce } from "#server/store/redis/connection/connect-once.js";
 import { createScriptClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
 import {
   sendVote,
   VOTE_WINDOW_MS,
@@ -184,7 +185,11 @@ it("lets a restore elect a full Redis, and free the names", async () => {
   await begin(30);
   await client.config("SET", "maxmemory", "1");
 
-  await overrideElections(client, { ...runner.keys, head: () => runner.keys.head(0) });
+  await overrideElections(
+    client,
+    { ...runner.keys, head: () => runner.keys.head(0) },
+    new TrustMode(parseRedisUrl(redis.url), {}),
+  );
 
   const newcomer = { generation: 30, elected: 20, journal: "new" };
   expect(await vote(0, 0, newcomer)).toMatchObject({ status: "VOTED", elected: 30 });

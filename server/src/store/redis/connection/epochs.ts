@@ -21,12 +21,14 @@ export async function gather<Reply>(requests: readonly Promise<Reply>[]): Promis
 }
 
 /** Lets callers share the next run of `read`, so that no result is older than its call. */
-export function shareNext<Result>(read: () => Promise<Result>): () => Promise<Result> {
+export function shareNext<Args extends unknown[], Result>(
+  read: (...args: Args) => Promise<Result>,
+): (...args: Args) => Promise<Result> {
   let latest: Promise<Result> | undefined;
   let next: Promise<Result> | undefined;
-  return () =>
+  return (...args) =>
     (latest = next ??= Promise.allSettled([latest]).then(() => {
       next = undefined;
-      return read();
+      return read(...args);
     }));
 }

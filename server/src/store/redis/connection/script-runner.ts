@@ -8,12 +8,7 @@ import type { CommandMeter, CommandResult } from "../../store-metrics.js";
 import type { PartitionState } from "../failover/state/partition-state.js";
 import type { KeySpace } from "../scripts/keys.js";
 import type { Reply } from "../scripts/reply.js";
-import {
-  callScript,
-  type ScriptCall,
-  type ScriptClient,
-  type ScriptName,
-} from "../scripts/script-loader.js";
+import type { ScriptCall, ScriptClient, ScriptName } from "../scripts/script-loader.js";
 import { type ConnectionState, PULL } from "./availability-log.js";
 import { ClusterClient } from "./cluster-client.js";
 import { ClusterMoves } from "./cluster-moves.js";
@@ -118,7 +113,7 @@ export class ScriptRunner {
   readonly auditRetentionMs: number;
   /** The latest time and revision of each partition, as reported in Redis's replies. */
   readonly state: PartitionState;
-  readonly needsVotes: boolean;
+  readonly mode: TrustMode;
   readonly #client: ScriptClient;
   /**
    * For each partition, the value of `state.partitionCloseCount` when a pull last opened it on this
@@ -154,7 +149,7 @@ export class ScriptRunner {
     this.#isOpenElsewhere = options.isOpenElsewhere;
     this.#clusterMoves = new ClusterMoves({ client, clock: systemClock });
     this.#outstanding = new PendingCalls({ clock: systemClock, waitMaxMs });
-    this.needsVotes = mode.needsVotes;
+    this.mode = mode;
     const method = mode.proof(this, { client, keys, timeoutMs: waitMaxMs });
     this.#proofs = method && new PrimaryProofs(method);
     this.auditLength = options.auditLength;
@@ -279,7 +274,7 @@ export class ScriptRunner {
       const envelope = await this.#callUntilServed(name, call);
       const { reply, events } = this.state.unwrapReply(call.partition, envelope);
       // Voters replay before they vote, so opening needs no vote until `confirmPull` (P-133).
-      const isUnproven = this.needsVotes && OPENING_SCRIPTS.has(name);
+      const isUnproven = this.mode.needsVotes && OPENING_SCRIPTS.has(name);
       if (!isUnproven && this.#proofs?.isProven(call.partition) === false)
         await this.#proofs.renew(call);
       this.#measure(name, "ok", startedAtMs);
@@ -312,7 +307,7 @@ export class ScriptRunner {
    * Without one it closes the partition, so that no further write is sent to this primary.
    */
   async confirmPull(partition: number): Promise<void> {
-    if (!this.needsVotes) return;
+    if (!this.mode.needsVotes) return;
     try {
       if (this.#proofs?.isProven(partition) === false)
         await this.#proofs.renew({ partition, attempt: "read the revocation log" });
@@ -344,7 +339,8 @@ export class ScriptRunner {
       // Rebuild the arguments for each attempt, because other replies may have advanced the time or
       // revision.
       const args = [...call.args, ...this.state.scriptArguments(call.partition)];
-      const reply = callScript(this.#client, name, { keys: call.keys, args });
+      const { partition, keys } = call;
+      const reply = this.mode.callScript(this.#client, name, { partition, keys, args });
       try {
         return await this.#outstanding.track(
           { queue: this.#queueOf(call.partition), weight: call.weight ?? 1 },

@@ -1,4 +1,10 @@
+import { type Clock, systemClock } from "../../../base/clock.js";
+import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { Replication } from "../../store.js";
+import { createKeySpace } from "../scripts/keys.js";
+import type { Reply } from "../scripts/reply.js";
+import { callScript, type ScriptClient, type ScriptName } from "../scripts/script-loader.js";
+import { EnterpriseScripts, GAP_MS, type Observation, type RoutedCall } from "./enterprise.js";
 import type { ProofMethod } from "./primary-proofs.js";
 import type { RedisTarget } from "./redis-url.js";
 import {
@@ -16,40 +22,115 @@ export interface TrustSettings {
   readonly replicas?: DeclaredReplicas | undefined;
   /** True if the instance trusts a primary only with a majority of the voters. */
   readonly needsVotes?: boolean | undefined;
+  /** Set for Redis Enterprise, with the settings that it does not report. */
+  readonly enterprise?: { readonly limitBytes: number; readonly policy?: string } | undefined;
 }
+
+type ModeOptions = TrustSettings & { readonly namespace?: string; readonly clock?: Clock };
+
+export const USE_ENTERPRISE =
+  "For Azure Managed Redis and Redis Cloud, set COATCHECK_REDIS_ENTERPRISE " +
+  "(docs/operations/redis-enterprise.md)";
 
 /**
  * Decides how an instance trusts a Redis primary. The first of these that applies gives the proof
- * and the bound: votes, a durable service, declared Redis replicas, and Redis's own settings. A
- * single node is one of the last two, without replicas.
+ * and the bound: votes, a durable service, Redis Enterprise (which has neither), declared Redis
+ * replicas, and Redis's own settings. A single node is one of the last two, without replicas.
  */
 export class TrustMode {
   readonly needsVotes: boolean;
   readonly isDurable: boolean;
   readonly declaration: ReplicaDeclaration | undefined;
+  /** The commands that scripts can do without. */
+  readonly optionalInScripts: readonly string[] = [];
+  /** The result of every wait for Redis replicas, if INFO and WAIT cannot tell. */
+  readonly fixedReplication: Replication | undefined;
+  /** How long an unseen newer log makes the instance refuse an older one, in ms, if that ends. */
+  readonly deposedForMs: number | undefined;
+  readonly #enterprise: TrustSettings["enterprise"];
+  readonly #scripts: EnterpriseScripts | undefined;
   readonly #hasSentinels: boolean;
   /** The highest number of Redis replicas that any inspected primary had. */
   #replicasMax = 0;
   #inspectedWindowMs = Infinity;
 
   /** Calls `onExceeded` when a primary is first seen with more Redis replicas than declared. */
-  constructor(target: RedisTarget, settings: TrustSettings, onExceeded?: () => void) {
+  constructor(target: RedisTarget, settings: ModeOptions, onExceeded?: () => void) {
     this.needsVotes = settings.needsVotes === true;
     this.isDurable = settings.replicas?.isDurable === true;
     this.declaration = settings.replicas && new ReplicaDeclaration(settings.replicas, onExceeded);
     this.#hasSentinels = target.kind === "sentinel";
+    if (this.isDurable) this.fixedReplication = "replicated";
+    if (this.needsVotes) this.deposedForMs = VOTE_WINDOW_MS;
+    const { enterprise, namespace = "cc:", clock = systemClock } = settings;
+    if (enterprise === undefined) return;
+    this.#enterprise = enterprise;
+    this.#scripts = new EnterpriseScripts(enterprise.limitBytes, createKeySpace(namespace), clock);
+    this.optionalInScripts = ["INFO"];
+    this.fixedReplication = "pending";
+    this.deposedForMs = GAP_MS;
+  }
+
+  /** Lets the first pulls verify a journal's revisions, if Redis has no replication id. */
+  async verify(read: (partition: number) => Promise<readonly Observation[]>): Promise<void> {
+    for (let partition = 0; this.#scripts && partition < PARTITION_COUNT; partition += 1) {
+      // The replay reports a journal that is unreadable.
+      for (const each of await read(partition).catch(() => [])) this.#scripts.observe(each);
+    }
+  }
+
+  callScript(client: ScriptClient, name: ScriptName, call: RoutedCall): Promise<Reply> {
+    return this.#scripts?.call(client, name, call) ?? callScript(client, name, call);
+  }
+
+  /** Returns the arguments of `lua/lib/base.lua` for a caller that has seen no revision. */
+  async baseArguments(client: ScriptClient): Promise<readonly string[]> {
+    const memory = await this.#scripts?.memoryFor(client, "measure_memory", 0);
+    return ["0", "0", "0", ...(memory ? [JSON.stringify(memory)] : [])];
+  }
+
+  /** Returns the one of the two to which the memory's use and limit apply. */
+  memoryScope<Scope>(scopes: { readonly node: Scope; readonly database: Scope }): Scope {
+    return this.#enterprise ? scopes.database : scopes.node;
+  }
+
+  /** Adds the declared settings to what a primary reports, and removes its placeholder replica. */
+  complete<State extends PrimaryState>(state: State): State {
+    if (this.#enterprise === undefined) return state;
+    const { limitBytes, policy } = this.#enterprise;
+    const info = new Map(state.info).set("maxmemory", String(limitBytes));
+    if (policy !== undefined && !info.has("maxmemory_policy")) info.set("maxmemory_policy", policy);
+    info.delete("connected_slaves");
+    return { ...state, info };
+  }
+
+  /** Replaces the advice in a finding of the doctor that does not apply to this Redis. */
+  advise(detail: string): string {
+    if (this.#enterprise === undefined) return detail;
+    return detail
+      .replace(
+        /^the number of Redis replicas .*/,
+        "with COATCHECK_REDIS_ENTERPRISE, $&, so a failover has no staleness bound",
+      )
+      .replace(/it is noeviction$/, '$&, and then add ",noeviction" to COATCHECK_REDIS_ENTERPRISE')
+      .replace(
+        /Run CONFIG SET maxmemory .*/,
+        "Enlarge the database, then raise COATCHECK_REDIS_ENTERPRISE",
+      )
+      .replace(/Run CONFIG SET (.*?), then CONFIG REWRITE/, "Choose the provider's setting for $1");
   }
 
   /** Returns how a connection proves that its primary is current, if it must. */
   proof(runner: VoteRunner, options: Omit<ProofOptions, "declaration">): ProofMethod | undefined {
     if (this.needsVotes) return voteProofs(runner);
-    if (this.isDurable) return undefined;
+    if (this.isDurable || this.#enterprise) return undefined;
     return replicaProofs({ ...options, declaration: this.declaration });
   }
 
   /** How long a replaced primary may keep responding, in ms. Infinity if unbounded or unknown. */
   get stalePrimaryWindowMs(): number {
     if (this.needsVotes) return VOTE_WINDOW_MS;
+    if (this.#enterprise) return Infinity;
     return this.declaration?.isExceeded === true ? Infinity : this.#inspectedWindowMs;
   }
 

@@ -1,9 +1,10 @@
-import type { Redis } from "ioredis";
+import { Redis } from "ioredis";
 
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import { AUDIT_STREAMS, type AuditLimits } from "../../audit-trail.js";
 import { ROOM_FOR_ANONYMOUS, ROOM_FOR_LOGINS, SECURITY_RESERVE } from "../../memory-order.js";
 import { replyCode } from "../connection/redis-error.js";
+import type { TrustMode } from "../connection/trust-mode.js";
 import { evictableBytes, SECURITY_PARTS, TIERS } from "../history/eviction-plan.js";
 import { explainShortfall, forecastShortfall } from "../history/forecast.js";
 import {
@@ -31,14 +32,16 @@ const ENTRY_BYTES = 430;
 
 /** Reports what uses each primary's memory, and whether the audit trail will fit. */
 export async function inspectCapacity(
-  client: ScriptClient,
-  keys: KeySpace,
+  { client, keys, mode }: { client: ScriptClient; keys: KeySpace; mode: TrustMode },
   limits: AuditLimits,
 ): Promise<readonly Finding[]> {
   const findings: Finding[] = [];
-  const primaries = primariesOf(client);
+  const primaries = mode.memoryScope<readonly ScriptClient[]>({
+    node: primariesOf(client),
+    database: [client],
+  });
   for (const primary of primaries) {
-    const found = await measureNode(primary, keys).then(
+    const found = await measureNode(primary, keys, mode).then(
       (node) => (node.length === 0 ? [] : [describeMemory(node), checkHistory(node, limits)]),
       (error: unknown) => {
         const code = replyCode(error);
@@ -46,17 +49,23 @@ export async function inspectCapacity(
         return [warn("capacity", `what uses the memory is unknown (Redis replied ${code})`)];
       },
     );
-    findings.push(...(primaries.length === 1 ? found : found.map(at(primary))));
+    findings.push(
+      ...(primaries.length > 1 && primary instanceof Redis ? found.map(at(primary)) : found),
+    );
   }
   return findings;
 }
 
-async function measureNode(primary: Redis, keys: KeySpace): Promise<NodeMemory> {
+async function measureNode(
+  primary: ScriptClient,
+  keys: KeySpace,
+  mode: TrustMode,
+): Promise<NodeMemory> {
+  const base = await mode.baseArguments(primary);
   const node: PartitionMemory[] = [];
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
     try {
-      // The zeros are the arguments of `lua/lib/base.lua`, for a caller that has seen nothing.
-      const args = [keys.head(partition), SESSION_SAMPLES, 0, 0, 0];
+      const args = [keys.head(partition), SESSION_SAMPLES, ...base];
       const envelope = (await primary.eval(loadScript("measure_memory"), 1, ...args)) as unknown[];
       node.push(decodeMemory(partition, envelope[3]));
     } catch (error) {

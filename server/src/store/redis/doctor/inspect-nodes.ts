@@ -40,11 +40,11 @@ export async function inspectNodes(inspected: InspectedNodes): Promise<Inspectio
   const findings: Finding[] = [];
   const states: NodeState[] = [];
   for (const node of nodes) {
-    const state = await readNodeState(node, clock);
+    const state = mode.complete(await readNodeState(node, clock));
     states.push(state);
     mode.declaration?.record(state.replicas);
     const found = checkNode(state, checkReplication(state, inspected), mode.isDurable).map((one) =>
-      override(one, skippedChecks),
+      override({ ...one, detail: mode.advise(one.detail) }, skippedChecks),
     );
     findings.push(...(nodes.length === 1 ? found : found.map(at(node))));
   }

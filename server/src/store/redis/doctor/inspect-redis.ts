@@ -73,7 +73,9 @@ async function inspectAll(
     findings.push(...voters, ...(sentinels === undefined ? [] : [sentinels.finding]));
     findings.push(checkSingleLoss({ target, mode, states: nodes.states, sentinels, areAllVoting }));
     findings.push(await inspectSchema(client, keys));
-    findings.push(...(await inspectCapacity(client, keys, { auditLength, auditRetentionMs })));
+    findings.push(
+      ...(await inspectCapacity({ client, keys, mode }, { auditLength, auditRetentionMs })),
+    );
     findings.push(await inspectTimeAhead(client, keys));
     findings.push(await inspectTimesToLive(client, namespace));
     findings.push(await inspectAuditTrail(client, { keys, clock }));
@@ -88,5 +90,5 @@ async function inspectAll(
     );
   }
   const user = target.username;
-  return [...findings, ...(await inspectPermissions({ client, keys, user, noAudit }))];
+  return [...findings, ...(await inspectPermissions({ client, keys, mode, user, noAudit }))];
 }

@@ -1,5 +1,6 @@
 import { ROOM_FOR_ANONYMOUS } from "../../memory-order.js";
 import { isForbidden } from "../connection/redis-error.js";
+import { USE_ENTERPRISE } from "../connection/trust-mode.js";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
@@ -26,10 +27,12 @@ const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b|a:routine)/;
 /** Requires `maxmemory-policy noeviction`, because an evicted revocation would be lost. */
 export function checkEviction({ info }: NodeState): Finding {
   const policy = info.get("maxmemory_policy");
+  // Redis Enterprise reports no limit. It evicts by default, so this is its first start-up error.
+  const hint = info.has("maxmemory") ? "" : `. ${USE_ENTERPRISE}`;
   if (policy === undefined) {
     return refuse(
       "eviction-policy",
-      `${unreported("maxmemory-policy")}. Check with your provider that it is noeviction`,
+      `${unreported("maxmemory-policy")}. Check with your provider that it is noeviction${hint}`,
     );
   }
   return policy === "noeviction"
@@ -37,7 +40,7 @@ export function checkEviction({ info }: NodeState): Finding {
     : refuse(
         "eviction-policy",
         `maxmemory-policy is ${policy}, so Redis may evict a revocation and make a revoked ` +
-          `session valid again. ${configSet("maxmemory-policy", "noeviction")}`,
+          `session valid again. ${configSet("maxmemory-policy", "noeviction")}${hint}`,
       );
 }
 

@@ -2,7 +2,8 @@ import { createHash } from "node:crypto";
 
 import type { Redis } from "ioredis";
 
-import { driverMessage, replyCode } from "../connection/redis-error.js";
+import { replyCode } from "../connection/redis-error.js";
+import { type TrustMode, USE_ENTERPRISE } from "../connection/trust-mode.js";
 import type { KeySpace } from "../scripts/keys.js";
 import {
   loadScript,
@@ -10,7 +11,13 @@ import {
   SCRIPT_NAMES,
   type ScriptClient,
 } from "../scripts/script-loader.js";
-import { inScripts, SCRIPT_FLAGS, featureProbes } from "./script-support.js";
+import {
+  explainRejection,
+  featureProbes,
+  inScripts,
+  requireScriptError,
+  SCRIPT_FLAGS,
+} from "./script-support.js";
 
 /*
  * Finds the permissions that the Redis user lacks. Redis does not say which command it denied
@@ -25,6 +32,7 @@ import { inScripts, SCRIPT_FLAGS, featureProbes } from "./script-support.js";
 export interface PermissionQuery {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
+  readonly mode: TrustMode;
   /** The Redis user name, or undefined for the default user. */
   readonly user: string | undefined;
   /** True if no audit trail is written. */
@@ -136,9 +144,10 @@ function describePermissions(
 function describeFeatures(missing: readonly string[]): Denial | undefined {
   if (missing.length === 0) return undefined;
   const names = [...new Set(missing)].join(", ");
+  const hint = missing.includes(inScripts("INFO")) ? `. ${USE_ENTERPRISE}` : "";
   const message =
     `this Redis does not support ${names}, so the authority is not ready. No ACL rule changes ` +
-    "that. Use a Redis that docs/operations/redis-providers.md lists as tested or emulated";
+    `that. Use a Redis that docs/operations/redis-providers.md lists as tested or emulated${hint}`;
   return { names, isBlocking: true, message };
 }
 
@@ -148,15 +157,14 @@ function isRequired(name: string, { noAudit = false }: PermissionQuery): boolean
 
 async function missingOn(node: Redis, query: PermissionQuery): Promise<MissingOnNode> {
   const needs = requiredPermissions(query.keys);
-  const probes = featureProbes(query.keys);
+  const probes = featureProbes(query.keys, query.mode.optionalInScripts);
   const args = [needs, probes].map((list) => JSON.stringify(list.map(({ words }) => words)));
   let reply: unknown;
   try {
     reply = await node.eval(loadScript("check_rights"), 0, ...args);
   } catch (error) {
-    // Other generic errors, such as a full client table, say nothing about scripts.
-    if (replyCode(error) !== "ERR" || !/script|eval/i.test(driverMessage(error))) throw error;
-    return { needs: [], features: [SCRIPT_FLAGS] };
+    requireScriptError(error);
+    return { needs: [], features: await explainRejection(query.client, query.keys, probes) };
   }
   const [denied = [], unknown = [], results = []] = reply as readonly (readonly string[])[];
   function permissionsAt(positions: readonly string[]): readonly RequiredPermission[] {

@@ -1,4 +1,6 @@
+import { driverMessage, replyCode } from "../connection/redis-error.js";
 import type { KeySpace } from "../scripts/keys.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
 
 /*
  * The features that Coatcheck's scripts need from Redis, apart from permissions. A server can allow
@@ -13,7 +15,7 @@ interface FeatureProbe {
   readonly missing: (text: string, isError: boolean) => readonly string[];
 }
 
-/** The feature that is missing if the server rejects the checking script itself. */
+/** The feature that is missing if the server rejects even an empty script. */
 export const SCRIPT_FLAGS = "EVAL with #!lua flags";
 
 /** Names a command that the server does not run in scripts. */
@@ -21,9 +23,12 @@ export function inScripts(command: string): string {
   return `${command} in scripts`;
 }
 
-/** Lists the commands to run. None of them changes data. */
-export function featureProbes(keys: KeySpace): readonly FeatureProbe[] {
-  return [
+/** Lists the commands to run, except the optional ones. None of them changes data. */
+export function featureProbes(
+  keys: KeySpace,
+  optional: readonly string[],
+): readonly FeatureProbe[] {
+  const probes: FeatureProbe[] = [
     infoProbe("replication", ["role", "master_replid"]),
     infoProbe("memory", ["used_memory", "maxmemory"]),
     { words: ["TIME"], missing: (_text, isError) => (isError ? [inScripts("TIME")] : []) },
@@ -33,6 +38,32 @@ export function featureProbes(keys: KeySpace): readonly FeatureProbe[] {
       missing: (text) => (text.includes("undeclared") ? [inScripts("undeclared keys")] : []),
     },
   ];
+  return probes.filter(({ words: [name = ""] }) => !optional.includes(name));
+}
+
+/** Returns the message of an error about scripts, and throws any other, such as a full client table. */
+export function requireScriptError(error: unknown): string {
+  if (replyCode(error) !== "ERR" || !/script|eval/i.test(driverMessage(error))) throw error;
+  return driverMessage(error);
+}
+
+/** Finds out why the server rejected the whole checking script, by running each command alone. */
+export async function explainRejection(
+  client: ScriptClient,
+  keys: KeySpace,
+  probes: readonly FeatureProbe[],
+): Promise<readonly string[]> {
+  const script = "#!lua flags=no-writes,allow-oom\nreturn ARGV[1] and redis.call(unpack(ARGV))";
+  function errorOf(words: readonly string[]): Promise<string> {
+    return client.eval(script, 1, keys.head(0), ...words).then(() => "", requireScriptError);
+  }
+  if ((await errorOf([])) !== "") return [SCRIPT_FLAGS];
+  const features: string[] = [];
+  for (const { words, missing } of probes) {
+    const message = await errorOf(words);
+    if (message !== "") features.push(...missing(message, true));
+  }
+  return features.length > 0 ? features : ["EVAL without keys, or redis.acl_check_cmd"];
 }
 
 function infoProbe(section: string, fields: readonly string[]): FeatureProbe {

@@ -5,6 +5,7 @@ import type { PullResult } from "../../revocation-log.js";
 import type { StoreHealth } from "../../store-metrics.js";
 import type { StoreOptions } from "../../store.js";
 import type { ScriptRunner } from "../connection/script-runner.js";
+import type { TrustMode } from "../connection/trust-mode.js";
 import { JournalDirectory } from "../journal/journal-directory.js";
 import { Journal } from "../journal/journal.js";
 import { importLane } from "../journal/segment.js";
@@ -74,6 +75,7 @@ export class LossRepair {
   readonly state: PartitionState;
   /** The directory of this instance's journal, if it has one. */
   readonly directory: JournalDirectory | undefined;
+  readonly #directories: readonly JournalDirectory[];
   readonly #clock: Clock;
   readonly #report: LossReport;
   readonly #journal: Journal | undefined;
@@ -121,6 +123,7 @@ export class LossRepair {
     });
     this.#report = new LossReport(clock, log);
     const directories = directory === undefined ? otherJournals : [directory, ...otherJournals];
+    this.#directories = directories;
     const onReplayed = this.#report.recordJournalReplay.bind(this.#report);
     if (directories.length > 0) {
       this.#replay = new JournalReplay({ directories, clock, log, onReplayed });
@@ -128,8 +131,9 @@ export class LossRepair {
   }
 
   /** Opens the journal. Rejects with a `RangeError` if its directory cannot be used. */
-  async start(): Promise<void> {
+  async start(mode: TrustMode): Promise<void> {
     await this.#journal?.start();
+    for (const each of this.#directories) await mode.verify(each.lastRevisions.bind(each));
   }
 
   /**

@@ -10,7 +10,7 @@ const BATCH_DELAY_MS = 200;
 /** How long evidence of a loss is reported in the metric, in ms. */
 const EVIDENCE_MS = 3_600_000;
 
-type Finding = RollbackEvidence | "unfollowed";
+type Finding = RollbackEvidence | "unfollowed" | "gap";
 
 const ADVICE =
   "Revocations that no instance can replay are lost; see docs/operations/backup.md#when-redis-went-back";
@@ -41,6 +41,9 @@ const LOG_MESSAGES: Readonly<Record<Finding, string>> = {
     "No authority instance was reading the revocation log, so a Redis restore cannot be " +
     "ruled out and clients will revalidate their cached sessions. This is normal when " +
     "the first instance starts, and after an outage",
+  gap:
+    "An authority instance started or could not read the revocation log for a while, so a " +
+    "failover cannot be ruled out and clients will revalidate their cached sessions",
 };
 
 function isFinding(found: string): found is Finding {
@@ -135,7 +138,7 @@ export class LossReport {
         partitions: [...partitions].join(" "),
         ...(found === "restarted" && { dataUntil: new Date(this.#dataUntilMs).toISOString() }),
       };
-      const level = found === "unfollowed" ? "info" : "warn";
+      const level = found === "unfollowed" || found === "gap" ? "info" : "warn";
       this.#log[level](fields, LOG_MESSAGES[found]);
     }
     this.#partitions.clear();

@@ -70,7 +70,8 @@ export class ReplicaWaits {
 
   /** Waits at most `withinMs` until every online Redis replica has all the revisions. */
   async waitFor(revisions: readonly Revision[], withinMs: number): Promise<Replication> {
-    if (this.#options.mode.isDurable) return "replicated";
+    const { fixedReplication } = this.#options.mode;
+    if (fixedReplication !== undefined) return fixedReplication;
     const untilMs = systemClock.monotonicMs() + withinMs;
     const results = await Promise.all(
       revisions.map(async (revision) => await this.#waitFor(revision, untilMs)),

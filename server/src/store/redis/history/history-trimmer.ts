@@ -138,7 +138,8 @@ export class HistoryTrimmer {
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       if (!runner.isOpen(partition)) continue;
       const { replicationId } = runner.state.lastSeenLog(partition);
-      nodes.set(replicationId, [...(nodes.get(replicationId) ?? []), partition]);
+      const id = runner.mode.memoryScope({ node: replicationId, database: "" });
+      nodes.set(id, [...(nodes.get(id) ?? []), partition]);
     }
     return nodes;
   }

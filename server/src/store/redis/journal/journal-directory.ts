@@ -102,6 +102,22 @@ export class JournalDirectory {
     return eventsOf(await this.read(name), partition, [start, lines]);
   }
 
+  /**
+   * Lists the revisions that no pull may have verified before an instance stopped: a partition's last
+   * events, and its highest revisions in each segment.
+   */
+  async lastRevisions(partition: number): Promise<Segment["latest"]> {
+    function latestOf({ latest }: Segment): Segment["latest"] {
+      return latest.filter((revision) => revision.partition === partition);
+    }
+    const segments = (await this.scan()).segments.filter((each) => latestOf(each).length > 0);
+    const events = await Promise.all(
+      segments.slice(-2).map((each) => this.events(each, partition, 0)),
+    );
+    const last = events.flat().map(({ revision, atMs }) => ({ ...revision, atMs }));
+    return [...last.slice(-500), ...segments.flatMap(latestOf).slice(-500)];
+  }
+
   /** Creates the directory durably, unless it exists. */
   async create(): Promise<void> {
     const path = resolvePath(this.path);

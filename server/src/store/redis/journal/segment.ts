@@ -68,8 +68,8 @@ export interface Receipt {
 /** The facts about a segment that stay in memory. */
 export interface SegmentSummary {
   readonly lines: number;
-  /** The highest revision of each generation in each partition. */
-  readonly latest: readonly Revision[];
+  /** The highest revision of each generation in each partition, with the time of its event. */
+  readonly latest: readonly (Revision & { readonly atMs: number })[];
   /** The time of the newest event in it or in one of its receipts, or 0 if there is none. */
   readonly newestMs: number;
   readonly state: JournalState;
@@ -116,7 +116,7 @@ export function mergeStates(older: JournalState, newer: JournalState): JournalSt
 /** Verifies every line of a segment, and summarizes the valid ones. */
 export function summarize(text: string): SegmentSummary {
   const lines = linesOf(text);
-  const latest = new Map<string, Revision>();
+  const latest = new Map<string, SegmentSummary["latest"][number]>();
   const receipts: Receipt[] = [];
   let [newestMs, state, isDamaged] = [0, NO_STATE, false];
   for (const line of lines) {
@@ -138,7 +138,8 @@ export function summarize(text: string): SegmentSummary {
     }
     const { revision, atMs } = event;
     const key = `${revision.partition} ${revision.generation}`;
-    if (revision.sequence > (latest.get(key)?.sequence ?? 0)) latest.set(key, revision);
+    if (revision.sequence > (latest.get(key)?.sequence ?? 0))
+      latest.set(key, { ...revision, atMs });
     newestMs = Math.max(newestMs, atMs);
   }
   return {

@@ -1,5 +1,6 @@
 import { VOTER_COUNT } from "../../../base/voters.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
+import type { TrustMode } from "../connection/trust-mode.js";
 import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
 import type { KeySpace } from "../scripts/keys.js";
 import { loadScript, type ScriptClient } from "../scripts/script-loader.js";
@@ -33,10 +34,15 @@ export async function readVoters(
 }
 
 /** Declares this Redis the primary, and frees the voters' names (P-136). */
-export async function overrideElections(client: ScriptClient, keys: KeySpace): Promise<void> {
+export async function overrideElections(
+  client: ScriptClient,
+  keys: KeySpace,
+  mode: TrustMode,
+): Promise<void> {
   const command = JSON.stringify({ restore: true });
+  const base = await mode.baseArguments(client);
   for (const head of headsOf(keys)) {
-    await client.eval(loadScript("vote_primary"), 1, head, command, 0, 0, 0);
+    await client.eval(loadScript("vote_primary"), 1, head, command, ...base);
   }
 }
 

@@ -1,0 +1,87 @@
+-- Replaces INFO on Redis Enterprise, which forbids it in scripts (docs/protocol/enterprise.md).
+--
+-- `enterprise` is the argument from connection/enterprise.ts, or false in other modes:
+--   used, max  the memory in use at the instance's last reading, and the configured limit
+--   charged    the head's field of that name, just before that reading
+--   observed   `<revision> <time of its entry>` for each revision that a pull must verify. With this
+--              field, any script returns {its usual reply, the time of the log's newest entry}
+--   gap        for a pull, optional: the ms since the instance started or last had a gap in its pulls
+--
+-- Fields of the head:
+--   charged  the estimated bytes of all writes that had to leave the memory reserve free
+--   due      the generation that a start or a gap has asked to end
+--   moved    the latest generation that a change of process ended, before any further write
+--   reused   the latest generation in which a revision may have belonged to two events
+
+-- luacheck: read globals enterprise head head_key clock text head_number add_to_head
+-- luacheck: read globals parse_revision is_before newest_entry
+-- luacheck: globals head_changes
+
+-- Returns a section of INFO, or its fields that scripts need.
+local function read_info(section)
+  if not enterprise then
+    return redis.call('INFO', section)
+  elseif section ~= 'replication' then
+    return 'used_memory:' .. text(enterprise.used) .. '\r\nmaxmemory:' .. text(enterprise.max)
+  end
+  -- If the real id is readable, instances in other modes use it, and both must agree.
+  local info = redis.pcall('INFO', section)
+  if type(info) == 'string' and string.find(info, 'master_replid:', 1, true) then
+    return info
+  end
+  -- The table's address usually differs between processes. No rule relies on that.
+  return 'role:master\r\nmaster_replid:' .. redis.sha1hex(tostring(redis)) .. '\r\n'
+end
+
+-- Counts one write against the partition's sixteenth of the memory that was free below `share`.
+-- Returns false if the writes of all instances since the reading have used that up.
+local function charge_memory(share)
+  local unmeasured = math.max(0, (head_number('charged') or 0) - enterprise.charged)
+  if enterprise.used + 16 * unmeasured > enterprise.max * share then
+    return false
+  end
+  local bytes = 0
+  for _, argument in ipairs(ARGV) do
+    bytes = bytes + #argument
+  end
+  -- It allows for indexes, history, the allocator's rounding and the copy on a Redis replica.
+  return add_to_head('charged', 8192 + 3 * math.ceil(bytes / math.max(1, #KEYS - 1)))
+end
+
+-- True if the log may have other events than an instance saw up to `revision`. `entry` is the newest
+-- entry up to there, and `time` is that of the one that the instance saw.
+local function is_diverged(entry, revision, time)
+  local gen, written = parse_revision(revision), entry[2][2] + 0
+  -- A lost generation may have taken `reused` with it.
+  if gen ~= head.gen and gen > (head_number('fork:first') or 0)
+    and not redis.call('HGET', head_key, 'fork:' .. text(gen)) then
+    return true
+  end
+  local is_only_shorter = gen == head_number('moved') and entry[1] ~= revision and written < time
+  return written ~= time and not is_only_shorter
+end
+
+-- Returns true if the observed revisions show a loss that needs a new generation.
+local function find_loss(has_moved)
+  head_changes.moved = has_moved and head.gen or nil
+  local is_lost = false
+  for revision, time in string.gmatch(enterprise.observed, '(%S+) (%d+)') do
+    local entry = newest_entry(revision)
+    if entry and is_diverged(entry, revision, time + 0) and parse_revision(entry[1]) > (head_number('reused') or 0) then
+      is_lost, head_changes.reused = true, head.gen
+    end
+    is_lost = is_lost or is_before(head.gen, head.seq, parse_revision(revision))
+  end
+  return is_lost
+end
+
+-- Returns true if a start or a gap needs a new generation, and the current one is a minute old.
+local function is_generation_due()
+  local age = math.abs(clock - (head_number('opened') or 0))
+  local is_due = head_number('due') == head.gen
+  -- A generation from the last second of a gap will do, as after a failover that was noticed.
+  if not is_due and enterprise.gap and age > enterprise.gap + 1000 then
+    is_due = redis.call('HSET', head_key, 'due', text(head.gen))
+  end
+  return is_due and age >= 60000
+end

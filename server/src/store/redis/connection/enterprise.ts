@@ -1,0 +1,139 @@
+import type { Clock } from "../../../base/clock.js";
+import { PARTITION_COUNT, partitionAt } from "../../../session/partition.js";
+import type { Revision } from "../../../session/revision.js";
+import { StoreUnavailableError } from "../../store-error.js";
+import type { KeySpace } from "../scripts/keys.js";
+import type { Reply } from "../scripts/reply.js";
+import {
+  callScript,
+  primariesOf,
+  type ScriptCall,
+  type ScriptClient,
+  type ScriptName,
+} from "../scripts/script-loader.js";
+import { shareNext } from "./epochs.js";
+
+/** A longer time between two pulls of a partition is a gap, in ms. */
+export const GAP_MS = 1_000;
+
+/** Pulls report a gap for this many ms, because another failover can lose the stored request. */
+const GAP_REPORTED_MS = 120_000;
+
+/** The most revisions per partition that wait for a pull. */
+const OBSERVED_MAX = 4_000;
+
+const READING_INTERVAL_MS = 250;
+
+/** The age in ms from which a script waits for a new memory reading. No revocation waits. */
+const READING_AGE_MAX_MS: Partial<Record<ScriptName, number>> = {
+  ...{ create_session: 1_000, keep_ticket: 1_000, rotate_session: 1_000, update_session: 1_000 },
+  ...{ evict_sessions: 0, measure_memory: 0, measure_partition: 0 },
+};
+
+/** A revision, and the time of the newest log entry up to it. */
+export type Observation = Revision & { readonly atMs: number };
+
+export type RoutedCall = ScriptCall & { readonly partition: number };
+
+interface Partition {
+  /** The revisions that the next pull verifies, each with its time. */
+  readonly observed: Set<string>;
+  readonly readMemory: (client: ScriptClient) => Promise<void>;
+  memory: { readonly used: number; readonly charged: number };
+  readAtMs: number;
+  readingDueAtMs: number;
+  pulledAtMs: number;
+  gapAtMs: number;
+}
+
+/** Gives scripts the argument of `lua/lib/enterprise.lua`, which takes the place of INFO. */
+export class EnterpriseScripts {
+  readonly #limitBytes: number;
+  readonly #clock: Clock;
+  readonly #partitions: readonly Partition[];
+  readonly #readUsedBytes = shareNext(readUsedBytes);
+
+  constructor(limitBytes: number, keys: KeySpace, clock: Clock) {
+    this.#limitBytes = limitBytes;
+    this.#clock = clock;
+    this.#partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => {
+      const state: Partition = {
+        ...{ observed: new Set<string>(), memory: { used: 0, charged: 0 } },
+        ...{ readAtMs: -Infinity, readingDueAtMs: -Infinity, pulledAtMs: -Infinity, gapAtMs: 0 },
+        readMemory: shareNext(async (client: ScriptClient) => {
+          const startedAtMs = clock.monotonicMs();
+          // In this order, a write between the two commands counts twice instead of not at all.
+          const charged = Number(await client.hget(keys.head(partition), "charged"));
+          state.memory = { charged, used: await this.#readUsedBytes(client) };
+          state.readAtMs = startedAtMs;
+        }),
+      };
+      return state;
+    });
+  }
+
+  /** Adds a revision to those that the next pull verifies. */
+  observe({ partition, generation, sequence, atMs }: Observation): void {
+    const { observed } = partitionAt(this.#partitions, partition);
+    if (observed.size < OBSERVED_MAX) observed.add(`${generation}-${sequence} ${atMs}`);
+  }
+
+  /** Returns a script's memory reading, after waiting for a new one if the script needs that. */
+  async memoryFor(client: ScriptClient, name: ScriptName, partition: number): Promise<object> {
+    const state = partitionAt(this.#partitions, partition);
+    const nowMs = this.#clock.monotonicMs();
+    const ageMaxMs = READING_AGE_MAX_MS[name];
+    if (ageMaxMs !== undefined && nowMs - state.readAtMs >= ageMaxMs) {
+      await state.readMemory(client);
+    } else if (nowMs >= state.readingDueAtMs) {
+      state.readingDueAtMs = nowMs + READING_INTERVAL_MS;
+      // If the failure lasts, the scripts that wait for a reading report it.
+      state.readMemory(client).catch(() => undefined);
+    }
+    return { ...state.memory, max: this.#limitBytes };
+  }
+
+  /** Runs a script, and observes the revision in its reply. */
+  async call(client: ScriptClient, name: ScriptName, call: RoutedCall): Promise<Reply> {
+    // A validation reads no INFO and no event, and its fast path takes no further argument.
+    if (name === "validate_session") return await callScript(client, name, call);
+    const { partition, keys, args } = call;
+    const memory = await this.memoryFor(client, name, partition);
+    function send(extra: object = { observed: "" }): Promise<Reply> {
+      const argument = JSON.stringify({ ...memory, ...extra });
+      return callScript(client, name, { keys, args: [...args, argument] });
+    }
+    const reply = await (name === "pull_revocations" ? this.#pull(partition, send) : send());
+    const [envelope, atMs] = reply as readonly [readonly [Reply, number | null, number], number];
+    const [, generation, sequence] = envelope;
+    if (generation !== null) this.observe({ partition, generation, sequence, atMs });
+    return envelope;
+  }
+
+  /** Sends every observed revision, because concurrent replies can come from two primaries. */
+  async #pull(partition: number, send: (extra: object) => Promise<Reply>): Promise<Reply> {
+    const state = partitionAt(this.#partitions, partition);
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - state.pulledAtMs > GAP_MS) state.gapAtMs = nowMs;
+    const [observed, gap] = [[...state.observed], nowMs - state.gapAtMs];
+    const reply = await send({
+      observed: observed.join(" "),
+      ...(gap < GAP_REPORTED_MS && { gap }),
+    });
+    state.pulledAtMs = Math.max(state.pulledAtMs, nowMs);
+    // The revision in the reply follows all of these, so it takes their place.
+    for (const revision of observed) state.observed.delete(revision);
+    return reply;
+  }
+}
+
+/** Every endpoint of a cluster reports the whole database, so the first reply will do. */
+async function readUsedBytes(client: ScriptClient): Promise<number> {
+  const replies = primariesOf(client).map((node) => node.info("memory"));
+  const used = /^used_memory:(\d+)/m.exec(await Promise.any(replies).catch(() => ""))?.[1];
+  if (used !== undefined) return Number(used);
+  throw new StoreUnavailableError(
+    "Cannot check the free memory: INFO failed, or does not report used_memory",
+    "no",
+  );
+}

@@ -1,0 +1,314 @@
+// When the mode for Redis Enterprise opens a generation, and what it then replays (P-155 to P-158).
+
+import { readdirSync } from "node:fs";
+
+import { createScriptClient } from "#server/store/redis/connection/create-client.js";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { describe, expect, inject, it } from "vitest";
+
+import { deployment } from "../../../kit/deployment/vitest.js";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
+import { dumpKeys, rollBackTo } from "../../../kit/redis/snapshots.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { freshDigest, PARTITION, type World } from "../../contract/world.js";
+import { joinWorld } from "../fixtures.js";
+import { enterprise } from "./fixtures.js";
+
+/** Starts two stores, which pull only when a test does. */
+async function startPair() {
+  const service = await EnterpriseRedis.start(deployment);
+  const { url } = await service.endpoint();
+  const options = { enterprise, namespace: deployment.namespace };
+  const { world: one, harness } = await joinWorld(url, options);
+  const { world: other } = await joinWorld(url, options);
+  return { service, one, other, url, options, harness, head: harness.keys.head(PARTITION) };
+}
+
+/** Creates a session that no later login evicts. */
+function logIn(world: World) {
+  return world.create({ subject: freshDigest() });
+}
+
+async function writeEvents(world: World, count: number): Promise<void> {
+  for (let event = 0; event < count; event += 1) await world.revoke(await logIn(world));
+}
+
+async function generationOf(world: World): Promise<number> {
+  return (await world.head()).generation;
+}
+
+describe("a failover", () => {
+  it("to another process gets a new generation before the first write, with no witness", async () => {
+    const { service, one } = await startPair();
+    const session = await logIn(one);
+    await service.replicate();
+    await service.failOver("another process");
+
+    await one.revoke(session);
+
+    expect((await one.events())[0]?.revision.generation).toBeGreaterThan(one.start.generation);
+  });
+
+  it.each([1, 2, 5])("whose 2 lost positions get %d other events is repaired", async (count) => {
+    const { service, one, other } = await startPair();
+    const [loggedOut, promoted] = [await logIn(one), await logIn(one)];
+    const before = await one.rotate(await logIn(one), "login");
+    await service.replicate();
+    await one.revoke(loggedOut);
+    await one.rotate(promoted, "login");
+    await service.failOver("the same process");
+    const after = await other.rotate(await logIn(other), "login");
+    await writeEvents(other, count - 1);
+
+    // This reply can have a later revision, which says nothing about the lost ones.
+    await one.state(before);
+    const generation = await generationOf(one);
+
+    expect(await generationOf(other)).toBe(generation);
+    const outcomes = [loggedOut, promoted, before, after].map((each) => other.outcome(each));
+    expect(await Promise.all(outcomes)).toEqual(["revoked", "revoked", "valid", "valid"]);
+    const reused = await one.store.log.pull(PARTITION, { ...one.start, sequence: 2 }, 1);
+    expect(reused.verdict).toBe("history-forked");
+  });
+
+  it("that loses a repair as well is repaired again from the journal", async () => {
+    const { service, other, url, options } = await startPair();
+    const journaled = { ...options, journalPath: deployment.folder(), rememberForMs: 500 };
+    const { world: one } = await joinWorld(url, journaled);
+    const session = await logIn(one);
+    await service.replicate();
+    await one.revoke(session);
+    await service.failOver("the same process");
+    await writeEvents(other, 2);
+    await service.replicate();
+    await one.head();
+    await one.elapse(600);
+
+    await service.failOver("another process");
+    await one.head();
+
+    expect(await other.outcome(session)).toBe("revoked");
+  });
+
+  it("gets one generation from a journal that is ahead, and none from later restarts", async () => {
+    const { service, other, url, options } = await startPair();
+    const journaled = { ...options, journalPath: deployment.folder() };
+    async function restart(work?: (world: World) => Promise<unknown>): Promise<number> {
+      const { world } = await joinWorld(url, journaled);
+      await work?.(world);
+      await world.store.close();
+      return world.start.generation;
+    }
+    for (const reusedCount of [0, 2]) {
+      const session = await logIn(other);
+      await service.replicate();
+      const before = await restart((world) => world.revoke(session));
+      await service.failOver("the same process");
+      await writeEvents(other, reusedCount);
+
+      const after = await restart();
+
+      expect(after).toBeGreaterThan(before);
+      expect(await restart()).toBe(after);
+      expect(await other.outcome(session)).toBe("revoked");
+    }
+  });
+
+  it("to another process makes no replay compare the events that Redis kept", async () => {
+    const { service, one, other } = await startPair();
+    await writeEvents(one, 1);
+    await service.replicate();
+    await writeEvents(one, 2);
+    await service.failOver("another process");
+    const generation = await generationOf(other);
+
+    expect(await generationOf(one)).toBe(generation);
+    expect(await one.events()).toHaveLength(1);
+  });
+
+  it.each([1, 3])(
+    "back to %d older events in the positions of 2 logouts is repaired",
+    async (count) => {
+      const { service, one, other, harness } = await startPair();
+      const sessions = [await logIn(one), await logIn(one)];
+      const common = await dumpKeys(harness.redis, harness.namespace);
+      await writeEvents(other, count);
+      await service.replicate();
+      await rollBackTo(harness, common);
+      for (const session of sessions) await one.revoke(session);
+      await one.head();
+
+      await service.failOver("the same process");
+      await one.head();
+
+      for (const session of sessions) expect(await one.outcome(session)).toBe("revoked");
+    },
+  );
+
+  it("is repaired from a journal whose last event came after it", async () => {
+    const { service, other, url, options } = await startPair();
+    const journaled = { ...options, journalPath: deployment.folder() };
+    const { world: one } = await joinWorld(url, journaled);
+    const session = await logIn(one);
+    await service.replicate();
+    await one.revoke(session);
+    await service.failOver("the same process");
+    await writeEvents(other, 1);
+    await writeEvents(one, 1);
+    await one.store.close();
+
+    await joinWorld(url, journaled);
+
+    expect(await other.outcome(session)).toBe("revoked");
+  });
+
+  it("is repaired from a journal that returns after 20 generations", async () => {
+    const { service, other, url, options } = await startPair();
+    const journaled = { ...options, journalPath: deployment.folder() };
+    const { world: one } = await joinWorld(url, journaled);
+    const [session, rotated] = [await logIn(one), await one.rotate(await logIn(one), "login")];
+    await service.replicate();
+    await one.revoke(session);
+    await one.store.close();
+    await service.failOver("another process");
+    for (let count = 0; count < 20; count += 1) await other.openGeneration();
+
+    await joinWorld(url, journaled);
+
+    expect([await other.outcome(session), await other.outcome(rotated)]).toEqual([
+      "revoked",
+      "valid",
+    ]);
+  });
+
+  it("that is found late repeats the replay of a journal", async () => {
+    const { service, other, url, options, harness, head } = await startPair();
+    const journalPath = deployment.folder();
+    const { world: one } = await joinWorld(url, { ...options, journalPath });
+    const session = await logIn(one);
+    await service.replicate();
+    await one.revoke(session);
+    await one.store.close();
+    await service.failOver("the same process");
+    await writeEvents(other, 1);
+    for (const name of readdirSync(journalPath))
+      await harness.redis.set(head.replace(/head$/, `j:${name}`), 100);
+
+    await joinWorld(url, { ...options, journalPath });
+
+    expect(await other.outcome(session)).toBe("revoked");
+  });
+
+  it("that loses an empty generation makes older positions uncertain", async () => {
+    const { service, one } = await startPair();
+    await writeEvents(one, 1);
+    await service.replicate();
+    await one.openGeneration();
+
+    await service.failOver("another process");
+
+    expect((await one.store.log.pull(PARTITION, one.start, 1)).verdict).toBe("history-forked");
+  });
+
+  it("back to the old primary and its old data is refused for a second, and then repaired", async () => {
+    const { service, one, harness, head } = await startPair();
+    const session = await logIn(one);
+    await harness.redis.hincrby(head, "opened", -10_000);
+    await service.replicate();
+    await service.failOver("another process");
+    await one.revoke(session);
+    await service.failOver("another process");
+
+    await expect(one.head()).rejects.toThrow(/DEPOSED/);
+    await one.elapse(1_000);
+
+    expect(await one.outcome(session)).toBe("revoked");
+  });
+});
+
+it("instances with and without the mode share one generation", async () => {
+  const { namespace } = deployment;
+  const { world: plain } = await joinWorld(undefined, { namespace });
+  const { world: other } = await joinWorld(undefined, { namespace, enterprise });
+
+  for (const world of [plain, other, plain, other]) {
+    await writeEvents(world, 1);
+    expect(await generationOf(world)).toBe(plain.start.generation);
+  }
+});
+
+/** Simulates instances that run the real pull script once a second, on a manual clock. */
+async function startFleet(size: number) {
+  const [clock, { namespace }] = [new ManualClock(), deployment];
+  const target = parseRedisUrl(inject("redisUrl"));
+  const client = createScriptClient(target, { name: "fleet", commandTimeoutMs: 10_000 });
+  deployment.defer(client.disconnect.bind(client));
+  await client.connect();
+  const head = createKeySpace(namespace).head(0);
+  const command = JSON.stringify({ partition: 0, lmax: 3_000, above: 0 });
+  const call = { partition: 0, keys: [head], args: [100, "", command, 0, 0, 0] };
+  function start(): TrustMode {
+    return new TrustMode(target, { enterprise, namespace, clock });
+  }
+  const instances = Array.from({ length: size }, start);
+  /** The second in which each generation was first seen. */
+  const opened = new Map<unknown, number>();
+  let second = 0;
+  async function run(seconds: number, pulling = instances): Promise<void> {
+    for (const end = second + seconds; second < end; second += 1) {
+      const ageMs = 1_000 * (second - Math.max(0, ...opened.values()));
+      await client.hset(head, "opened", Date.now() - ageMs);
+      const pulls = pulling.map((each) => each.callScript(client, "pull_revocations", call));
+      for (const [, generation] of (await Promise.all(pulls)) as unknown[][]) {
+        if (!opened.has(generation)) opened.set(generation, second);
+      }
+      clock.advance(1_000);
+    }
+  }
+  return { client, head, instances, start, run, openedAt: () => [...opened.values()] };
+}
+
+describe("a fleet of 100 instances", () => {
+  it("opens one generation after a stall, defers the next, and settles", async () => {
+    const { run, openedAt } = await startFleet(100);
+    await run(65);
+
+    for (let stall = 0; stall < 4; stall += 1) {
+      await run(5, []);
+      await run(5);
+    }
+    await run(100);
+
+    expect(openedAt()).toEqual([0, 70, 130]);
+  });
+
+  it("opens one generation a minute during a rolling restart, and settles", async () => {
+    const { instances, start, run, openedAt } = await startFleet(100);
+
+    for (const index of instances.keys()) {
+      instances[index] = start();
+      await run(1);
+    }
+    await run(90);
+
+    expect(openedAt()).toEqual([0, 60, 120]);
+  });
+});
+
+it.each(["its instance stops", "Redis loses it"])(
+  "a deferred generation opens even if %s",
+  async (fault) => {
+    const { client, head, instances, start, run, openedAt } = await startFleet(1);
+    await run(10);
+    instances.push(start());
+    await run(1);
+
+    if (fault === "its instance stops") instances.pop();
+    else await client.hdel(head, "due");
+    await run(200);
+
+    expect(openedAt()).toEqual([0, 60]);
+  },
+);

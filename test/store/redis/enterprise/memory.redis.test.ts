@@ -1,0 +1,113 @@
+// The memory reserve on Redis Enterprise, where scripts cannot read the memory (P-159).
+
+import { systemClock } from "#server/base/clock.js";
+import { mintSessionId } from "#server/session/token.js";
+import { StoreFullError } from "#server/store/store-error.js";
+import { describe, expect, it } from "vitest";
+
+import { deployment } from "../../../kit/deployment/vitest.js";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
+import { addBallast } from "../../../kit/redis/memory.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import { request } from "../../contract/world.js";
+import { joinWorld } from "../fixtures.js";
+import { countValid, logIn, logOut, POLICIES, startInstance } from "./fixtures.js";
+
+const limitBytes = 64 * 2 ** 20;
+
+async function fillTo(service: EnterpriseRedis, share: number): Promise<void> {
+  const missing = share * limitBytes - (await service.usedBytes());
+  const { primaries } = service;
+  for (const { admin } of primaries) await addBallast(admin, missing / 2 / primaries.length);
+}
+
+describe.each(POLICIES)("with %s", (_policy, shards) => {
+  it.each([
+    [6_000, 200],
+    [400, 50_000],
+  ])(
+    "a burst of %d logins of %d bytes on four instances leaves the reserve",
+    async (count, bytes) => {
+      const service = await EnterpriseRedis.start(deployment, shards);
+      const { url } = await service.endpoint();
+      const options = {
+        ...{ enterprise: { limitBytes }, namespace: deployment.namespace, clock: systemClock },
+        ...{ adminUrl: url.replace("+cluster", ""), commandTimeoutMs: 30_000 },
+      };
+      const fleet = await Promise.all([1, 2, 3, 4].map(() => joinWorld(url, options)));
+      await fillTo(service, 0.7);
+
+      const logins = fleet.flatMap(({ world }, instance) =>
+        Array.from({ length: count / 4 }, (_, index) => {
+          const subject = `user-${instance}-${index}`;
+          const [sessionId, data] = [mintSessionId(index % 16), Buffer.alloc(bytes)];
+          const audit = { method: "CreateSession", caller: "web" };
+          return world.create({ sessionId, subject, data, request: request(subject), audit });
+        }),
+      );
+      const errors = (await Promise.allSettled(logins)).flatMap((result) =>
+        result.status === "rejected" ? [result.reason as unknown] : [],
+      );
+      for (const { world } of fleet) await world.store.close();
+
+      expect((await service.usedBytes()) / limitBytes).toBeLessThan(0.88);
+      expect(errors.filter((error) => !(error instanceof StoreFullError))).toEqual([]);
+      expect(errors.length).toBeGreaterThan(0);
+      expect(errors.length).toBeLessThan(0.9 * count);
+    },
+  );
+
+  it("a full Redis refuses logins, takes logouts, and recovers once memory is free", async () => {
+    const service = await EnterpriseRedis.start(deployment, shards);
+    const instance = await startInstance(service, { enterprise: { limitBytes } });
+    const tokens = await logIn(instance, 32);
+
+    await fillTo(service, 0.9);
+    await eventually(() =>
+      instance.api.create().then(
+        () => false,
+        (error: unknown) => String(error).includes("RESOURCE_EXHAUSTED"),
+      ),
+    );
+    await logOut(instance, tokens.slice(0, 16));
+    for (const { admin } of service.primaries) await admin.config("SET", "maxmemory", "1mb");
+    expect(await countValid(instance, tokens)).toBe(16);
+    await logOut(instance, tokens);
+
+    expect(await countValid(instance, tokens)).toBe(0);
+    for (const { admin } of service.primaries) {
+      await admin.config("SET", "maxmemory", "0");
+      await admin.del(await admin.keys("ballast:*"));
+    }
+    expect(await eventually(() => logIn(instance, 32))).toHaveLength(32);
+  });
+});
+
+it("logins at a steady pace can use the memory up to the reserve", async () => {
+  const service = await EnterpriseRedis.start(deployment);
+  const { world } = await joinWorld((await service.endpoint()).url, { enterprise: { limitBytes } });
+  await fillTo(service, 0.8);
+
+  await expect(async () => {
+    for (let user = 0; user < 2_000; user += 1) {
+      await world.elapse(250);
+      await world.create({ subject: `user-${user}`, data: Buffer.alloc(2_000) });
+    }
+  }).rejects.toBeInstanceOf(StoreFullError);
+
+  expect((await service.usedBytes()) / limitBytes).toBeCloseTo(0.85, 1.5);
+});
+
+it("without a recent reading, logins fail as unavailable and logouts work", async () => {
+  const service = await EnterpriseRedis.start(deployment);
+  const { world } = await joinWorld((await service.endpoint()).url, { enterprise: { limitBytes } });
+  const session = await world.create();
+
+  service.info["used_memory"] = undefined;
+  await world.elapse(1_000);
+
+  await expect(world.create()).rejects.toMatchObject({ applied: "no" });
+  expect((await world.revoke(session)).kind).toBe("revoked");
+  delete service.info["used_memory"];
+  expect((await world.tryCreate()).kind).toBe("created");
+});

@@ -1,0 +1,135 @@
+// The setting, the doctor, the start and the restore on Redis Enterprise, as an operator uses them.
+
+import { readEnvironment } from "#server/configuration/environment/read-environment.js";
+import { Propagation } from "@coatcheck/proto";
+import { describe, expect, it } from "vitest";
+
+import { deployment } from "../../../kit/deployment/vitest.js";
+import { runCli } from "../../../kit/process/run-cli.js";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import { countValid, enterprise, logIn, logOut, POLICIES, startInstance } from "./fixtures.js";
+
+describe("COATCHECK_REDIS_ENTERPRISE", () => {
+  function read(value: string, others = {}) {
+    const variables = { COATCHECK_REDIS_URL: "rediss://db", COATCHECK_REDIS_ENTERPRISE: value };
+    return readEnvironment({ ...variables, ...others }).redisSafety.enterprise;
+  }
+
+  it.each([
+    ["800mb", { limitBytes: 800 * 2 ** 20 }],
+    ["1.5 GiB, NoEviction", { limitBytes: 1.5 * 2 ** 30, policy: "noeviction" }],
+    ["off", undefined],
+  ])("accepts %s", (value, expected) => {
+    expect(read(value, { COATCHECK_REQUIRE_VOTES: "0" })).toEqual(expected);
+  });
+
+  it.each(["1", "true", "0gb", "1.2.3gb", "9,6gb", "1gb,volatile-lru"])("refuses %s", (value) => {
+    expect(() => read(value)).toThrow(/COATCHECK_REDIS_ENTERPRISE .* such as 800mb/);
+  });
+
+  it.each([
+    ["COATCHECK_VOTER", "0"],
+    ["COATCHECK_REQUIRE_VOTES", "1"],
+    ["COATCHECK_REDIS_REPLICAS", "0"],
+    ["COATCHECK_REDIS_DURABILITY", "synchronous"],
+    ["COATCHECK_REDIS_URL", "redis+sentinel://db/name"],
+    ["COATCHECK_REDIS_URL", undefined],
+  ])("is refused with %s=%s", (name, value) => {
+    expect(() => read("1gb", { [name]: value })).toThrow(new RegExp(`(?=.*_ENTERPRISE).*${name}`));
+  });
+});
+
+describe("the eviction policy", () => {
+  const declared = { enterprise: { ...enterprise, policy: "noeviction" } };
+
+  it("must be declared if it is not reported", async () => {
+    const service = await EnterpriseRedis.start(deployment);
+    service.info["maxmemory_policy"] = undefined;
+
+    await expect(startInstance(service)).rejects.toThrow('add ",noeviction" to COATCHECK_REDIS_');
+    expect(await logIn(await startInstance(service, declared), 1)).toHaveLength(1);
+  });
+
+  it("stops the start if the service reports another, whatever is declared", async () => {
+    const service = await EnterpriseRedis.start(deployment);
+    service.info["maxmemory_policy"] = "volatile-lru";
+
+    await expect(startInstance(service, declared)).rejects.toThrow(/volatile-lru.* provider's/);
+    await expect(startInstance(service, { enterprise: undefined })).rejects.toThrow(
+      "set COATCHECK_REDIS_ENTERPRISE",
+    );
+  });
+});
+
+it("a database that reports no Redis replica gives no bound either", async () => {
+  const service = await EnterpriseRedis.start(deployment);
+  Object.assign(service.info, { connected_slaves: "0", slave0: undefined });
+  const { api } = await startInstance(service);
+
+  expect((await api.revokeSubject()).effectiveWithin).toBeUndefined();
+});
+
+describe.each(POLICIES)("with %s", (_policy, shards) => {
+  async function start() {
+    const service = await EnterpriseRedis.start(deployment, shards);
+    const env = {
+      COATCHECK_REDIS_URL: (await service.endpoint()).url,
+      COATCHECK_NAMESPACE: deployment.namespace,
+      COATCHECK_REDIS_ENTERPRISE: "1gb",
+    };
+    return { service, env };
+  }
+
+  it("the doctor and the authority name the mode, and the doctor passes with it", async () => {
+    const { env } = await start();
+    const unset = { ...env, COATCHECK_REDIS_ENTERPRISE: "off" };
+
+    const [without, withMode] = [await runCli(["doctor"], unset), await runCli(["doctor"], env)];
+    const { child, api } = await deployment.startAuthorityProcess({ env: unset });
+
+    expect(without.stdout).toMatch(/refuse +scripts .*INFO in .* set COATCHECK_REDIS_ENTERPRISE/);
+    await eventually(() => child.stderr.includes("set COATCHECK_REDIS_ENTERPRISE"));
+    await expect(api.create()).rejects.toThrow("UNAVAILABLE");
+    expect([without.code, withMode.code]).toEqual([1, 0]);
+    expect(withMode.stdout).toMatch(/warn +replicas .* no staleness bound/);
+    expect(withMode.stdout).toMatch(/ok +maxmemory .*1024 MiB/);
+    expect(withMode.stdout.match(/ok +capacity/g)).toHaveLength(1);
+    expect(withMode.stdout).not.toMatch(/CONFIG SET|COATCHECK_REDIS_REPLICAS|vote/);
+  });
+
+  it("a logout reaches a watcher, and claims neither a bound nor replication", async () => {
+    const { env } = await start();
+    const { api, address, child } = await deployment.startAuthorityProcess({ env });
+    const { token, session } = await eventually(() => api.create());
+    const watcher = deployment.startCli(["watch", "--target", address]);
+    await eventually(async () => {
+      await api.revokeSubject({ subject: "is-watching" });
+      return watcher.stdout.includes("is-watching");
+    });
+
+    const target = { $case: "token", value: token } as const;
+    const revoked = await api.revoke({ target, propagation: Propagation.REPLICATED });
+
+    expect(revoked.achieved).toBe(Propagation.COMMITTED);
+    expect(revoked.effectiveWithin).toBeUndefined();
+    expect(child.stdout).toContain("no staleness bound if Redis fails over");
+    await eventually(() => watcher.stdout.includes(String(session?.sessionId)));
+  });
+
+  it("coatcheck restore applies a journal to an imported backup", async () => {
+    const { service, env } = await start();
+    const journalPath = deployment.folder();
+    const before = await startInstance(service, { journalPath });
+    const tokens = await logIn(before, 40);
+    await service.replicate();
+    await logOut(before, tokens.slice(8));
+    await before.close();
+    await service.failOver("the same process");
+
+    const run = await runCli(["restore", "--journal", journalPath], env);
+
+    expect(run).toMatchObject({ code: 0, stdout: expect.stringMatching(/applied\W+32/) as string });
+    expect(await countValid(await startInstance(service), tokens)).toBe(8);
+  });
+});
