@@ -8,10 +8,10 @@
 --   gap        for a pull, optional: the ms since the instance started or last had a gap in its pulls
 --
 -- Fields of the head:
---   charged  the estimated bytes of all writes that had to leave the memory reserve free
---   due      the generation that a start or a gap has asked to end
---   moved    the latest generation that a change of process ended, before any further write
---   reused   the latest generation in which a revision may have belonged to two events
+--   charged      the estimated bytes of all writes that had to leave the memory reserve free
+--   due, wait    the generation that a start or a gap has asked to end, and at what age in ms
+--   moved:<gen>  set if a change of process ended the generation, before any further write
+--   reused       the latest generation in which a revision may have belonged to two events
 
 -- luacheck: read globals enterprise head head_key clock text head_number add_to_head
 -- luacheck: read globals parse_revision is_before newest_entry
@@ -36,7 +36,8 @@ end
 -- Counts one write against the partition's sixteenth of the memory that was free below `share`.
 -- Returns false if the writes of all instances since the reading have used that up.
 local function charge_memory(share)
-  local unmeasured = math.max(0, (head_number('charged') or 0) - enterprise.charged)
+  -- A failover can take the count back, and the reading is then just as uncertain.
+  local unmeasured = math.abs((head_number('charged') or 0) - enterprise.charged)
   if enterprise.used + 16 * unmeasured > enterprise.max * share then
     return false
   end
@@ -57,13 +58,13 @@ local function is_diverged(entry, revision, time)
     and not redis.call('HGET', head_key, 'fork:' .. text(gen)) then
     return true
   end
-  local is_only_shorter = gen == head_number('moved') and entry[1] ~= revision and written < time
+  local is_only_shorter = head_number('moved:' .. text(gen)) and entry[1] ~= revision and written < time
   return written ~= time and not is_only_shorter
 end
 
 -- Returns true if the observed revisions show a loss that needs a new generation.
 local function find_loss(has_moved)
-  head_changes.moved = has_moved and head.gen or nil
+  head_changes['moved:' .. text(head.gen)] = has_moved and 1 or nil
   local is_lost = false
   for revision, time in string.gmatch(enterprise.observed, '(%S+) (%d+)') do
     local entry = newest_entry(revision)
@@ -75,13 +76,22 @@ local function find_loss(has_moved)
   return is_lost
 end
 
--- Returns true if a start or a gap needs a new generation, and the current one is a minute old.
+-- Returns the age at which a request ends the generation. If requests keep following their own
+-- generation within seconds, its refills probably cause them, so the wait doubles, up to an hour.
+local function wait_for_request(requested_at_age)
+  local fork = redis.call('HGET', head_key, 'fork:' .. text(head_number('due') or 0)) or ''
+  local is_feedback = requested_at_age < 15000 and (head_number('due') == head.gen or fork:find(':' .. text(head.gen)))
+  return is_feedback and math.min(2 * head_number('wait'), 3600000) or 60000
+end
+
+-- Returns true if a start or a gap has requested a new generation, and has waited long enough.
 local function is_generation_due()
   local age = math.abs(clock - (head_number('opened') or 0))
-  local is_due = head_number('due') == head.gen
+  local wait = head_number('due') == head.gen and head_number('wait') or math.huge
   -- A generation from the last second of a gap will do, as after a failover that was noticed.
-  if not is_due and enterprise.gap and age > enterprise.gap + 1000 then
-    is_due = redis.call('HSET', head_key, 'due', text(head.gen))
+  local requested = enterprise.gap and age > enterprise.gap + 1000 and wait_for_request(age - enterprise.gap)
+  if requested and requested < wait then
+    wait, head_changes.wait, head_changes.due = requested, requested, head.gen
   end
-  return is_due and age >= 60000
+  return age >= wait
 end

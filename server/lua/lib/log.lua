@@ -18,6 +18,8 @@
 -- The schema of the data that this version writes; `link/keys.ts` has it too.
 local SCHEMA = 1
 local FORKS_MAX = 16
+-- On Redis Enterprise, a generation can open every minute.
+local forks_limit = enterprise and 256 or FORKS_MAX
 local log_key = prefix .. 'log'
 local nudged = false
 
@@ -39,9 +41,9 @@ end
 local function record_fork(next_gen)
   local values = redis.call('HMGET', head_key, 'fork:first', 'fork:count')
   local first, count = values[1] or text(head.gen), tonumber(values[2] or 0)
-  if count == FORKS_MAX then
+  if count >= forks_limit then
     local oldest = redis.call('HGET', head_key, 'fork:' .. first)
-    redis.call('HDEL', head_key, 'fork:' .. first, 'until:' .. first)
+    redis.call('HDEL', head_key, 'fork:' .. first, 'until:' .. first, 'moved:' .. first)
     first, count = string.match(oldest, ':(%d+)$'), count - 1
   end
   redis.call('HSET', head_key, 'fork:' .. text(head.gen), text(head.seq) .. ':' .. text(next_gen),

@@ -27,7 +27,7 @@ local function decide_resume(gen, seq)
   if is_before(head.gen, head.seq, gen, seq) then
     return 'behind'
   end
-  for _ = 0, FORKS_MAX do
+  for _ = 0, forks_limit do
     if gen == head.gen then
       return (seq == head.seq or is_retained(gen, seq + 1)) and 'continue' or 'too-old'
     end

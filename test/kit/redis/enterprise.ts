@@ -41,7 +41,7 @@ export class EnterpriseRedis {
     role: "master",
     connected_slaves: "1",
     slave0: "ip=0.0.0.0,port=0,state=online,offset=0,lag=0",
-    repl_backlog_active: "0",
+    repl_backlog_active: "1",
   };
   readonly #deployment: Deployment;
   readonly #shards: Shard[] = [];

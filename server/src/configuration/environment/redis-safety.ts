@@ -127,7 +127,7 @@ function readEnterprise(variables: Variables, refuse: Refuse): Pick<RedisSafety,
   const { COATCHECK_REDIS_ENTERPRISE: text, COATCHECK_REDIS_URL: url = "" } = variables;
   if (text === undefined) return {};
   const [, size, unit, policy] =
-    /^([\d.]{1,7}) ?([mg])i?b?(?: ?, ?(noeviction))?$/.exec(text.toLowerCase()) ?? [];
+    /^([\d.]{1,7}) ?([mg])i?b?(?: ?, ?(no.?eviction))?$/.exec(text.toLowerCase()) ?? [];
   const limitBytes = Math.floor(Number(size) * 2 ** (unit === "g" ? 30 : 20));
   if (!(limitBytes >= 10 * 2 ** 20)) refuse("COATCHECK_REDIS_ENTERPRISE");
   if (!/^rediss?(\+cluster)?:/.test(url)) {
@@ -138,7 +138,7 @@ function readEnterprise(variables: Variables, refuse: Refuse): Pick<RedisSafety,
   }
   const conflict = NOT_ON_ENTERPRISE.find((name) => (variables[name] ?? false) !== false);
   if (conflict !== undefined) refuse(conflict, "unset if COATCHECK_REDIS_ENTERPRISE is set");
-  return { enterprise: { limitBytes, ...(policy !== undefined && { policy }) } };
+  return { enterprise: { limitBytes, ...(policy !== undefined && { policy: "noeviction" }) } };
 }
 
 function readVotes(

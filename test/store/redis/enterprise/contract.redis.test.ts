@@ -9,7 +9,8 @@ import type { CreateHarness } from "../../../kit/store/store-harness.js";
 import { describeRevocationLog, describeSessionStore } from "../../contract/store.contract.js";
 import { enterprise } from "./fixtures.js";
 
-describe("on Redis Enterprise", () => {
+// The harness sets clocks through one connection, so the cluster has a single shard.
+describe.each(["redis", "redis+cluster"])("on Redis Enterprise with %s://", (scheme) => {
   const suite = suiteDeployment();
   let url: string;
 
@@ -18,7 +19,12 @@ describe("on Redis Enterprise", () => {
   });
 
   const createHarness: CreateHarness = async function createHarness(options) {
-    return await createRedisHarness(url, { pubSub: true, enterprise, ...options });
+    return await createRedisHarness(url.replace("redis", scheme), {
+      adminUrl: url,
+      pubSub: true,
+      enterprise,
+      ...options,
+    });
   };
 
   describeSessionStore("enterprise", createHarness);

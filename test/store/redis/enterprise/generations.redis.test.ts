@@ -168,7 +168,7 @@ describe("a failover", () => {
     const { service, other, url, options } = await startPair();
     const journaled = { ...options, journalPath: deployment.folder() };
     const { world: one } = await joinWorld(url, journaled);
-    const [session, rotated] = [await logIn(one), await one.rotate(await logIn(one), "login")];
+    const session = await logIn(one);
     await service.replicate();
     await one.revoke(session);
     await one.store.close();
@@ -177,10 +177,45 @@ describe("a failover", () => {
 
     await joinWorld(url, journaled);
 
-    expect([await other.outcome(session), await other.outcome(rotated)]).toEqual([
-      "revoked",
-      "valid",
-    ]);
+    expect(await other.outcome(session)).toBe("revoked");
+  });
+
+  it("that was repaired is not reported again after another failover and a restart", async () => {
+    const { service, url, options } = await startPair();
+    const journaled = { ...options, journalPath: deployment.folder() };
+    const { world } = await joinWorld(url, journaled);
+    for (const lostCount of [1, 0]) {
+      await writeEvents(world, 1);
+      await service.replicate();
+      await writeEvents(world, lostCount);
+      await service.failOver("another process");
+    }
+    const generation = await generationOf(world);
+    await world.store.close();
+
+    const { world: restarted } = await joinWorld(url, journaled);
+
+    expect(restarted.start.generation).toBe(generation);
+    expect(restarted.store.health().rollbackEvidence).toEqual([]);
+  });
+
+  it("is repaired from a journal although the replay trims the log", async () => {
+    const { service, other, url, options } = await startPair();
+    const journaled = { ...options, journalPath: deployment.folder() };
+    const { world: one } = await joinWorld(url, journaled);
+    const [early, late] = [await logIn(one), await logIn(one)];
+    await service.replicate();
+    await one.revoke(early);
+    await writeEvents(one, 13);
+    await one.revoke(late);
+    await one.store.close();
+    await service.failOver("the same process");
+    await writeEvents(other, 15);
+
+    // The first batch trims the revision at which the second one begins.
+    await joinWorld(url, { ...journaled, logRetention: 4 });
+
+    expect([await other.outcome(early), await other.outcome(late)]).toEqual(["revoked", "revoked"]);
   });
 
   it("that is found late repeats the replay of a journal", async () => {
@@ -239,6 +274,18 @@ it("instances with and without the mode share one generation", async () => {
   }
 });
 
+it("data that has dropped a fork without the mode keeps its sessions with the mode", async () => {
+  const options = { namespace: deployment.namespace, journalPath: deployment.folder() };
+  const { world: plain } = await joinWorld(undefined, options);
+  const session = await plain.rotate(await logIn(plain), "login");
+  for (let count = 0; count < 20; count += 1) await plain.openGeneration();
+  await plain.store.close();
+
+  const { world } = await joinWorld(undefined, { ...options, enterprise });
+
+  expect(await world.outcome(session)).toBe("valid");
+});
+
 /** Simulates instances that run the real pull script once a second, on a manual clock. */
 async function startFleet(size: number) {
   const [clock, { namespace }] = [new ManualClock(), deployment];
@@ -295,6 +342,22 @@ describe("a fleet of 100 instances", () => {
 
     expect(openedAt()).toEqual([0, 60, 120]);
   });
+});
+
+it("generations become rare if each causes a stall, but another gap waits only a minute", async () => {
+  const { run, openedAt } = await startFleet(2);
+  await run(5);
+
+  for (const count of [1, 2, 3, 4]) {
+    await run(2, []);
+    for (let left = 500; left > 0 && openedAt().length === count; left -= 1) await run(1);
+  }
+  for (const seconds of [30, 200]) {
+    await run(2, []);
+    await run(seconds);
+  }
+
+  expect(openedAt()).toEqual([0, 60, 180, 420, 900, 960]);
 });
 
 it.each(["its instance stops", "Redis loses it"])(

@@ -9,7 +9,7 @@ import { deployment } from "../../../kit/deployment/vitest.js";
 import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
 import { addBallast } from "../../../kit/redis/memory.js";
 import { eventually } from "../../../kit/time/eventually.js";
-import { request } from "../../contract/world.js";
+import { PARTITION, request } from "../../contract/world.js";
 import { joinWorld } from "../fixtures.js";
 import { countValid, logIn, logOut, POLICIES, startInstance } from "./fixtures.js";
 
@@ -109,5 +109,21 @@ it("without a recent reading, logins fail as unavailable and logouts work", asyn
   await expect(world.create()).rejects.toMatchObject({ applied: "no" });
   expect((await world.revoke(session)).kind).toBe("revoked");
   delete service.info["used_memory"];
+  expect((await world.tryCreate()).kind).toBe("created");
+});
+
+it("a failover that takes the count of writes back needs a new reading", async () => {
+  const service = await EnterpriseRedis.start(deployment);
+  const { url } = await service.endpoint();
+  const { world, harness } = await joinWorld(url, { enterprise: { limitBytes } });
+  await harness.redis.hset(harness.keys.head(PARTITION), "charged", limitBytes);
+  await world.create();
+  await harness.redis.hset(harness.keys.head(PARTITION), "charged", 0);
+  await fillTo(service, 0.9);
+
+  await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
+
+  await harness.redis.del(await harness.redis.keys("ballast:*"));
+  await world.openGeneration();
   expect((await world.tryCreate()).kind).toBe("created");
 });

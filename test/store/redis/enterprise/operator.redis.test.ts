@@ -18,7 +18,7 @@ describe("COATCHECK_REDIS_ENTERPRISE", () => {
 
   it.each([
     ["800mb", { limitBytes: 800 * 2 ** 20 }],
-    ["1.5 GiB, NoEviction", { limitBytes: 1.5 * 2 ** 30, policy: "noeviction" }],
+    ["1.5 GiB, No eviction", { limitBytes: 1.5 * 2 ** 30, policy: "noeviction" }],
     ["off", undefined],
   ])("accepts %s", (value, expected) => {
     expect(read(value, { COATCHECK_REQUIRE_VOTES: "0" })).toEqual(expected);
@@ -64,7 +64,11 @@ describe("the eviction policy", () => {
 
 it("a database that reports no Redis replica gives no bound either", async () => {
   const service = await EnterpriseRedis.start(deployment);
-  Object.assign(service.info, { connected_slaves: "0", slave0: undefined });
+  Object.assign(service.info, {
+    connected_slaves: "0",
+    slave0: undefined,
+    repl_backlog_active: "0",
+  });
   const { api } = await startInstance(service);
 
   expect((await api.revokeSubject()).effectiveWithin).toBeUndefined();
@@ -93,9 +97,19 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
     await expect(api.create()).rejects.toThrow("UNAVAILABLE");
     expect([without.code, withMode.code]).toEqual([1, 0]);
     expect(withMode.stdout).toMatch(/warn +replicas .* no staleness bound/);
-    expect(withMode.stdout).toMatch(/ok +maxmemory .*1024 MiB/);
+    expect(withMode.stdout).toMatch(/ok +maxmemory .*unverified.*1024 MiB/);
     expect(withMode.stdout.match(/ok +capacity/g)).toHaveLength(1);
-    expect(withMode.stdout).not.toMatch(/CONFIG SET|COATCHECK_REDIS_REPLICAS|vote/);
+    expect(withMode.stdout).not.toMatch(/CONFIG SET|COATCHECK_REDIS_REPLICAS|vote|three primaries/);
+  });
+
+  it("the doctor fails if INFO omits the memory in use", async () => {
+    const { service, env } = await start();
+    service.info["used_memory"] = undefined;
+
+    const { code, stdout } = await runCli(["doctor"], env);
+
+    expect(code).toBe(1);
+    expect(stdout).toMatch(/refuse +maxmemory .*used_memory is unknown/);
   });
 
   it("a logout reaches a watcher, and claims neither a bound nor replication", async () => {
@@ -127,8 +141,13 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
     await before.close();
     await service.failOver("the same process");
 
+    const unset = await runCli(["restore", "--journal", journalPath], {
+      ...env,
+      COATCHECK_REDIS_ENTERPRISE: "off",
+    });
     const run = await runCli(["restore", "--journal", journalPath], env);
 
+    expect(unset.stderr).toContain("forbids a command in scripts. See coatcheck doctor");
     expect(run).toMatchObject({ code: 0, stdout: expect.stringMatching(/applied\W+32/) as string });
     expect(await countValid(await startInstance(service), tokens)).toBe(8);
   });

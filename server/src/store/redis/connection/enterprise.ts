@@ -44,6 +44,7 @@ interface Partition {
   readingDueAtMs: number;
   pulledAtMs: number;
   gapAtMs: number;
+  generation?: number | null;
 }
 
 /** Gives scripts the argument of `lua/lib/enterprise.lua`, which takes the place of INFO. */
@@ -107,6 +108,9 @@ export class EnterpriseScripts {
     const [envelope, atMs] = reply as readonly [readonly [Reply, number | null, number], number];
     const [, generation, sequence] = envelope;
     if (generation !== null) this.observe({ partition, generation, sequence, atMs });
+    const state = partitionAt(this.#partitions, partition);
+    // The reading may be that of the previous primary.
+    if (generation !== state.generation) Object.assign(state, { generation, readAtMs: -Infinity });
     return envelope;
   }
 

@@ -69,7 +69,8 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   NO_SENTINEL: "none of the Sentinels in the Redis URL can be reached",
   OOM:
     "Redis is at or near its memory limit and rejects new data. History is evicted first, so if " +
-    "this lasts, sessions or other keys fill it. See coatcheck doctor, and raise maxmemory",
+    "this lasts, sessions or other keys fill it. See coatcheck doctor, and raise maxmemory. " +
+    "If COATCHECK_REDIS_ENTERPRISE is set, check that it matches the size of the database",
   PROTOCOL: "the server is not Redis, or it requires TLS. Check the port, or use rediss://",
   READONLY:
     "this Redis node is a read-only replica. Unless a failover is in progress, point the " +

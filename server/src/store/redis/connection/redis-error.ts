@@ -174,8 +174,11 @@ export function toStoreError(attempt: string, error: unknown): Error {
   }
   if (code !== undefined) {
     const applied = isRefusal(code) ? "no" : "unknown";
+    const hint = driverMessage(error).includes("not allowed from script")
+      ? ", because it forbids a command in scripts. See coatcheck doctor"
+      : "";
     return new StoreUnavailableError(
-      `Cannot ${attempt}: Redis replied with the error ${code}`,
+      `Cannot ${attempt}: Redis replied with the error ${code}${hint}`,
       applied,
     );
   }

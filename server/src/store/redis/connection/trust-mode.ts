@@ -112,6 +112,7 @@ export class TrustMode {
         /^the number of Redis replicas .*/,
         "with COATCHECK_REDIS_ENTERPRISE, $&, so a failover has no staleness bound",
       )
+      .replace(/of maxmemory \(/, "of the unverified limit in COATCHECK_REDIS_ENTERPRISE (")
       .replace(/it is noeviction$/, '$&, and then add ",noeviction" to COATCHECK_REDIS_ENTERPRISE')
       .replace(
         /Run CONFIG SET maxmemory .*/,

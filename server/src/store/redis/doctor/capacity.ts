@@ -3,6 +3,7 @@ import { Redis } from "ioredis";
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import { AUDIT_STREAMS, type AuditLimits } from "../../audit-trail.js";
 import { ROOM_FOR_ANONYMOUS, ROOM_FOR_LOGINS, SECURITY_RESERVE } from "../../memory-order.js";
+import { StoreUnavailableError } from "../../store-error.js";
 import { replyCode } from "../connection/redis-error.js";
 import type { TrustMode } from "../connection/trust-mode.js";
 import { evictableBytes, SECURITY_PARTS, TIERS } from "../history/eviction-plan.js";
@@ -44,6 +45,7 @@ export async function inspectCapacity(
     const found = await measureNode(primary, keys, mode).then(
       (node) => (node.length === 0 ? [] : [describeMemory(node), checkHistory(node, limits)]),
       (error: unknown) => {
+        if (error instanceof StoreUnavailableError) return [warn("capacity", error.message)];
         const code = replyCode(error);
         if (code === undefined) throw error;
         return [warn("capacity", `what uses the memory is unknown (Redis replied ${code})`)];

@@ -47,6 +47,8 @@ export function checkEviction({ info }: NodeState): Finding {
 /** Warns if `maxmemory` is not set or is nearly used up. */
 export function checkMemory({ info }: NodeState): Finding {
   if (!info.has("maxmemory")) return warn("maxmemory", unreported("maxmemory"));
+  if (!info.has("used_memory"))
+    return refuse("maxmemory", `${unreported("used_memory")}, so logins fail`);
   const bytes = Number(info.get("maxmemory"));
   if (bytes === 0) {
     return warn(
@@ -55,7 +57,7 @@ export function checkMemory({ info }: NodeState): Finding {
         `out. ${configSet("maxmemory", "<bytes>")}`,
     );
   }
-  const used = Number(info.get("used_memory") ?? 0) / bytes;
+  const used = Number(info.get("used_memory")) / bytes;
   const detail = `Redis uses ${Math.round(used * 100)} % of maxmemory (${Math.round(bytes / 1_048_576)} MiB)`;
   return used > ROOM_FOR_ANONYMOUS
     ? warn(

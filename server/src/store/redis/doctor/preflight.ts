@@ -30,8 +30,9 @@ const TRANSIENT_CHECKS: ReadonlySet<string> = new Set(["role", "disk"]);
 /**
  * The failures that are only logged and counted. Without persistence, a restart loses the sessions
  * together with their revocations. Unexpected Redis replicas withdraw the bound or fail the calls.
+ * Logouts work even if the memory in use is unknown.
  */
-const NOT_BLOCKING: ReadonlySet<string> = new Set(["persistence", "replicas"]);
+const NOT_BLOCKING: ReadonlySet<string> = new Set(["persistence", "replicas", "maxmemory"]);
 
 /**
  * Redis is unsafely configured, so the authority refuses to start. The message lists the doctor's

@@ -49,7 +49,8 @@ function fatalLosses({ target, mode, states, sentinels, areAllVoting }: Survey):
   if (spare < 0 && losses.length === 0)
     losses.push("the primary, which the Sentinels cannot replace");
   if (spare === 0) losses.push("a host with the primary and a Sentinel, as no Sentinel is spare");
-  if (target.kind === "cluster" && states.length < 3 && !mode.isDurable) {
+  // A service whose replication is hidden has its own way to fail over.
+  if (target.kind === "cluster" && states.length < 3 && mode.fixedReplication === undefined) {
     losses.push("any primary, because a cluster needs three primaries to fail over by itself");
   }
   if (mode.needsVotes && !areAllVoting) losses.push("a voter, until all three are voting");

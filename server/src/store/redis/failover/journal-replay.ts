@@ -171,7 +171,8 @@ async function applyPass(
 async function replayEvents(target: Replay, events: readonly JournalEvent[]): Promise<void> {
   const lost = events.map(({ revision, effect }) => ({
     first: revision,
-    effectRevision: revision,
+    // No log has this revision, so the script does not stop at an event that turns out to be kept.
+    effectRevision: { ...revision, sequence: Number.MAX_SAFE_INTEGER },
     effect,
   }));
   for (let first = 0; first < lost.length; first += REPLAY_BATCH) {

@@ -76,7 +76,9 @@ describe("a segment", () => {
   it("that an earlier release stored is read whole", () => {
     expect(summarize(STORED)).toEqual({
       lines: 4,
-      latest: [{ partition: 3, generation: 1_798_000_000_000_000, sequence: 2 }],
+      latest: [
+        { partition: 3, generation: 1_798_000_000_000_000, sequence: 2, atMs: 1_798_000_002_000 },
+      ],
       newestMs: 1_798_000_002_000,
       receipts: [{ name: "cc.1-a.journal", lines: 9, newestMs: 1, untilMs: 2 }],
       isDamaged: false,
