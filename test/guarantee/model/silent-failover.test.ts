@@ -149,6 +149,12 @@ describe("a silent failover", () => {
     expect([...play(steps).violations]).toEqual([]);
   });
 
+  it("needs a new generation although the proxy returns to a later, abandoned one", () => {
+    const abandoned = "logOut A, failOver, pull A, snapshot, logOut A, pull A, sync A, failOver";
+    const steps = parse(`${abandoned}, loseJournal A, pull A, logOut B, returnTo 1`);
+    expect([...play(steps).violations]).toEqual([]);
+  });
+
   it("needs the exact time of the entry if the new primary's clock is behind", () => {
     const steps = parse("logOut A, failOver, setClockBack, logOut B");
     const rule = "an observation names the exact time of its entry";

@@ -68,8 +68,8 @@ class Instance {
   /** The events of this process, and those of each earlier process with the same journal. */
   readonly journal: Entry[] = [];
   earlierRuns: Entry[][] = [];
-  /** `after` is the generation in which Redis first received the request. */
-  request: { after?: number } | undefined;
+  /** Only a generation that opens after the time `at` serves the request. */
+  request: { at: number } | undefined;
   replayedIn = 1;
   lateReplies = 0;
   isUp = true;
@@ -137,7 +137,7 @@ export class World {
   }
 
   gap(): void {
-    for (const name of NAMES) this.#instances[name].request = {};
+    for (const name of NAMES) this.#instances[name].request = { at: this.#now };
     this.#hasLostObserver = false;
   }
 
@@ -190,7 +190,6 @@ export class World {
       ? observations
       : highest(observations);
     this.#send(instance, () => {
-      const { generation } = this.#data;
       this.#pullScript(known, carried, request);
       const [data, head] = [this.#data, this.#observe()];
       const readable = this.#isBeyondFork(feed) ? [] : data.log.slice(data.trimmed);
@@ -201,8 +200,7 @@ export class World {
         receive(instance, head, after(feed, readable));
         instance.feed = follow(instance.feed, data);
         if (request !== undefined && request === instance.request) {
-          request.after ??= generation;
-          if (data.generation > request.after || !this.#has("the instance repeats the request"))
+          if (this.#now - request.at > 2 * MINUTE || !this.#has("the instance repeats the request"))
             instance.request = undefined;
         }
         if (instance.replayedIn !== instance.known.generation) this.#replay(instance);
@@ -249,7 +247,7 @@ export class World {
       marks.some(
         (each) => !this.#isMarked(each) || !this.#has("an existing mark opens no generation"),
       );
-    const asks = request !== undefined && (request.after ?? generation) >= generation;
+    const asks = request !== undefined && openedAt <= request.at;
     const isRequested =
       this.#data.isRequested || (asks && this.#has("a start or a gap requests a generation"));
     const isEarly = this.#now - openedAt < MINUTE;
@@ -400,7 +398,7 @@ export class World {
         : run.flatMap((one) => highest(run.filter((each) => each.generation === one.generation))),
     );
     this.#instances[name].isUp = false;
-    const state = { earlierRuns, observations, request: {}, replayedIn: 0 };
+    const state = { earlierRuns, observations, request: { at: this.#now }, replayedIn: 0 };
     this.#instances[name] = Object.assign(new Instance(), state);
     this.#hasLostObserver = false;
   }

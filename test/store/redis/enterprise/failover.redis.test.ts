@@ -83,7 +83,9 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
       const [writer, unaware] = random() < 0.5 ? [one, other] : [other, one];
       await service.replicate();
       const resumeUnaware = await unaware.endpoint.hold();
-      await logOut(writer, batch.splice(0, 1 + Math.floor(10 * random())));
+      const lost = batch.splice(0, 1 + Math.floor(10 * random()));
+      // A return to an old primary can make a partition unavailable for a second (P-155).
+      await eventually(() => logOut(writer, lost).then(() => true));
       const traffic = batch.map(async (token) => {
         const instance = pick(random, instances);
         await sleep(300 * random());

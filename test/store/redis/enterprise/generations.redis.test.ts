@@ -6,10 +6,12 @@ import { createScriptClient } from "#server/store/redis/connection/create-client
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { loadScript } from "#server/store/redis/scripts/script-loader.js";
 import { describe, expect, inject, it } from "vitest";
 
 import { deployment } from "../../../kit/deployment/vitest.js";
 import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
+import { beforeScriptCalls } from "../../../kit/redis/provider-rewrites.js";
 import { dumpKeys, rollBackTo } from "../../../kit/redis/snapshots.js";
 import { ManualClock } from "../../../kit/time/manual-clock.js";
 import { freshDigest, PARTITION, type World } from "../../contract/world.js";
@@ -293,6 +295,12 @@ async function startFleet(size: number) {
   const client = createScriptClient(target, { name: "fleet", commandTimeoutMs: 10_000 });
   deployment.defer(client.disconnect.bind(client));
   await client.connect();
+  const withClock = beforeScriptCalls(
+    "if words[1] == 'TIME' then return { real.call('HGET', KEYS[1], 'time'), '0' } end",
+  );
+  client.defineCommand("pull_revocations", {
+    lua: withClock([loadScript("pull_revocations")]).join(),
+  });
   const head = createKeySpace(namespace).head(0);
   const command = JSON.stringify({ partition: 0, lmax: 3_000, above: 0 });
   const call = { partition: 0, keys: [head], args: [100, "", command, 0, 0, 0] };
@@ -305,8 +313,7 @@ async function startFleet(size: number) {
   let second = 0;
   async function run(seconds: number, pulling = instances): Promise<void> {
     for (const end = second + seconds; second < end; second += 1) {
-      const ageMs = 1_000 * (second - Math.max(0, ...opened.values()));
-      await client.hset(head, "opened", Date.now() - ageMs);
+      await client.hset(head, "time", 1_800_000_000 + second);
       const pulls = pulling.map((each) => each.callScript(client, "pull_revocations", call));
       for (const [, generation] of (await Promise.all(pulls)) as unknown[][]) {
         if (!opened.has(generation)) opened.set(generation, second);

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../../kit/deployment/vitest.js";
 import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
-import { addBallast } from "../../../kit/redis/memory.js";
+import { addBallast, steadyLuaMemory } from "../../../kit/redis/memory.js";
 import { eventually } from "../../../kit/time/eventually.js";
 import { PARTITION, request } from "../../contract/world.js";
 import { joinWorld } from "../fixtures.js";
@@ -49,6 +49,11 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
         result.status === "rejected" ? [result.reason as unknown] : [],
       );
       for (const { world } of fleet) await world.store.close();
+      // Only data counts. Client buffers pass, as does the garbage of Lua that Redis 7.4 includes.
+      for (const { admin } of service.primaries) {
+        await admin.client("KILL", "TYPE", "NORMAL");
+        await admin.eval("collectgarbage()", 0);
+      }
 
       expect((await service.usedBytes()) / limitBytes).toBeLessThan(0.88);
       expect(errors.filter((error) => !(error instanceof StoreFullError))).toEqual([]);
@@ -86,6 +91,7 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
 it("logins at a steady pace can use the memory up to the reserve", async () => {
   const service = await EnterpriseRedis.start(deployment);
   const { world } = await joinWorld((await service.endpoint()).url, { enterprise: { limitBytes } });
+  for (const { admin } of service.primaries) await steadyLuaMemory(admin);
   await fillTo(service, 0.8);
 
   await expect(async () => {
