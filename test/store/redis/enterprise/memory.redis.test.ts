@@ -90,8 +90,10 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
 
 it("logins at a steady pace can use the memory up to the reserve", async () => {
   const service = await EnterpriseRedis.start(deployment);
-  const { world } = await joinWorld((await service.endpoint()).url, { enterprise: { limitBytes } });
-  for (const { admin } of service.primaries) await steadyLuaMemory(admin);
+  const { world, harness } = await joinWorld((await service.endpoint()).url, {
+    enterprise: { limitBytes },
+  });
+  await steadyLuaMemory(harness.redis);
   await fillTo(service, 0.8);
 
   await expect(async () => {
