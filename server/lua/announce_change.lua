@@ -15,7 +15,7 @@
 --   "REUSED"     the request id was used for something else
 
 -- luacheck: read globals head now text prefix index_key head_number require_head require_same_run
--- luacheck: read globals append_changed_subject audit recall remember record_order has_room ROOM_FOR_SESSIONS
+-- luacheck: read globals append_changed_subject audit recall remember record_order claim_memory ROOM_FOR_SESSIONS
 -- luacheck: globals head_changes
 
 -- @include lib/base.lua
@@ -47,7 +47,7 @@ require_head({})
 require_same_run()
 local ids = redis.call('ZRANGE', index_key(command.subject), 0, TRACKED_SESSIONS_MAX - 1)
 -- As in revoke_scope.lua, a subject without sessions must not use the memory of revocations.
-local is_recorded = #ids > 0 or has_room(ROOM_FOR_SESSIONS)
+local is_recorded = #ids > 0 or claim_memory(ROOM_FOR_SESSIONS)
 local completed = command.completed
 if completed then
   if is_recorded then

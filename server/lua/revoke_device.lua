@@ -103,7 +103,7 @@ local result = {
   last and last.id or progress.after_id, last and text(last.at) or (progress.after_at and text(progress.after_at) or ''),
   text(progress.count), progress.revision,
 }
-if not is_empty or (not command.if_any and has_room(ROOM_FOR_SESSIONS)) then
+if not is_empty or (not command.if_any and claim_memory(ROOM_FOR_SESSIONS)) then
   remember('device', result)
 end
 result[#result + 1] = head.lmax

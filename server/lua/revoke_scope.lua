@@ -101,7 +101,7 @@ if command.scope == 'tenant' and not instant then
   discount(command.tenant)
 end
 local result = { revision, text(count) }
-if not is_empty or has_room(ROOM_FOR_SESSIONS) then
+if not is_empty or claim_memory(ROOM_FOR_SESSIONS) then
   remember('scope', result)
 end
 return { 'REVOKED', result[1], result[2], head.lmax }

@@ -31,9 +31,14 @@ local function has_room(share)
   return memory.max == 0 or memory.used <= memory.max * share
 end
 
+-- Like `has_room`, for a write that follows if it returns true.
+local function claim_memory(share)
+  return (enterprise and charge_memory or has_room)(share)
+end
+
 -- Refuses where there is less room, as Redis does where there is none.
 local function require_room(share)
-  if not (enterprise and charge_memory or has_room)(share) then
+  if not claim_memory(share) then
     error({ err = share < ROOM_FOR_SESSIONS and 'RESERVED the free memory is for logins'
       or 'OOM less memory is free than revocations may need' })
   end

@@ -43,6 +43,8 @@ export class EnterpriseRedis {
     slave0: "ip=0.0.0.0,port=0,state=online,offset=0,lag=0",
     repl_backlog_active: "1",
   };
+  /** Set to make each proxy report only the memory of its own shard, after this many ms. */
+  shardDelaysMs: readonly number[] | undefined;
   readonly #deployment: Deployment;
   readonly #shards: Shard[] = [];
   readonly #endpoints: Endpoint[] = [];
@@ -74,29 +76,31 @@ export class EnterpriseRedis {
     return proxies.reduce((sum, proxy) => sum + proxy.acceptedCount, 0);
   }
 
-  /** The memory of all shards, doubled for their Redis replicas. */
-  async usedBytes(): Promise<number> {
-    const infos = await Promise.all(this.primaries.map((each) => realInfo(each, "memory")));
+  /** The memory of the shards, doubled for their Redis replicas. */
+  async usedBytes(primaries = this.primaries): Promise<number> {
+    const infos = await Promise.all(primaries.map((each) => realInfo(each, "memory")));
     return infos.reduce((sum, info) => sum + 2 * Number(/used_memory:(\d+)/.exec(info)?.[1]), 0);
   }
 
   async endpoint(): Promise<Endpoint> {
     const ports: number[] = [];
     let held: Promise<unknown> = Promise.resolve();
-    const transform: Transform = (link) => {
-      const next = seamlessRedirect()(link);
-      let sent = Promise.resolve();
-      const fromClient = respDecoder(({ bytes, strings }) => {
-        sent = sent.then(async () => {
-          const words = await this.#replace(strings, ports).catch(() => ["UNAVAILABLE"]);
-          await held;
-          next.fromClient(words === undefined ? bytes : encodeCommand(words));
+    const transform =
+      (shard: number): Transform =>
+      (link) => {
+        const next = seamlessRedirect()(link);
+        let sent = Promise.resolve();
+        const fromClient = respDecoder(({ bytes, strings }) => {
+          sent = sent.then(async () => {
+            const words = await this.#replace(strings, ports, shard).catch(() => ["UNAVAILABLE"]);
+            await held;
+            next.fromClient(words === undefined ? bytes : encodeCommand(words));
+          });
         });
-      });
-      return { ...next, fromClient };
-    };
-    for (const { primary, proxies } of this.#shards) {
-      const proxy = await this.#deployment.startProxy(primary, { transform });
+        return { ...next, fromClient };
+      };
+    for (const [shard, { primary, proxies }] of this.#shards.entries()) {
+      const proxy = await this.#deployment.startProxy(primary, { transform: transform(shard) });
       proxies.push(proxy);
       ports.push(proxy.port);
     }
@@ -137,11 +141,14 @@ export class EnterpriseRedis {
   async #replace(
     [name = ""]: readonly string[],
     ports: readonly number[],
+    shard: number,
   ): Promise<readonly string[] | undefined> {
     switch (name.toUpperCase()) {
       case "INFO": {
+        const reported = this.shardDelaysMs && this.primaries.slice(shard, shard + 1);
+        if (reported !== undefined) await sleep(this.shardDelaysMs?.[shard], 0, { ref: false });
         const fields: typeof this.info = {
-          used_memory: String(await this.usedBytes()),
+          used_memory: String(await this.usedBytes(reported)),
           ...this.info,
         };
         const lines = Object.entries(fields).filter(([, value]) => value !== undefined);

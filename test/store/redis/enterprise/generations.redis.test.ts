@@ -1,10 +1,13 @@
 // When the mode for Redis Enterprise opens a generation, and what it then replays (P-155 to P-158).
 
-import { readdirSync } from "node:fs";
+import { mkdirSync, readdirSync, renameSync, rmdirSync } from "node:fs";
+import { join } from "node:path";
 
 import { createScriptClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
+import { eventLine } from "#server/store/redis/journal/segment.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { loadScript } from "#server/store/redis/scripts/script-loader.js";
 import { describe, expect, inject, it } from "vitest";
@@ -39,6 +42,18 @@ async function writeEvents(world: World, count: number): Promise<void> {
 
 async function generationOf(world: World): Promise<number> {
   return (await world.head()).generation;
+}
+
+/** Writes a segment with revocations of a session that Redis does not have. */
+async function writeSegment(
+  directory: JournalDirectory,
+  positions: readonly { generation: number; sequence: number }[],
+): Promise<void> {
+  const effect = { event: "event", session: "unknown", reason: "user-logout", entity: "user" };
+  const lines = positions.map((position) =>
+    eventLine({ revision: { partition: PARTITION, ...position }, atMs: Date.now(), effect }),
+  );
+  await directory.replace(directory.segmentName(1), lines.join(""));
 }
 
 describe("a failover", () => {
@@ -162,6 +177,72 @@ describe("a failover", () => {
     await one.store.close();
 
     await joinWorld(url, journaled);
+
+    expect(await other.outcome(session)).toBe("revoked");
+  });
+
+  it("is repaired from a journal that becomes readable after the start", async () => {
+    const { service, other, url, options } = await startPair();
+    const journaled = { ...options, journalPath: deployment.folder() };
+    const { world: one } = await joinWorld(url, journaled);
+    const session = await logIn(one);
+    await service.replicate();
+    await one.revoke(session);
+    await service.failOver("the same process");
+    await writeEvents(other, 1);
+    await writeEvents(one, 1);
+    await one.store.close();
+    const paths = readdirSync(journaled.journalPath).map((at) => join(journaled.journalPath, at));
+    for (const path of paths) {
+      renameSync(path, `${path}.aside`);
+      mkdirSync(path);
+    }
+    const { world: restarted } = await joinWorld(url, journaled);
+    expect(await other.outcome(session)).toBe("valid");
+
+    for (const path of paths) {
+      rmdirSync(path);
+      renameSync(`${path}.aside`, path);
+    }
+    await restarted.elapse(60_000);
+    await restarted.head();
+
+    expect(await other.outcome(session)).toBe("revoked");
+  });
+
+  it("gets one generation from a journal that is ahead and stays partly unreadable", async () => {
+    const { url, options } = await startPair();
+    const journalPath = deployment.folder();
+    const directory = new JournalDirectory(journalPath, options.namespace);
+    await writeSegment(directory, [{ generation: 2 ** 52, sequence: 1 }]);
+    mkdirSync(join(journalPath, directory.segmentName(2)));
+    const { world } = await joinWorld(url, { ...options, journalPath });
+
+    await world.elapse(60_000);
+
+    expect(await generationOf(world)).toBe(world.start.generation);
+  });
+
+  it("is repaired from the last of many journals", async () => {
+    const { service, other, url, options } = await startPair();
+    const [journalPath, session] = [deployment.folder(), await logIn(other)];
+    const { world: one } = await joinWorld(url, { ...options, journalPath });
+    await service.replicate();
+    await one.revoke(session);
+    await one.store.close();
+    await service.failOver("the same process");
+    await writeEvents(other, 1);
+    const paths = [...Array.from({ length: 8 }, () => deployment.folder()), journalPath];
+    const otherJournals = paths.map((path) => new JournalDirectory(path, options.namespace));
+    for (const [index, directory] of otherJournals.slice(0, -1).entries()) {
+      const sequences = Array.from({ length: 500 }, (_, at) => at + 1);
+      await writeSegment(
+        directory,
+        sequences.map((sequence) => ({ generation: index + 1, sequence })),
+      );
+    }
+
+    await joinWorld(url, { ...options, otherJournals });
 
     expect(await other.outcome(session)).toBe("revoked");
   });

@@ -1,7 +1,9 @@
 // The memory reserve on Redis Enterprise, where scripts cannot read the memory (P-159).
 
 import { systemClock } from "#server/base/clock.js";
+import { subjectPartition } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
+import { HASH_TAGS } from "#server/store/redis/scripts/keys.js";
 import { StoreFullError } from "#server/store/store-error.js";
 import { describe, expect, it } from "vitest";
 
@@ -9,7 +11,7 @@ import { deployment } from "../../../kit/deployment/vitest.js";
 import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
 import { addBallast, steadyLuaMemory } from "../../../kit/redis/memory.js";
 import { eventually } from "../../../kit/time/eventually.js";
-import { PARTITION, request } from "../../contract/world.js";
+import { PARTITION, request, TENANT, type World } from "../../contract/world.js";
 import { joinWorld } from "../fixtures.js";
 import { countValid, logIn, logOut, POLICIES, startInstance } from "./fixtures.js";
 
@@ -86,6 +88,70 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
     }
     expect(await eventually(() => logIn(instance, 32))).toHaveLength(32);
   });
+});
+
+describe("if each endpoint reports only its own shard", () => {
+  async function start() {
+    const service = await EnterpriseRedis.start(deployment, 2);
+    const { url } = await service.endpoint();
+    const options = { enterprise: { limitBytes }, adminUrl: url.replace("+cluster", "") };
+    const { world } = await joinWorld(url, options);
+    const own = await Promise.all(
+      service.primaries.map(({ admin }) => admin.keys(`*${HASH_TAGS[PARTITION]}*head`)),
+    );
+    return { service, world, shard: own.findIndex((keys) => keys.length > 0) };
+  }
+
+  it("a full shard refuses logins although another one responds first", async () => {
+    const { service, world, shard } = await start();
+    service.shardDelaysMs = [0, 1].map((each) => (each === shard ? 10 : 0));
+    for (const { admin } of service.primaries.slice(shard, shard + 1)) {
+      await addBallast(admin, (0.9 * limitBytes) / 2);
+    }
+    await world.elapse(1_000);
+
+    await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
+  });
+
+  it("an endpoint that does not respond stops no login on another", async () => {
+    const { service, world, shard } = await start();
+    service.shardDelaysMs = [0, 1].map((each) => (each === shard ? 0 : 2 ** 30));
+    await world.elapse(1_000);
+
+    expect((await world.tryCreate()).kind).toBe("created");
+  });
+});
+
+it.each<[string, (world: World, subject: string) => Promise<unknown>]>([
+  ["revocations", (world, subject) => world.revokeSubject({ subject, request: request(subject) })],
+  [
+    "device revocations",
+    (world, subject) =>
+      world.store.sessions.revokeDevice(
+        world.deviceCommand({ subject, request: request(subject) }),
+      ),
+  ],
+  [
+    "updates",
+    (world, subject) =>
+      world.store.sessions.announceChange({
+        ...{ tenantId: TENANT, subject, eventId: subject, request: request(subject) },
+      }),
+  ],
+])("%s of users without sessions store no record in the reserve", async (_name, call) => {
+  const service = await EnterpriseRedis.start(deployment);
+  service.info["used_memory"] = String(Math.floor(0.85 * limitBytes) - 1_000);
+  const { url } = await service.endpoint();
+  const { world, harness } = await joinWorld(url, { enterprise: { limitBytes } });
+  const subjects = Array.from({ length: 1_000 }, (_, index) => `user-${index}`).filter(
+    (subject) => subjectPartition(TENANT, subject) === PARTITION,
+  );
+  await world.create();
+
+  // The manual clock stands still, so no reading follows.
+  for (const subject of subjects) await call(world, subject);
+
+  expect(await harness.redis.keys("*}:r:*")).toEqual([]);
 });
 
 it("logins at a steady pace can use the memory up to the reserve", async () => {

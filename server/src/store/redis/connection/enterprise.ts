@@ -1,4 +1,4 @@
-import type { Clock } from "../../../base/clock.js";
+import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.js";
 import { PARTITION_COUNT, partitionAt } from "../../../session/partition.js";
 import type { Revision } from "../../../session/revision.js";
 import { StoreUnavailableError } from "../../store-error.js";
@@ -19,7 +19,7 @@ export const GAP_MS = 1_000;
 /** Pulls report a gap for this many ms, because another failover can lose the stored request. */
 const GAP_REPORTED_MS = 120_000;
 
-/** The most revisions per partition that wait for a pull. */
+/** The most revisions from replies that wait for a partition's next pull. */
 const OBSERVED_MAX = 4_000;
 
 const READING_INTERVAL_MS = 250;
@@ -75,8 +75,7 @@ export class EnterpriseScripts {
 
   /** Adds a revision to those that the next pull verifies. */
   observe({ partition, generation, sequence, atMs }: Observation): void {
-    const { observed } = partitionAt(this.#partitions, partition);
-    if (observed.size < OBSERVED_MAX) observed.add(`${generation}-${sequence} ${atMs}`);
+    partitionAt(this.#partitions, partition).observed.add(`${generation}-${sequence} ${atMs}`);
   }
 
   /** Returns a script's memory reading, after waiting for a new one if the script needs that. */
@@ -107,8 +106,9 @@ export class EnterpriseScripts {
     const reply = await (name === "pull_revocations" ? this.#pull(partition, send) : send());
     const [envelope, atMs] = reply as readonly [readonly [Reply, number | null, number], number];
     const [, generation, sequence] = envelope;
-    if (generation !== null) this.observe({ partition, generation, sequence, atMs });
     const state = partitionAt(this.#partitions, partition);
+    if (generation !== null && state.observed.size < OBSERVED_MAX)
+      this.observe({ partition, generation, sequence, atMs });
     // The reading may be that of the previous primary.
     if (generation !== state.generation) Object.assign(state, { generation, readAtMs: -Infinity });
     return envelope;
@@ -131,11 +131,19 @@ export class EnterpriseScripts {
   }
 }
 
-/** Every endpoint of a cluster reports the whole database, so the first reply will do. */
+/**
+ * Returns the highest report, because an endpoint may cover only its own shard. An endpoint that is
+ * 100 ms slower than the first is left out, so that it cannot stop the logins of the others.
+ */
 async function readUsedBytes(client: ScriptClient): Promise<number> {
-  const replies = primariesOf(client).map((node) => node.info("memory"));
-  const used = /^used_memory:(\d+)/m.exec(await Promise.any(replies).catch(() => ""))?.[1];
-  if (used !== undefined) return Number(used);
+  const reports: number[] = [];
+  const replies = primariesOf(client).map(async (node) => {
+    reports.push(Number(/^used_memory:(\d+)/m.exec(await node.info("memory"))?.[1]));
+  });
+  const settled = Promise.allSettled(replies).then(() => undefined);
+  await Promise.any(replies).catch(() => undefined);
+  await waitWithDeadline(systemClock.monotonicMs() + 100, settled);
+  if (Math.max(...reports) >= 0) return Math.max(...reports);
   throw new StoreUnavailableError(
     "Cannot check the free memory: INFO failed, or does not report used_memory",
     "no",

@@ -1,5 +1,4 @@
 import { type Clock, systemClock } from "../../../base/clock.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { Replication } from "../../store.js";
 import { createKeySpace } from "../scripts/keys.js";
 import type { Reply } from "../scripts/reply.js";
@@ -71,12 +70,9 @@ export class TrustMode {
     this.deposedForMs = GAP_MS;
   }
 
-  /** Lets the first pulls verify a journal's revisions, if Redis has no replication id. */
-  async verify(read: (partition: number) => Promise<readonly Observation[]>): Promise<void> {
-    for (let partition = 0; this.#scripts && partition < PARTITION_COUNT; partition += 1) {
-      // The replay reports a journal that is unreadable.
-      for (const each of await read(partition).catch(() => [])) this.#scripts.observe(each);
-    }
+  /** Lets the next pull verify a journal's revisions, if Redis has no replication id. */
+  async verify(read: () => Promise<readonly Observation[]>): Promise<void> {
+    if (this.#scripts) for (const each of await read()) this.#scripts.observe(each);
   }
 
   callScript(client: ScriptClient, name: ScriptName, call: RoutedCall): Promise<Reply> {

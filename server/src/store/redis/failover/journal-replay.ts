@@ -1,7 +1,9 @@
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
+import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { Revision } from "../../../session/revision.js";
 import type { ScriptRunner } from "../connection/script-runner.js";
+import type { TrustMode } from "../connection/trust-mode.js";
 import {
   codeOf,
   type JournalDirectory,
@@ -74,6 +76,16 @@ export class JournalReplay {
     return [...this.#applied.values()].some(({ untilMs }) => untilMs !== Infinity);
   }
 
+  /** Lets the first pulls verify the journals. The replay repeats and reports a read that fails. */
+  async start(mode: TrustMode): Promise<void> {
+    for (const each of this.#options.directories) {
+      for (let partition = 0; partition < PARTITION_COUNT; partition += 1)
+        await mode
+          .verify(async () => each.lastRevisions(await each.scan(), partition))
+          .catch(codeOf);
+    }
+  }
+
   /** True if the revision's generation needs no replay. */
   isApplied({ partition, generation }: Revision): boolean {
     const applied = this.#applied.get(partition);
@@ -86,14 +98,14 @@ export class JournalReplay {
   async apply(runner: ScriptRunner, { partition, generation }: Revision): Promise<void> {
     const running =
       this.#running.get(partition) ??
-      this.#applyAll({ runner, partition, generation }).finally(() => {
+      this.#applyAll({ runner, partition, generation }, runner.mode).finally(() => {
         this.#running.delete(partition);
       });
     this.#running.set(partition, running);
     await running;
   }
 
-  async #applyAll(target: Replay): Promise<void> {
+  async #applyAll(target: Replay, mode: TrustMode): Promise<void> {
     const { directories, clock, log, onReplayed } = this.#options;
     const { partition, generation } = target;
     const failures: string[] = [];
@@ -102,7 +114,11 @@ export class JournalReplay {
       for (const directory of directories) {
         const scan = await directory.scan().catch(codeOf);
         failures.push(...(typeof scan === "string" ? [scan] : scan.unreadable));
-        if (typeof scan !== "string") sources.push(await openSource(target, directory, scan));
+        if (typeof scan === "string") continue;
+        // A segment that was unreadable at the start is verified by the pull that follows.
+        const verifying = mode.verify(() => directory.lastRevisions(scan, partition));
+        await verifying.catch((error: unknown) => failures.push(codeOf(error)));
+        sources.push(await openSource(target, directory, scan));
       }
       for (const pass of PASSES) {
         for (const source of sources) failures.push(...(await applyPass(target, pass, source)));

@@ -75,7 +75,6 @@ export class LossRepair {
   readonly state: PartitionState;
   /** The directory of this instance's journal, if it has one. */
   readonly directory: JournalDirectory | undefined;
-  readonly #directories: readonly JournalDirectory[];
   readonly #clock: Clock;
   readonly #report: LossReport;
   readonly #journal: Journal | undefined;
@@ -123,7 +122,6 @@ export class LossRepair {
     });
     this.#report = new LossReport(clock, log);
     const directories = directory === undefined ? otherJournals : [directory, ...otherJournals];
-    this.#directories = directories;
     const onReplayed = this.#report.recordJournalReplay.bind(this.#report);
     if (directories.length > 0) {
       this.#replay = new JournalReplay({ directories, clock, log, onReplayed });
@@ -133,7 +131,7 @@ export class LossRepair {
   /** Opens the journal. Rejects with a `RangeError` if its directory cannot be used. */
   async start(mode: TrustMode): Promise<void> {
     await this.#journal?.start();
-    for (const each of this.#directories) await mode.verify(each.lastRevisions.bind(each));
+    await this.#replay?.start(mode);
   }
 
   /**

@@ -61,6 +61,8 @@ export function codeOf(error: unknown): string {
 export class JournalDirectory {
   readonly path: string;
   readonly #prefix: string;
+  /** For each partition, the segments that `lastRevisions` has yet to read. */
+  readonly #unlisted: Set<string>[] = [];
   #segments = new Map<string, Segment>();
   #scanning: Promise<JournalScan> | undefined;
   #queue: Promise<unknown> = Promise.resolve();
@@ -104,18 +106,23 @@ export class JournalDirectory {
 
   /**
    * Lists the revisions that no pull may have verified before an instance stopped: a partition's last
-   * events, and its highest revisions in each segment.
+   * events, and its highest revisions in each segment. Later calls cover only the segments that the
+   * first could not read.
    */
-  async lastRevisions(partition: number): Promise<Segment["latest"]> {
-    function latestOf({ latest }: Segment): Segment["latest"] {
-      return latest.filter((revision) => revision.partition === partition);
+  async lastRevisions(scan: JournalScan, partition: number): Promise<Segment["latest"]> {
+    const names = [...scan.segments.map(({ name }) => name), ...scan.unreadable];
+    const unlisted = (this.#unlisted[partition] ??= new Set(names));
+    function latestOf({ name, latest }: Segment): Segment["latest"] {
+      return latest.filter((revision) => revision.partition === partition && unlisted.has(name));
     }
-    const segments = (await this.scan()).segments.filter((each) => latestOf(each).length > 0);
+    const segments = scan.segments.filter((each) => latestOf(each).length > 0);
+    const highest = segments.flatMap(latestOf);
     const events = await Promise.all(
       segments.slice(-2).map((each) => this.events(each, partition, 0)),
     );
+    for (const { name } of scan.segments) unlisted.delete(name);
     const last = events.flat().map(({ revision, atMs }) => ({ ...revision, atMs }));
-    return [...last.slice(-500), ...segments.flatMap(latestOf).slice(-500)];
+    return [...last.slice(-500), ...highest.slice(-500)];
   }
 
   /** Creates the directory durably, unless it exists. */
