@@ -84,6 +84,7 @@ export type ResetReason = "unspecified" | "too-old" | "history-forked";
  * - `history-forked`: the position is in a part of the log that Redis lost.
  * - `new-generation`: Redis may have lost events or sessions. It restarted or failed over, or no
  *   running authority instance could confirm its data, as after a restart of the only instance.
+ *   On Redis Enterprise, the start or stall of any instance causes it.
  * - `other-deployment`: the position belongs to another deployment. A deployment also gets a new id
  *   if Redis loses all its data while no authority instance is running.
  * - `position-refused`: the authority rejected the position as impossible.

@@ -12,7 +12,7 @@ const GAP_TEXTS: Readonly<Record<GapReason, string>> = {
   unspecified: CANNOT_RESUME,
   "other-deployment": REJECTED,
   "position-refused": REJECTED,
-  "new-generation": "Redis restarted or failed over, or all authority instances were down",
+  "new-generation": "Redis may have restarted or failed over, or an authority instance restarted",
   "tenants-changed": "the last log position belongs to a watch of other tenants",
   "late-start": "a partition of the log could not be read when the watch began",
 };

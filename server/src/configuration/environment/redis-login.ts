@@ -105,7 +105,7 @@ export function readRedisLogin(
   if (passwordPath !== undefined && (url === undefined || PASSWORD_IN_URL.test(url))) {
     refuse(
       "Cannot use COATCHECK_REDIS_PASSWORD_FILE: COATCHECK_REDIS_URL must be set and must not " +
-        "contain a password. To give only a user name, write redis://user:@host",
+        "contain a password. To give only a user name, write user:@ before the host",
     );
   }
   return {

@@ -32,6 +32,8 @@ const CLIENT_CERTIFICATE_ADVICE =
 
 const REFUSAL_ADVICE = "Check its log, and that the command is supported and not renamed";
 
+const CLUSTER_ADVICE = "If the server is no Redis Cluster, remove +cluster from the URL";
+
 /** Explanations of the common reason codes, with the fix if there is one. */
 const EXPLANATIONS: Readonly<Record<string, string>> = {
   ASK: "a slot of the Redis cluster is moving to another node",
@@ -44,11 +46,12 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "the connection was refused. Check that Redis is running at the configured address",
   ECONNRESET: "the connection to Redis was reset",
   ENOTFOUND: "the host name in the Redis URL cannot be resolved",
-  ERR: `Redis refused a command. ${REFUSAL_ADVICE}`,
+  ERR: `Redis refused a command. ${REFUSAL_ADVICE}. ${CLUSTER_ADVICE}`,
   ERR_TLS_CERT_ALTNAME_INVALID:
     "the certificate of Redis is not valid for its address. Connect by a name in the " +
     "certificate, or set COATCHECK_REDIS_SERVER_NAME",
-  ETIMEDOUT: "the connection to Redis timed out. Check the address and the network",
+  ETIMEDOUT:
+    "the connection to Redis timed out. Check the address, the network and whether the port uses TLS",
   FAILOVER: "the Sentinels named another primary, so the connection is moving there",
   LOADING: "Redis is still loading its data into memory",
   MASTERDOWN: "this Redis node is a replica that has lost the connection to its primary",
@@ -140,7 +143,7 @@ export function explainReason(reason: string): string {
   }
   const fallback = isTlsFailure(reason)
     ? "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA"
-    : "a connection or command to Redis failed. Check the network and the Redis log";
+    : "a connection or command to Redis failed. Check the network, the Redis log and whether the port uses TLS";
   return EXPLANATIONS[reason] ?? fallback;
 }
 
@@ -150,5 +153,5 @@ export function explainFailure(error: unknown): string {
   const command = refusedCommand(error);
   return command === undefined || (reason !== "ERR" && reason in EXPLANATIONS)
     ? explainReason(reason)
-    : `Redis refused the command ${command}. ${REFUSAL_ADVICE}`;
+    : `Redis refused the command ${command}. ${command === "CLUSTER" ? CLUSTER_ADVICE : REFUSAL_ADVICE}`;
 }

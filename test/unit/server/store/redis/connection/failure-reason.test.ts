@@ -65,7 +65,7 @@ describe("the reason for a Redis failure", () => {
       "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA",
     );
     expect(explainReason("EANYTHING")).toBe(
-      "a connection or command to Redis failed. Check the network and the Redis log",
+      "a connection or command to Redis failed. Check the network, the Redis log and whether the port uses TLS",
     );
   });
 });
