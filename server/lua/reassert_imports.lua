@@ -15,7 +15,7 @@
 
 -- luacheck: read globals now text require_head require_same_run cutoff_field cutoff_fields
 -- luacheck: read globals load_sessions find_heir judge revoke read_ticket write_ticket lost_key
--- luacheck: read globals write_lost is_earlier note_lost_cutoff read_lost_import is_import_revoked
+-- luacheck: read globals write_lost is_earlier note_lost_cutoff read_lost_import is_import_revoked has_event
 
 -- @include lib/base.lua
 
@@ -35,6 +35,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/recovery.lua
 -- @include lib/revoke.lua
 -- @include lib/scope.lua
+-- @include lib/kept.lua
 -- @include lib/ticket.lua
 -- @include lib/lost_imports.lua
 
@@ -98,7 +99,9 @@ require_same_run()
 local ended = 0
 for _, record in ipairs(command.records) do
   if not record.ticket then
-    note_revocation(record)
+    if not has_event(record) then
+      note_revocation(record)
+    end
   elseif (record.id and reassert_import or reassert_void)(record) then
     ended = ended + 1
   end

@@ -12,6 +12,7 @@
 --   due, wait    the generation that a start or a gap has asked to end, and at what age in ms
 --   moved:<gen>  set if a change of process ended the generation, before any further write
 --   reused       the latest generation in which a revision may have belonged to two events
+--   fork:extra   the number of recorded forks beyond `fork:count`
 
 -- luacheck: read globals enterprise head head_key clock text head_number add_to_head
 -- luacheck: read globals parse_revision is_before newest_entry
@@ -28,8 +29,10 @@ local function read_info(section)
   local info = redis.pcall('INFO', section)
   if type(info) == 'string' and string.find(info, 'master_replid:', 1, true) then
     return info
+  elseif type(info) == 'table' and string.find(info.err, '[Uu]ser ') then
+    error(info) -- An ACL denies it to this user alone.
   end
-  -- The table's address usually differs between processes. No rule relies on that.
+  -- The table's address usually differs between processes.
   return 'role:master\r\nmaster_replid:' .. redis.sha1hex(tostring(redis)) .. '\r\n'
 end
 

@@ -4,7 +4,7 @@
 
 -- Returns the last sequence number of a generation that this log contains, or -1 for none. Only
 -- recent forks are recorded, so a generation before the oldest of them counts as complete once
--- the list is full for any mode. A shorter list goes back to the log's beginning.
+-- the list has 16. A shorter list goes back to the log's beginning.
 local function last_sequence(gen)
   if gen == head.gen then
     return head.seq
@@ -13,7 +13,7 @@ local function last_sequence(gen)
   if v[1] then
     return tonumber(string.match(v[1], '^%d+'))
   end
-  return tonumber(v[3] or 0) >= FORKS_MAX and gen < tonumber(v[2]) and 2 ^ 52 or -1
+  return tonumber(v[3]) == FORKS_MAX and gen < tonumber(v[2]) and 2 ^ 52 or -1
 end
 
 -- Returns the sequence number above which a generation's events may be lost. If revisions were

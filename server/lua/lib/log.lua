@@ -41,7 +41,11 @@ end
 local function record_fork(next_gen)
   local values = redis.call('HMGET', head_key, 'fork:first', 'fork:count')
   local first, count = values[1] or text(head.gen), tonumber(values[2] or 0)
-  if count >= forks_limit then
+  -- Older releases take only a count of 16 for a full list, so further forks are counted apart.
+  if count == FORKS_MAX and count + (head_number('fork:extra') or 0) < forks_limit then
+    add_to_head('fork:extra', 1)
+    count = count - 1
+  elseif count == FORKS_MAX then
     local oldest = redis.call('HGET', head_key, 'fork:' .. first)
     redis.call('HDEL', head_key, 'fork:' .. first, 'until:' .. first, 'moved:' .. first)
     first, count = string.match(oldest, ':(%d+)$'), count - 1

@@ -34,11 +34,11 @@ const COUNTEREXAMPLES: Readonly<Record<Rule, Counterexample>> = {
     UNDONE,
   ],
   "a lost generation sets the mark": [
-    `${REUSE}, snapshot, pause A, pull A, advance, advance, failOver 1`,
+    `${REUSE}, logOut B, snapshot, pause A, pull A, advance, advance, failOver 1`,
     UNDONE,
   ],
   "the mark covers all earlier generations": [
-    `${REUSE}, ${NEW_GENERATION}, logOut B, snapshot, pause A, pull A, advance, advance, failOver 1`,
+    `${REUSE}, logOut B, ${NEW_GENERATION}, logOut B, snapshot, pause A, pull A, advance, advance, failOver 1`,
     UNDONE,
   ],
   "an existing mark opens no generation": [REUSE, "extra generation"],
@@ -48,6 +48,10 @@ const COUNTEREXAMPLES: Readonly<Record<Rule, Counterexample>> = {
   "a replay compares event ids": [
     "rotate A, snapshot, logOut A, failOver 1, logOut B",
     "rotation replayed",
+  ],
+  "a replay observes the newest event that it skips": [
+    "logOut A, snapshot, crash A, failOver, logOut B, logOut B, pull B, returnTo 1, changeMarker",
+    UNDONE,
   ],
   "a start or a gap requests a generation": [`${UNOBSERVED}, gap`, STALE],
   "Redis stores the request": [`${UNOBSERVED}, loseJournal A, pull A, crash A`, STALE],

@@ -16,6 +16,7 @@ export type Rule =
   | "every journaled event is an observation"
   | "all events of a marked generation are candidates"
   | "a replay compares event ids"
+  | "a replay observes the newest event that it skips"
   | "a start or a gap requests a generation"
   | "Redis stores the request"
   | "the instance repeats the request"
@@ -291,7 +292,16 @@ export class World {
       const candidates = events.filter(({ effect }) => this.#isCandidate(effect));
       const appended = candidates.flatMap(({ entry }) => this.#replayIfLost(entry));
       const head = this.#observe();
+      const skipped = [...memory.values()].filter((each) => !candidates.includes(each));
+      const newest = skipped.filter(({ effect }) =>
+        skipped.every(
+          (other) =>
+            other.effect.generation !== effect.generation || compare(other.effect, effect) <= 0,
+        ),
+      );
       return () => {
+        if (this.#has("a replay observes the newest event that it skips"))
+          instance.observations = [...instance.observations, ...newest.map(({ entry }) => entry)];
         receive(instance, head, appended);
         for (const event of candidates) event.effect = head;
         if (lateReplies === instance.lateReplies) instance.replayedIn = head.generation;

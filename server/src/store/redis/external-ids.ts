@@ -1,6 +1,5 @@
 import { VOID_MAPPING } from "../../session/foreign-id.js";
 import { keyDigest } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
 import type {
   ImportedSession,
   ImportMappingCommand,
@@ -21,9 +20,10 @@ export async function upsertImportMapping(
 ): Promise<string | undefined> {
   const { state } = runner;
   // The copy comes first, because this mapping makes the session usable.
-  if (imported !== undefined)
-    await rememberMapping(runner, imported.issued, encodeImport(imported));
-  const before = state.lastSeenLog(partition);
+  if (imported !== undefined) {
+    const revision = { ...imported.issued, sequence: imported.issued.sequence + 1 };
+    await rememberMapping(runner, { revision, effect: encodeImport(imported) });
+  }
   const reply = await runner.run("keep_ticket", {
     partition,
     attempt: "read or store an import mapping",
@@ -32,25 +32,21 @@ export async function upsertImportMapping(
   });
   const mappedId = reply === null ? undefined : toBytes(reply).toString();
   if (sessionId === VOID_MAPPING && mappedId === VOID_MAPPING && keepMs !== undefined) {
-    const { generation } = state.lastSeenLog(partition);
-    const sequence = generation === before.generation ? before.sequence : 0;
+    // No log has this revision, so each new generation replays the logout.
+    const revision = {
+      partition,
+      generation: state.lastSeenLog(partition).generation,
+      sequence: Number.MAX_SAFE_INTEGER,
+    };
     const expires = Math.ceil(state.now() + keepMs);
-    await rememberMapping(
-      runner,
-      { partition, generation, sequence },
-      { ticket: mappingKey, expires },
-    );
+    await rememberMapping(runner, { revision, effect: { ticket: mappingKey, expires } });
   }
   return mappedId;
 }
 
-/** Copies a mapping that was written after revision `head` to memory and the journal. */
-async function rememberMapping(
-  { state }: ScriptRunner,
-  head: Revision,
-  effect: WrittenMapping["effect"],
-): Promise<void> {
-  state.imports.remember({ revision: { ...head, sequence: head.sequence + 1 }, effect });
+/** Copies a mapping to memory and the journal. */
+async function rememberMapping({ state }: ScriptRunner, mapping: WrittenMapping): Promise<void> {
+  state.imports.remember(mapping);
   await state.waitForJournalFlush?.();
 }
 

@@ -3,6 +3,7 @@
 import { mkdirSync, readdirSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 
+import { VOID_MAPPING } from "#server/session/foreign-id.js";
 import { createScriptClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
@@ -145,9 +146,13 @@ describe("a failover", () => {
     expect(await one.events()).toHaveLength(1);
   });
 
-  it.each([1, 3])(
-    "back to %d older events in the positions of 2 logouts is repaired",
-    async (count) => {
+  it.each([
+    ["the same process", 1],
+    ["the same process", 3],
+    ["another process", 1],
+  ] as const)(
+    "to %s with %d older events in the positions of 2 logouts is repaired",
+    async (to, count) => {
       const { service, one, other, harness } = await startPair();
       const sessions = [await logIn(one), await logIn(one)];
       const common = await dumpKeys(harness.redis, harness.namespace);
@@ -157,7 +162,7 @@ describe("a failover", () => {
       for (const session of sessions) await one.revoke(session);
       await one.head();
 
-      await service.failOver("the same process");
+      await service.failOver(to);
       await one.head();
 
       for (const session of sessions) expect(await one.outcome(session)).toBe("revoked");
@@ -319,6 +324,41 @@ describe("a failover", () => {
     expect(await other.outcome(session)).toBe("revoked");
   });
 
+  it("that loses only the logout of a session before its import is repaired", async () => {
+    const { service, one, other } = await startPair();
+    const mapping = { partition: PARTITION, mappingKey: freshDigest() };
+    await service.replicate();
+    const logout = { ...mapping, sessionId: VOID_MAPPING, keepMs: 3_600_000 };
+    await one.store.sessions.upsertImportMapping(logout);
+    await service.failOver("the same process");
+    await writeEvents(other, 1);
+
+    await other.openGeneration();
+    await one.head();
+
+    expect(await other.store.sessions.upsertImportMapping(mapping)).toBe(VOID_MAPPING);
+  });
+
+  it.each(["memory", "a journal"])(
+    "records no kept event from %s as lost for imports",
+    async (source) => {
+      const { service, other, url, options, harness, head } = await startPair();
+      const journaled = { ...options, journalPath: deployment.folder() };
+      const { world: one } = await joinWorld(url, source === "memory" ? options : journaled);
+      await one.rotate(await logIn(one), "login");
+      const session = await logIn(one);
+      await service.replicate();
+      await one.revoke(session);
+      await service.failOver("the same process");
+      await writeEvents(other, 1);
+
+      await one.head();
+
+      const fields = await harness.redis.hkeys(head.replace(/head$/, "l"));
+      expect(fields.filter((field) => field.startsWith("s:"))).toEqual([`s:${session.sessionId}`]);
+    },
+  );
+
   it("that loses an empty generation makes older positions uncertain", async () => {
     const { service, one } = await startPair();
     await writeEvents(one, 1);
@@ -355,6 +395,30 @@ it("instances with and without the mode share one generation", async () => {
     await writeEvents(world, 1);
     expect(await generationOf(world)).toBe(plain.start.generation);
   }
+});
+
+it("an instance that may not read the replication id opens no generation against others", async () => {
+  const { admin, port } = await deployment.startRedis();
+  const rules = ["on", "nopass", "~*", "&*", "+@all", "-info", "+info|memory", "+info|server"];
+  await admin.acl("SETUSER", "narrow", ...rules);
+  const { namespace } = deployment;
+  const { world: plain } = await joinWorld(`redis://127.0.0.1:${port}`, { namespace });
+
+  await expect(
+    joinWorld(`redis://narrow:any@127.0.0.1:${port}`, { namespace, enterprise }),
+  ).rejects.toThrow(/Cannot read the revocation log/);
+
+  expect(await generationOf(plain)).toBe(plain.start.generation);
+});
+
+it("the count of forks stays at the 16 that older releases take for a full list", async () => {
+  const { one, harness, head } = await startPair();
+
+  for (let count = 0; count < 260; count += 1) await one.openGeneration();
+
+  const fields = await harness.redis.hkeys(head);
+  expect(fields.filter((field) => /^fork:\d/.test(field))).toHaveLength(256);
+  expect(await harness.redis.hget(head, "fork:count")).toBe("16");
 });
 
 it("data that has dropped a fork without the mode keeps its sessions with the mode", async () => {
@@ -404,6 +468,18 @@ async function startFleet(size: number) {
   }
   return { client, head, instances, start, run, openedAt: () => [...opened.values()] };
 }
+
+it("a generation from the last second of a gap serves its request", async () => {
+  const { client, head, instances, start, run, openedAt } = await startFleet(1);
+  await run(70);
+  await client.hset(head, "rid", "another");
+  await run(1);
+
+  instances.push(start());
+  await run(130);
+
+  expect(openedAt()).toEqual([0, 70]);
+});
 
 describe("a fleet of 100 instances", () => {
   it("opens one generation after a stall, defers the next, and settles", async () => {

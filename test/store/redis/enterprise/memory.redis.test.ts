@@ -1,6 +1,7 @@
 // The memory reserve on Redis Enterprise, where scripts cannot read the memory (P-159).
 
 import { systemClock } from "#server/base/clock.js";
+import { VOID_MAPPING } from "#server/session/foreign-id.js";
 import { subjectPartition } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
 import { HASH_TAGS } from "#server/store/redis/scripts/keys.js";
@@ -182,6 +183,13 @@ it("without a recent reading, logins fail as unavailable and logouts work", asyn
 
   await expect(world.create()).rejects.toMatchObject({ applied: "no" });
   expect((await world.revoke(session)).kind).toBe("revoked");
+  const logout = {
+    partition: PARTITION,
+    mappingKey: "old",
+    sessionId: VOID_MAPPING,
+    keepMs: 1_000,
+  };
+  expect(await world.store.sessions.upsertImportMapping(logout)).toBe(VOID_MAPPING);
   delete service.info["used_memory"];
   expect((await world.tryCreate()).kind).toBe("created");
 });

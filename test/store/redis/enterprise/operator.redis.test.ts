@@ -74,6 +74,17 @@ it("a database that reports no Redis replica gives no bound either", async () =>
   expect((await api.revokeSubject()).effectiveWithin).toBeUndefined();
 });
 
+it("a cluster URL for an endpoint that is no cluster gets the advice to remove +cluster", async () => {
+  const { port } = await deployment.startRedis({ config: { "rename-command CLUSTER": "" } });
+  const url = `redis+cluster://127.0.0.1:${port}`;
+  const env = { COATCHECK_REDIS_URL: url, COATCHECK_REDIS_ENTERPRISE: "1gb" };
+
+  const { child } = await deployment.startAuthorityProcess({ env });
+
+  expect((await runCli(["doctor"], env)).stderr).toContain("remove +cluster");
+  await eventually(() => (child.stdout + child.stderr).includes("remove +cluster"));
+});
+
 describe.each(POLICIES)("with %s", (_policy, shards) => {
   async function start() {
     const service = await EnterpriseRedis.start(deployment, shards);
@@ -96,7 +107,9 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
     await eventually(() => child.stderr.includes("set COATCHECK_REDIS_ENTERPRISE"));
     await expect(api.create()).rejects.toThrow("UNAVAILABLE");
     expect([without.code, withMode.code]).toEqual([1, 0]);
-    expect(withMode.stdout).toMatch(/warn +replicas .* no staleness bound/);
+    expect(withMode.stdout).toMatch(
+      /warn +replicas +(\S+ )?Redis Enterprise hides .* no staleness bound/,
+    );
     expect(withMode.stdout).toMatch(/ok +maxmemory .*unverified.*1024 MiB/);
     expect(withMode.stdout.match(/ok +capacity/g)).toHaveLength(1);
     expect(withMode.stdout).not.toMatch(/CONFIG SET|COATCHECK_REDIS_REPLICAS|vote|three primaries/);
@@ -110,6 +123,15 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
 
     expect(code).toBe(1);
     expect(stdout).toMatch(/refuse +maxmemory .*used_memory is unknown/);
+  });
+
+  it("the doctor reports a database that is full below the limit", async () => {
+    const { service, env } = await start();
+    for (const { admin } of service.primaries.slice(-1)) await admin.config("SET", "maxmemory", 1);
+
+    const { stdout } = await runCli(["doctor"], env);
+
+    expect(stdout).toMatch(/warn +capacity .*out of memory.* lower COATCHECK_REDIS_ENTERPRISE/);
   });
 
   it("a logout reaches a watcher, and claims neither a bound nor replication", async () => {
@@ -145,9 +167,10 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
       ...env,
       COATCHECK_REDIS_ENTERPRISE: "off",
     });
+    service.info["used_memory"] = undefined;
     const run = await runCli(["restore", "--journal", journalPath], env);
 
-    expect(unset.stderr).toContain("forbids a command in scripts. See coatcheck doctor");
+    expect(unset.stderr).toMatch(/forbids a command in scripts.* set COATCHECK_REDIS_ENTERPRISE/);
     expect(run).toMatchObject({ code: 0, stdout: expect.stringMatching(/applied\W+32/) as string });
     expect(await countValid(await startInstance(service), tokens)).toBe(8);
   });

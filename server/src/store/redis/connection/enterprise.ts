@@ -26,7 +26,7 @@ const READING_INTERVAL_MS = 250;
 
 /** The age in ms from which a script waits for a new memory reading. No revocation waits. */
 const READING_AGE_MAX_MS: Partial<Record<ScriptName, number>> = {
-  ...{ create_session: 1_000, keep_ticket: 1_000, rotate_session: 1_000, update_session: 1_000 },
+  ...{ create_session: 1_000, rotate_session: 1_000, update_session: 1_000 },
   ...{ evict_sessions: 0, measure_memory: 0, measure_partition: 0 },
 };
 

@@ -109,6 +109,10 @@ export function refusedCommand(error: unknown): string | undefined {
   return replyCode(error) === undefined ? undefined : command?.name.toUpperCase();
 }
 
+export const USE_ENTERPRISE =
+  "For Azure Managed Redis and Redis Cloud, set COATCHECK_REDIS_ENTERPRISE " +
+  "(docs/operations/redis-enterprise.md)";
+
 /** True if an ACL denies the command, or if the server has removed or restricted it. */
 export function isForbidden(error: unknown): boolean {
   const code = replyCode(error);
@@ -175,7 +179,7 @@ export function toStoreError(attempt: string, error: unknown): Error {
   if (code !== undefined) {
     const applied = isRefusal(code) ? "no" : "unknown";
     const hint = driverMessage(error).includes("not allowed from script")
-      ? ", because it forbids a command in scripts. See coatcheck doctor"
+      ? `, because it forbids a command in scripts. ${USE_ENTERPRISE}`
       : "";
     return new StoreUnavailableError(
       `Cannot ${attempt}: Redis replied with the error ${code}${hint}`,

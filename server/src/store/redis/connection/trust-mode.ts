@@ -27,10 +27,6 @@ export interface TrustSettings {
 
 type ModeOptions = TrustSettings & { readonly namespace?: string; readonly clock?: Clock };
 
-export const USE_ENTERPRISE =
-  "For Azure Managed Redis and Redis Cloud, set COATCHECK_REDIS_ENTERPRISE " +
-  "(docs/operations/redis-enterprise.md)";
-
 /**
  * Decides how an instance trusts a Redis primary. The first of these that applies gives the proof
  * and the bound: votes, a durable service, Redis Enterprise (which has neither), declared Redis
@@ -70,8 +66,10 @@ export class TrustMode {
     this.deposedForMs = GAP_MS;
   }
 
-  /** Lets the next pull verify a journal's revisions, if Redis has no replication id. */
-  async verify(read: () => Promise<readonly Observation[]>): Promise<void> {
+  /** Lets the next pull verify some revisions, if Redis has no replication id. */
+  async verify(
+    read: () => readonly Observation[] | Promise<readonly Observation[]>,
+  ): Promise<void> {
     if (this.#scripts) for (const each of await read()) this.#scripts.observe(each);
   }
 
@@ -80,8 +78,8 @@ export class TrustMode {
   }
 
   /** Returns the arguments of `lua/lib/base.lua` for a caller that has seen no revision. */
-  async baseArguments(client: ScriptClient): Promise<readonly string[]> {
-    const memory = await this.#scripts?.memoryFor(client, "measure_memory", 0);
+  async baseArguments(client: ScriptClient, name: ScriptName): Promise<readonly string[]> {
+    const memory = await this.#scripts?.memoryFor(client, name, 0);
     return ["0", "0", "0", ...(memory ? [JSON.stringify(memory)] : [])];
   }
 
@@ -106,7 +104,7 @@ export class TrustMode {
     return detail
       .replace(
         /^the number of Redis replicas .*/,
-        "with COATCHECK_REDIS_ENTERPRISE, $&, so a failover has no staleness bound",
+        "Redis Enterprise hides its Redis replicas, so a failover has no staleness bound",
       )
       .replace(/of maxmemory \(/, "of the unverified limit in COATCHECK_REDIS_ENTERPRISE (")
       .replace(/it is noeviction$/, '$&, and then add ",noeviction" to COATCHECK_REDIS_ENTERPRISE')

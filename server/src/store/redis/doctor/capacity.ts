@@ -43,7 +43,13 @@ export async function inspectCapacity(
   });
   for (const primary of primaries) {
     const found = await measureNode(primary, keys, mode).then(
-      (node) => (node.length === 0 ? [] : [describeMemory(node), checkHistory(node, limits)]),
+      async (node) =>
+        node.length === 0
+          ? []
+          : [
+              (await findHiddenLimit(primary, node)) ?? describeMemory(node),
+              checkHistory(node, limits),
+            ],
       (error: unknown) => {
         if (error instanceof StoreUnavailableError) return [warn("capacity", error.message)];
         const code = replyCode(error);
@@ -63,7 +69,7 @@ async function measureNode(
   keys: KeySpace,
   mode: TrustMode,
 ): Promise<NodeMemory> {
-  const base = await mode.baseArguments(primary);
+  const base = await mode.baseArguments(primary, "measure_memory");
   const node: PartitionMemory[] = [];
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
     try {
@@ -76,6 +82,20 @@ async function measureNode(
     }
   }
   return node;
+}
+
+/** Warns if Redis is full although the limit says otherwise. It then refuses a script without flags. */
+async function findHiddenLimit(
+  client: ScriptClient,
+  node: NodeMemory,
+): Promise<Finding | undefined> {
+  const { usedBytes, limitBytes } = totalsOf(node);
+  if (usedBytes >= ROOM_FOR_LOGINS * limitBytes) return undefined;
+  const probes = primariesOf(client).map((each) =>
+    each.eval("#!lua\nreturn 1", 0).catch(replyCode),
+  );
+  const detail = `Redis is out of memory at ${formatBytes(usedBytes)}, so logins fail. Enlarge the database, or lower COATCHECK_REDIS_ENTERPRISE to its size`;
+  return (await Promise.all(probes)).includes("OOM") ? warn("capacity", detail) : undefined;
 }
 
 function describeMemory(node: NodeMemory): Finding {

@@ -1,6 +1,5 @@
 import { ROOM_FOR_ANONYMOUS } from "../../memory-order.js";
-import { isForbidden } from "../connection/redis-error.js";
-import { USE_ENTERPRISE } from "../connection/trust-mode.js";
+import { isForbidden, USE_ENTERPRISE } from "../connection/redis-error.js";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";

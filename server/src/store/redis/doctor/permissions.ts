@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 
 import type { Redis } from "ioredis";
 
-import { replyCode } from "../connection/redis-error.js";
-import { type TrustMode, USE_ENTERPRISE } from "../connection/trust-mode.js";
+import { replyCode, USE_ENTERPRISE } from "../connection/redis-error.js";
+import type { TrustMode } from "../connection/trust-mode.js";
 import type { KeySpace } from "../scripts/keys.js";
 import {
   loadScript,

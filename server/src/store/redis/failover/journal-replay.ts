@@ -98,16 +98,16 @@ export class JournalReplay {
   async apply(runner: ScriptRunner, { partition, generation }: Revision): Promise<void> {
     const running =
       this.#running.get(partition) ??
-      this.#applyAll({ runner, partition, generation }, runner.mode).finally(() => {
+      this.#applyAll({ runner, partition, generation }).finally(() => {
         this.#running.delete(partition);
       });
     this.#running.set(partition, running);
     await running;
   }
 
-  async #applyAll(target: Replay, mode: TrustMode): Promise<void> {
+  async #applyAll(target: Replay): Promise<void> {
     const { directories, clock, log, onReplayed } = this.#options;
-    const { partition, generation } = target;
+    const { runner, partition, generation } = target;
     const failures: string[] = [];
     try {
       const sources: ScannedJournal[] = [];
@@ -116,7 +116,7 @@ export class JournalReplay {
         failures.push(...(typeof scan === "string" ? [scan] : scan.unreadable));
         if (typeof scan === "string") continue;
         // A segment that was unreadable at the start is verified by the pull that follows.
-        const verifying = mode.verify(() => directory.lastRevisions(scan, partition));
+        const verifying = runner.mode.verify(() => directory.lastRevisions(scan, partition));
         await verifying.catch((error: unknown) => failures.push(codeOf(error)));
         sources.push(await openSource(target, directory, scan));
       }
@@ -202,7 +202,6 @@ async function replayEvents(target: Replay, events: readonly JournalEvent[]): Pr
 }
 
 async function replayForImports(target: Replay, lost: readonly JournalEvent[]): Promise<void> {
-  const effects = lost.map(({ effect }) => effect);
-  const ended = await reassertImports(target, effects);
+  const ended = await reassertImports(target, lost);
   if (ended > 0) target.replayed = (target.replayed ?? 0) + ended;
 }

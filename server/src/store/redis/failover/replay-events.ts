@@ -8,6 +8,7 @@ import { encodeRevision, ReplyList } from "../scripts/reply.js";
 import type { ReplayCounts } from "./loss-report.js";
 import { reassertUpdate } from "./replay-update.js";
 import type { RememberedEvent } from "./state/recent-events.js";
+import type { ReplayTarget } from "./track-journal.js";
 
 /** The number of events that one script call reads. */
 const PRELOAD_BATCH = 200;
@@ -55,8 +56,6 @@ interface EventToReplay {
   readonly effect: object;
 }
 
-type Runner = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArguments" | "send">;
-
 /**
  * Replays the events that this instance remembers and that the partition's log has lost. It runs
  * before any other call in the partition.
@@ -65,7 +64,10 @@ type Runner = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArgume
  * is therefore searched from newest to oldest, until an event is found that is present. Generations
  * are searched separately, because some events may already have been replayed into a later one.
  */
-export async function reassertEvents(runner: Runner, partition: number): Promise<ReplayCounts> {
+export async function reassertEvents(
+  runner: ReplayTarget["runner"],
+  partition: number,
+): Promise<ReplayCounts> {
   const { state } = runner;
   const lateArrivalCount = state.events.lateArrivalCount(partition);
   const startGeneration = state.lastSeenLog(partition).generation;
@@ -78,6 +80,9 @@ export async function reassertEvents(runner: Runner, partition: number): Promise
     const batch = events.slice(first, Math.min(first + REPLAY_BATCH, end));
     const result = await reassertBatch(runner, partition, batch.map(toReplay));
     searchedEvents.push(...batch.slice(0, result.searched));
+    // Another event may have taken the revision at which the search stopped.
+    const kept = batch[result.searched]?.event;
+    if (kept) await runner.mode.verify(() => [{ ...kept.revision, atMs: kept.atMs }]);
     lost += result.lost;
     replayed += result.replayed;
     first = result.searched < batch.length ? end : first + batch.length;
@@ -108,7 +113,7 @@ function endOfGeneration(events: readonly RememberedEvent[], position: number): 
  * Replays the events that the log lacks, up to the first one whose `effectRevision` it contains.
  */
 export async function reassertBatch(
-  runner: Runner,
+  runner: ReplayTarget["runner"],
   partition: number,
   events: readonly EventToReplay[],
 ): Promise<ReplayCounts & { readonly searched: number }> {

@@ -1,5 +1,6 @@
 import { randomBase62 } from "../../../base/random.js";
-import { toBytes } from "../scripts/reply.js";
+import type { Revision } from "../../../session/revision.js";
+import { encodeRevision, toBytes } from "../scripts/reply.js";
 import { effectOf, REPLAY_ORIGIN } from "./replay-events.js";
 import { findLost, type ReplayTarget } from "./track-journal.js";
 
@@ -23,9 +24,10 @@ export async function reassertRememberedImports(target: ReplayTarget): Promise<n
   const revisions = [...events, ...mappings].map(({ revision }) => revision);
   if (revisions.every(({ generation }) => generation === target.generation)) return 0;
   const isLost = await findLost(target, revisions);
+  const lost = events.filter(({ revision }) => isLost(revision));
   return await reassertImports(target, [
-    ...events.filter(({ revision }) => isLost(revision)).map(effectOf),
-    ...mappings.filter(({ revision }) => isLost(revision)).map(({ effect }) => effect),
+    ...lost.map((event) => ({ revision: event.revision, effect: effectOf(event) })),
+    ...mappings.filter(({ revision }) => isLost(revision)),
   ]);
 }
 
@@ -35,11 +37,13 @@ export async function reassertRememberedImports(target: ReplayTarget): Promise<n
  */
 export async function reassertImports(
   { runner, partition }: ReplayTarget,
-  effects: readonly object[],
+  lost: readonly { readonly revision: Revision; readonly effect: object }[],
 ): Promise<number> {
   let endedCount = 0;
-  for (let first = 0; first < effects.length; first += REPLAY_BATCH) {
-    const records = effects.slice(first, first + REPLAY_BATCH);
+  for (let first = 0; first < lost.length; first += REPLAY_BATCH) {
+    const records = lost
+      .slice(first, first + REPLAY_BATCH)
+      .map(({ revision, effect }) => ({ ...effect, first: encodeRevision(revision) }));
     const command = {
       partition,
       event: randomBase62(22),

@@ -4,7 +4,10 @@ import { ReplyList } from "../scripts/reply.js";
 
 /** The partition and generation in which a replay runs, and the connection that it uses. */
 export interface ReplayTarget {
-  readonly runner: Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArguments" | "send">;
+  readonly runner: Pick<
+    ScriptRunner,
+    "auditArgument" | "keys" | "state" | "logArguments" | "send" | "mode"
+  >;
   readonly partition: number;
   readonly generation: number;
 }

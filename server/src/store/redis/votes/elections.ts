@@ -40,7 +40,7 @@ export async function overrideElections(
   mode: TrustMode,
 ): Promise<void> {
   const command = JSON.stringify({ restore: true });
-  const base = await mode.baseArguments(client);
+  const base = await mode.baseArguments(client, "vote_primary");
   for (const head of headsOf(keys)) {
     await client.eval(loadScript("vote_primary"), 1, head, command, ...base);
   }

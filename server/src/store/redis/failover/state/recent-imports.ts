@@ -9,7 +9,7 @@ const MAPPINGS_PER_PARTITION_MAX = 10_000;
 /** An import mapping that this instance wrote. */
 export interface WrittenMapping {
   /**
-   * The revision that followed the write. Writing a mapping appends no event, so only a log that
+   * A revision that follows the write. Writing a mapping appends no event, so only a log that
    * has this revision is certain to have the mapping.
    */
   readonly revision: Revision;

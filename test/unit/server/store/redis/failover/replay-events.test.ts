@@ -1,3 +1,5 @@
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
 import { reassertEvents } from "#server/store/redis/failover/replay-events.js";
 import { PartitionState } from "#server/store/redis/failover/state/partition-state.js";
 import { RecentEvents } from "#server/store/redis/failover/state/recent-events.js";
@@ -31,6 +33,7 @@ describe("replayed events", () => {
     await reassertEvents(
       {
         state,
+        mode: new TrustMode(parseRedisUrl("redis://localhost"), {}),
         keys: createKeySpace("cc:"),
         logArguments: [],
         auditArgument: () => ({}),
