@@ -85,9 +85,8 @@ export class EnterpriseRedis {
   async endpoint(): Promise<Endpoint> {
     const ports: number[] = [];
     let held: Promise<unknown> = Promise.resolve();
-    const transform =
-      (shard: number): Transform =>
-      (link) => {
+    for (const [shard, { primary, proxies }] of this.#shards.entries()) {
+      const transform: Transform = (link) => {
         const next = seamlessRedirect()(link);
         let sent = Promise.resolve();
         const fromClient = respDecoder(({ bytes, strings }) => {
@@ -99,8 +98,7 @@ export class EnterpriseRedis {
         });
         return { ...next, fromClient };
       };
-    for (const [shard, { primary, proxies }] of this.#shards.entries()) {
-      const proxy = await this.#deployment.startProxy(primary, { transform: transform(shard) });
+      const proxy = await this.#deployment.startProxy(primary, { transform });
       proxies.push(proxy);
       ports.push(proxy.port);
     }

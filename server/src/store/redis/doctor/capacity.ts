@@ -31,25 +31,26 @@ const TYPICAL_SESSION_BYTES = 1_550;
 const REQUEST_BYTES = 440;
 const ENTRY_BYTES = 430;
 
+const FULL =
+  "Redis is out of memory, so logins fail. If the other figures show free memory, lower " +
+  "COATCHECK_REDIS_ENTERPRISE to the size of the database";
+
 /** Reports what uses each primary's memory, and whether the audit trail will fit. */
 export async function inspectCapacity(
   { client, keys, mode }: { client: ScriptClient; keys: KeySpace; mode: TrustMode },
   limits: AuditLimits,
 ): Promise<readonly Finding[]> {
-  const findings: Finding[] = [];
+  // A declared limit may be too high, but a full shard refuses any script without flags.
+  const shards = mode.memoryScope({ node: [], database: primariesOf(client) });
+  const probes = shards.map((shard) => shard.eval("#!lua\nreturn 1", 0).catch(replyCode));
+  const findings = (await Promise.all(probes)).includes("OOM") ? [warn("capacity", FULL)] : [];
   const primaries = mode.memoryScope<readonly ScriptClient[]>({
     node: primariesOf(client),
     database: [client],
   });
   for (const primary of primaries) {
     const found = await measureNode(primary, keys, mode).then(
-      async (node) =>
-        node.length === 0
-          ? []
-          : [
-              (await findHiddenLimit(primary, node)) ?? describeMemory(node),
-              checkHistory(node, limits),
-            ],
+      (node) => (node.length === 0 ? [] : [describeMemory(node), checkHistory(node, limits)]),
       (error: unknown) => {
         if (error instanceof StoreUnavailableError) return [warn("capacity", error.message)];
         const code = replyCode(error);
@@ -82,20 +83,6 @@ async function measureNode(
     }
   }
   return node;
-}
-
-/** Warns if Redis is full although the limit says otherwise. It then refuses a script without flags. */
-async function findHiddenLimit(
-  client: ScriptClient,
-  node: NodeMemory,
-): Promise<Finding | undefined> {
-  const { usedBytes, limitBytes } = totalsOf(node);
-  if (usedBytes >= ROOM_FOR_LOGINS * limitBytes) return undefined;
-  const probes = primariesOf(client).map((each) =>
-    each.eval("#!lua\nreturn 1", 0).catch(replyCode),
-  );
-  const detail = `Redis is out of memory at ${formatBytes(usedBytes)}, so logins fail. Enlarge the database, or lower COATCHECK_REDIS_ENTERPRISE to its size`;
-  return (await Promise.all(probes)).includes("OOM") ? warn("capacity", detail) : undefined;
 }
 
 function describeMemory(node: NodeMemory): Finding {

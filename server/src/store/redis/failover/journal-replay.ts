@@ -81,7 +81,7 @@ export class JournalReplay {
     for (const each of this.#options.directories) {
       for (let partition = 0; partition < PARTITION_COUNT; partition += 1)
         await mode
-          .verify(async () => each.lastRevisions(await each.scan(), partition))
+          .verify(() => each.scan().then((scan) => each.lastRevisions(scan, partition)))
           .catch(codeOf);
     }
   }
