@@ -99,7 +99,8 @@ require_same_run()
 local ended = 0
 for _, record in ipairs(command.records) do
   if not record.ticket then
-    if not has_event(record) then
+    -- A cutoff that Redis kept may still cover a lost import.
+    if not (record.session and has_event(record)) then
       note_revocation(record)
     end
   elseif (record.id and reassert_import or reassert_void)(record) then

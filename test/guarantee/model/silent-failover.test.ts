@@ -159,6 +159,17 @@ describe("a silent failover", () => {
     expect([...play(steps).violations]).toEqual([]);
   });
 
+  it("needs the head after a replay verified, because the event's own revision is lost", () => {
+    const replayed =
+      "logOut A, failOver, changeMarker, pull B, snapshot, logOut B, snapshot, crash B";
+    const steps = parse(
+      `${replayed}, failOver 1, pull A, logOut A, pull A, returnTo 2, changeMarker`,
+    );
+    const rule = "a replay observes the newest event that it skips";
+    expect([...play(steps, [rule]).violations]).toEqual([UNDONE]);
+    expect([...play(steps).violations]).toEqual([]);
+  });
+
   it("needs the exact time of the entry if the new primary's clock is behind", () => {
     const steps = parse("logOut A, failOver, setClockBack, logOut B");
     const rule = "an observation names the exact time of its entry";

@@ -65,7 +65,7 @@ class Instance {
   feed: Feed = { ...ORIGIN, log: [] };
   observations: Observation[] = [];
   /** `effect` is the entry's revision or, after a replay, the head at that time. */
-  readonly memory = new Map<number, { entry: Entry; effect: Revision }>();
+  readonly memory = new Map<number, { entry: Entry; effect: Observation }>();
   /** The events of this process, and those of each earlier process with the same journal. */
   readonly journal: Entry[] = [];
   earlierRuns: Entry[][] = [];
@@ -286,7 +286,7 @@ export class World {
     const { known, lateReplies, memory, earlierRuns } = instance;
     // The current journal is left out, so that the memory must suffice for an instance without one.
     const journaled = earlierRuns.flat().map((entry) => ({ entry, effect: entry }));
-    const events: { entry: Entry; effect: Revision }[] = [...memory.values(), ...journaled];
+    const events: { entry: Entry; effect: Observation }[] = [...memory.values(), ...journaled];
     this.#send(instance, () => {
       if (this.#refuses(known)) return undefined;
       const candidates = events.filter(({ effect }) => this.#isCandidate(effect));
@@ -301,7 +301,7 @@ export class World {
       );
       return () => {
         if (this.#has("a replay observes the newest event that it skips"))
-          instance.observations = [...instance.observations, ...newest.map(({ entry }) => entry)];
+          instance.observations = [...instance.observations, ...newest.map(({ effect }) => effect)];
         receive(instance, head, appended);
         for (const event of candidates) event.effect = head;
         if (lateReplies === instance.lateReplies) instance.replayedIn = head.generation;

@@ -64,9 +64,9 @@ export function isInData({ fromMs, untilMs }: Defect, data: RestoredData): boole
 
 /** Follows the forks that `lib/log.lua` records. A generation's number is its start in µs. */
 async function readGaps(client: ScriptClient, head: string): Promise<readonly Gap[]> {
-  const [first, count] = await client.hmget(head, "fork:first", "fork:count");
+  const [first, count, extra] = await client.hmget(head, "fork:first", "fork:count", "fork:extra");
   const gaps: Gap[] = [];
-  for (let generation = Number(first); gaps.length < Number(count);) {
+  for (let generation = Number(first); gaps.length < Number(count) + Number(extra);) {
     const [fork, until] = await client.hmget(head, `fork:${generation}`, `until:${generation}`);
     // Older versions do not record `until`, so all of the generation may be missing.
     const fromMs = Number(until ?? generation / 1000);

@@ -9,6 +9,7 @@ import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
 import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
 import { eventLine } from "#server/store/redis/journal/segment.js";
+import { readRestoredData } from "#server/store/redis/restored-data.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { loadScript } from "#server/store/redis/scripts/script-loader.js";
 import { describe, expect, inject, it } from "vitest";
@@ -18,7 +19,7 @@ import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
 import { beforeScriptCalls } from "../../../kit/redis/provider-rewrites.js";
 import { dumpKeys, rollBackTo } from "../../../kit/redis/snapshots.js";
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { freshDigest, PARTITION, type World } from "../../contract/world.js";
+import { freshDigest, PARTITION, TENANT, type World } from "../../contract/world.js";
 import { joinWorld } from "../fixtures.js";
 import { enterprise } from "./fixtures.js";
 
@@ -168,6 +169,46 @@ describe("a failover", () => {
       for (const session of sessions) expect(await one.outcome(session)).toBe("revoked");
     },
   );
+
+  it("to an older event in the position of a replayed logout is repaired", async () => {
+    const { service, one, other, harness } = await startPair();
+    const [replayed, later] = [await logIn(one), await logIn(one)];
+    await service.replicate();
+    await one.revoke(replayed);
+    await service.failOver("another process");
+    await other.head();
+    const common = await dumpKeys(harness.redis, harness.namespace);
+    await writeEvents(other, 1);
+    await service.replicate();
+    await rollBackTo(harness, common);
+    await one.head();
+    await one.revoke(later);
+    await one.head();
+
+    await service.failOver("another process");
+    await one.head();
+
+    expect([await one.outcome(replayed), await one.outcome(later)]).toEqual(["revoked", "revoked"]);
+  });
+
+  it("that loses an import voids it if a later cutoff covers it", async () => {
+    const { service, one, other } = await startPair();
+    await service.replicate();
+    const mapping = { partition: PARTITION, mappingKey: freshDigest() };
+    const [issued, { sessionId }] = [await one.head(), await logIn(one)];
+    const written = { ...mapping, sessionId, keepMs: 3_600_000 };
+    const owner = { tenantId: TENANT, clientId: "", subject: "ada" };
+    const imported = { ...written, ...owner, issued, createdAtMs: 1 };
+    await one.store.sessions.upsertImportMapping({ ...written, imported });
+    await writeEvents(one, 1);
+    await service.failOver("the same process");
+    await other.revokeScope({ kind: "all" });
+
+    await one.head();
+    await other.head();
+
+    expect(await other.store.sessions.upsertImportMapping(mapping)).toBe(VOID_MAPPING);
+  });
 
   it("is repaired from a journal whose last event came after it", async () => {
     const { service, other, url, options } = await startPair();
@@ -411,7 +452,7 @@ it("an instance that may not read the replication id opens no generation against
   expect(await generationOf(plain)).toBe(plain.start.generation);
 });
 
-it("the count of forks stays at the 16 that older releases take for a full list", async () => {
+it("a restore sees 256 forks, and their count stays at the 16 that older releases expect", async () => {
   const { one, harness, head } = await startPair();
 
   for (let count = 0; count < 260; count += 1) await one.openGeneration();
@@ -419,6 +460,8 @@ it("the count of forks stays at the 16 that older releases take for a full list"
   const fields = await harness.redis.hkeys(head);
   expect(fields.filter((field) => /^fork:\d/.test(field))).toHaveLength(256);
   expect(await harness.redis.hget(head, "fork:count")).toBe("16");
+  const { gaps } = await readRestoredData(harness.redis, harness.keys);
+  expect(gaps.map(({ untilMs }) => untilMs)).toContain((await generationOf(one)) / 1_000);
 });
 
 it("data that has dropped a fork without the mode keeps its sessions with the mode", async () => {

@@ -1,6 +1,6 @@
 import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.js";
 import { PARTITION_COUNT, partitionAt } from "../../../session/partition.js";
-import type { Revision } from "../../../session/revision.js";
+import { compareRevisions, type Revision } from "../../../session/revision.js";
 import { StoreUnavailableError } from "../../store-error.js";
 import type { KeySpace } from "../scripts/keys.js";
 import type { Reply } from "../scripts/reply.js";
@@ -45,6 +45,7 @@ interface Partition {
   pulledAtMs: number;
   gapAtMs: number;
   generation?: number | null;
+  highest?: Observation;
 }
 
 /** Gives scripts the argument of `lua/lib/enterprise.lua`, which takes the place of INFO. */
@@ -78,6 +79,10 @@ export class EnterpriseScripts {
     partitionAt(this.#partitions, partition).observed.add(`${generation}-${sequence} ${atMs}`);
   }
 
+  highestSeen(partition: number): Observation | undefined {
+    return partitionAt(this.#partitions, partition).highest;
+  }
+
   /** Returns a script's memory reading, after waiting for a new one if the script needs that. */
   async memoryFor(client: ScriptClient, name: ScriptName, partition: number): Promise<object> {
     const state = partitionAt(this.#partitions, partition);
@@ -107,8 +112,11 @@ export class EnterpriseScripts {
     const [envelope, atMs] = reply as readonly [readonly [Reply, number | null, number], number];
     const [, generation, sequence] = envelope;
     const state = partitionAt(this.#partitions, partition);
-    if (generation !== null && state.observed.size < OBSERVED_MAX)
-      this.observe({ partition, generation, sequence, atMs });
+    if (generation !== null) {
+      const seen = { partition, generation, sequence, atMs };
+      if (state.observed.size < OBSERVED_MAX) this.observe(seen);
+      if (compareRevisions(seen, state.highest ?? seen) >= 0) state.highest = seen;
+    }
     // The reading may be that of the previous primary.
     if (generation !== state.generation) Object.assign(state, { generation, readAtMs: -Infinity });
     return envelope;

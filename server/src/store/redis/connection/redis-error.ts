@@ -179,7 +179,7 @@ export function toStoreError(attempt: string, error: unknown): Error {
   if (code !== undefined) {
     const applied = isRefusal(code) ? "no" : "unknown";
     const hint = driverMessage(error).includes("not allowed from script")
-      ? `, because it forbids a command in scripts. ${USE_ENTERPRISE}`
+      ? `, because it forbids a command in scripts, which coatcheck doctor names. ${USE_ENTERPRISE}`
       : "";
     return new StoreUnavailableError(
       `Cannot ${attempt}: Redis replied with the error ${code}${hint}`,

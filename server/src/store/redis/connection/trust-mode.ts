@@ -73,6 +73,11 @@ export class TrustMode {
     if (this.#scripts) for (const each of await read()) this.#scripts.observe(each);
   }
 
+  /** Returns the highest revision in any reply so far, in the form that `verify` needs. */
+  highestSeen(partition: number): Observation | undefined {
+    return this.#scripts?.highestSeen(partition);
+  }
+
   callScript(client: ScriptClient, name: ScriptName, call: RoutedCall): Promise<Reply> {
     return this.#scripts?.call(client, name, call) ?? callScript(client, name, call);
   }

@@ -81,8 +81,8 @@ export async function reassertEvents(
     const result = await reassertBatch(runner, partition, batch.map(toReplay));
     searchedEvents.push(...batch.slice(0, result.searched));
     // Another event may have taken the revision at which the search stopped.
-    const kept = batch[result.searched]?.event;
-    if (kept) await runner.mode.verify(() => [{ ...kept.revision, atMs: kept.atMs }]);
+    const kept = batch[result.searched];
+    if (kept) await runner.mode.verify(() => [{ atMs: kept.event.atMs, ...kept.effectRevision }]);
     lost += result.lost;
     replayed += result.replayed;
     first = result.searched < batch.length ? end : first + batch.length;
@@ -91,7 +91,9 @@ export async function reassertEvents(
   // The other connection has found a newer generation, which may lack the events that were just
   // replayed.
   if (generation !== startGeneration) return { lost: 0, replayed };
-  const effectRevision = { partition, generation, sequence };
+  const seen = runner.mode.highestSeen(partition);
+  const effectRevision =
+    seen?.generation === generation ? seen : { partition, generation, sequence };
   // Both connections may detect the same loss, so count it only once.
   const isCounted = state.events.generationHasAllEvents(effectRevision);
   state.events.recordReplay(effectRevision, searchedEvents, lateArrivalCount);

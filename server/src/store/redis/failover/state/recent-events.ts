@@ -16,9 +16,9 @@ export interface RememberedEvent {
   readonly event: RevocationEvent;
   /**
    * The event's own revision or, after a replay, the head of the log at that time. A log that
-   * contains either revision also has the event's effect.
+   * contains either revision also has the event's effect. A head can have the time of its entry.
    */
-  readonly effectRevision: Revision;
+  readonly effectRevision: Revision & { readonly atMs?: number };
   /** The monotonic time at which the event is forgotten. */
   readonly expiresAtMs: number;
 }
