@@ -48,7 +48,7 @@ local has_changed, found = compare_history(command)
 has_changed = has_changed or head.gen < (command.lowest or 0)
 local data_until = has_changed and head.gen and head.rid ~= replication_id() and text(head.now) or ''
 if enterprise and head.gen then
-  if find_loss(data_until ~= '') and not has_changed then
+  if find_loss() and not has_changed then
     has_changed, found = true, 'lost'
   elseif not has_changed and is_generation_due() then
     has_changed, found = true, 'gap'

@@ -10,7 +10,6 @@
 -- Fields of the head:
 --   charged      the estimated bytes of all writes that had to leave the memory reserve free
 --   due, wait    the generation that a start or a gap has asked to end, and at what age in ms
---   moved:<gen>  set if a change of process ended the generation, before any further write
 --   reused       the latest generation in which a revision may have belonged to two events
 --   fork:extra   the number of recorded forks beyond `fork:count`
 
@@ -61,13 +60,13 @@ local function is_diverged(entry, revision, time)
     and not redis.call('HGET', head_key, 'fork:' .. text(gen)) then
     return true
   end
-  local is_only_shorter = head_number('moved:' .. text(gen)) and entry[1] ~= revision and written < time
+  -- The replay has the last revision of a shorter log verified.
+  local is_only_shorter = entry[1] ~= revision and written < time
   return written ~= time and not is_only_shorter
 end
 
 -- Returns true if the observed revisions show a loss that needs a new generation.
-local function find_loss(has_moved)
-  head_changes['moved:' .. text(head.gen)] = has_moved and 1 or nil
+local function find_loss()
   local is_lost = false
   for revision, time in string.gmatch(enterprise.observed, '(%S+) (%d+)') do
     local entry = newest_entry(revision)

@@ -47,7 +47,7 @@ local function record_fork(next_gen)
     count = count - 1
   elseif count == FORKS_MAX then
     local oldest = redis.call('HGET', head_key, 'fork:' .. first)
-    redis.call('HDEL', head_key, 'fork:' .. first, 'until:' .. first, 'moved:' .. first)
+    redis.call('HDEL', head_key, 'fork:' .. first, 'until:' .. first)
     first, count = string.match(oldest, ':(%d+)$'), count - 1
   end
   redis.call('HSET', head_key, 'fork:' .. text(head.gen), text(head.seq) .. ':' .. text(next_gen),

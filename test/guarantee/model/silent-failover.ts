@@ -49,8 +49,6 @@ interface Data extends Feed {
   /** The number of trimmed entries. They stay in `log`, which also stands for the sessions. */
   readonly trimmed: number;
   readonly marker: number;
-  /** The generations that a new marker ended. */
-  readonly moved: readonly number[];
   readonly openedAt: number;
   readonly isRequested: boolean;
 }
@@ -87,7 +85,7 @@ export class World {
   readonly #caches: Feed[] = [0, 1].map(() => ({ ...ORIGIN, log: [] }));
   readonly #inFlight: (() => void)[] = [];
   #data: Data = {
-    ...{ ...ORIGIN, log: [], forks: [], marks: [], moved: [] },
+    ...{ ...ORIGIN, log: [], forks: [], marks: [] },
     ...{ trimmed: 0, marker: 0, openedAt: 0, isRequested: false },
   };
   /** Each snapshot comes last in a list of its ancestors. */
@@ -240,7 +238,6 @@ export class World {
   #pullScript(known: Revision, carried: Observation[], request: Instance["request"]): void {
     const observations = this.#has("a pull checks observations") ? carried : [];
     const { generation, sequence, forks, openedAt } = this.#data;
-    if (this.#hasNewMarker()) this.#update({ moved: [...this.#data.moved, generation] });
     const marks = observations.flatMap((each) => this.#findReused(each));
     const hasEvidence =
       this.#hasNewMarker() ||
@@ -273,10 +270,7 @@ export class World {
       ? entry.time !== seen.entryTime
       : entry.time > seen.time;
     const isLost = this.#isBeyondFork({ generation: seen.generation, sequence: 0 });
-    const isOnlyShorter =
-      this.#data.moved.includes(seen.generation) &&
-      compare(entry, seen) < 0 &&
-      entry.time < (seen.entryTime ?? 0);
+    const isOnlyShorter = compare(entry, seen) < 0 && entry.time < (seen.entryTime ?? 0);
     return (differs && !isOnlyShorter) || (isLost && this.#has("a lost generation sets the mark"))
       ? [entry.generation]
       : [];

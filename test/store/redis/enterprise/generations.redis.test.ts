@@ -460,8 +460,8 @@ it("a restore sees 256 forks, and their count stays at the 16 that older release
   const fields = await harness.redis.hkeys(head);
   expect(fields.filter((field) => /^fork:\d/.test(field))).toHaveLength(256);
   expect(await harness.redis.hget(head, "fork:count")).toBe("16");
-  const { gaps } = await readRestoredData(harness.redis, harness.keys);
-  expect(gaps.map(({ untilMs }) => untilMs)).toContain((await generationOf(one)) / 1_000);
+  const data = await readRestoredData(harness.redis, harness.keys);
+  expect(data?.gaps.map(({ untilMs }) => untilMs)).toContain((await generationOf(one)) / 1_000);
 });
 
 it("data that has dropped a fork without the mode keeps its sessions with the mode", async () => {
