@@ -55,7 +55,7 @@ async function writeSegment(
   const lines = positions.map((position) =>
     eventLine({ revision: { partition: PARTITION, ...position }, atMs: Date.now(), effect }),
   );
-  await directory.replace(directory.segmentName(1), lines.join(""));
+  await directory.replace(directory.segmentName(Date.now()), lines.join(""));
 }
 
 describe("a failover", () => {
@@ -257,7 +257,7 @@ describe("a failover", () => {
   });
 
   it("gets one generation from a journal that is ahead and stays partly unreadable", async () => {
-    const { url, options } = await startPair();
+    const { other, url, options } = await startPair();
     const journalPath = deployment.folder();
     const directory = new JournalDirectory(journalPath, options.namespace);
     await writeSegment(directory, [{ generation: 2 ** 52, sequence: 1 }]);
@@ -266,6 +266,7 @@ describe("a failover", () => {
 
     await world.elapse(60_000);
 
+    expect(world.start.generation).toBeGreaterThan(other.start.generation);
     expect(await generationOf(world)).toBe(world.start.generation);
   });
 
