@@ -6,7 +6,7 @@
 
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
@@ -64,7 +64,8 @@ function testOn(name: string, files: readonly string[]): { hasPassed: boolean; c
 function runTests(server: string, files: readonly string[]): VitestReport {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-servers-"));
   const report = join(folder, "report.json");
-  const options = ["--mode=servers", "--maxWorkers=1"];
+  // Fewer workers than the other suites have, so that the cores are not saturated.
+  const options = ["--mode=servers", `--maxWorkers=${availableParallelism()}`];
   const reporters = ["--reporter=default", "--reporter=json"];
   const args = ["run", "--config=test/vitest.config.ts", ...options, ...reporters];
   try {
