@@ -51,6 +51,7 @@ export class TokenStripper {
     const { cookie, imported } = this.#options;
     const cookies = new SessionCookies(cookie);
     const names = [cookies.nameOf("session"), cookies.nameOf("recovery"), imported?.name ?? []];
-    return new RegExp(`(?:^|,)\\s*(?:${names.flat().join("|").replaceAll(".", "\\.")})\\s*=[^,]*`);
+    const literals = names.flat().map((name) => name.replaceAll(/\W/g, "\\$&"));
+    return new RegExp(`(?:^|,)\\s*(?:${literals.join("|")})\\s*=[^,]*`);
   }
 }
