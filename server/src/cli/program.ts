@@ -1,6 +1,5 @@
 import { Command, CommanderError, Option } from "commander";
 
-import { printable, redact } from "../base/sanitize.js";
 import { SERVER_VERSION } from "../base/version.js";
 import { DEFAULT_ADDRESS } from "../configuration/environment/health-variables.js";
 import { writeFatal } from "../telemetry/output.js";
@@ -64,7 +63,7 @@ export async function runCommandLine(args: readonly string[]): Promise<ExitCode>
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
     if (error instanceof CommandError) {
-      writeError(`${error.message}\n`);
+      writeFatal(`${error.message}\n`);
       return error.exitCode;
     }
     throw error;
@@ -75,17 +74,10 @@ function childOf(parent: Command | undefined, name: string | undefined): Command
   return parent?.commands.find((command) => command.name() === name);
 }
 
-/**
- * Removes tokens and control characters, because an error can quote an argument or a server's text.
- */
-function writeError(text: string): void {
-  writeFatal(redact(text).split("\n").map(printable).join("\n"));
-}
-
 /** Commander does not suggest `--env` for `--env-file`, its name in Docker and Node. */
 function writeUsageError(text: string): void {
   const meansEnv = /^error: unknown option '--env[-_]?file\b/.test(text);
-  writeError(meansEnv ? `${text}(Did you mean --env?)\n` : text);
+  writeFatal(meansEnv ? `${text}(Did you mean --env?)\n` : text);
 }
 
 /** Creates the top-level command with the global options. */

@@ -1,6 +1,7 @@
 import { Writable } from "node:stream";
 
 import { systemClock } from "../base/clock.js";
+import { printable, redact } from "../base/sanitize.js";
 import { nativeHandleOf, redirectConsole } from "../transport/internals/node-streams.js";
 
 const { writeSync } = process.getBuiltinModule("node:fs");
@@ -142,10 +143,14 @@ export function queueConsole(): void {
   isConsoleQueued = true;
 }
 
-/** Writes a command's last error, behind the queued output if the command has any. */
+/**
+ * Writes a command's last error, behind the queued output if the command has any. Removes tokens and
+ * control characters, because an error can quote an argument, a setting or a server's text.
+ */
 export function writeFatal(text: string): void {
   if (isConsoleQueued) prepareFatalOutput();
-  (isConsoleQueued ? stderr : process.stderr).write(text);
+  const lines = redact(text).split("\n").map(printable);
+  (isConsoleQueued ? stderr : process.stderr).write(lines.join("\n"));
 }
 
 /** Makes room for the message of a fatal error, and makes the exit wait longer for a reader. */

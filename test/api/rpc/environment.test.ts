@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { startChild } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 
@@ -77,4 +78,15 @@ describe("a Kubernetes Service named coatcheck", () => {
 
     expect(await check.exited, check.stdout).toMatchObject({ code: 0 });
   });
+});
+
+it("an error at start-up has no token and no control character of a variable", async () => {
+  const token = `cc1_${"0".repeat(73)}`;
+  const env = { [`COATCHECK_\u001b[2J\u202e${token}`]: "1" };
+  const child = startChild("server/src/main.ts", { env });
+
+  expect(await child.exited).toMatchObject({ code: 2 });
+  expect(child.stderr).toContain(
+    "Unknown environment variable COATCHECK_\u00b7[2J\u00b7[redacted]. ",
+  );
 });
