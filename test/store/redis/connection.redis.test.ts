@@ -33,6 +33,7 @@ describe("a Redis URL", () => {
       },
     ],
     ["rediss+cluster://a:1,b:2", { kind: "cluster", tls: true }],
+    ["redis+cluster://a:99999,b:2", { kind: "cluster" }],
   ])("%s is parsed", (url, expected) => {
     expect(parseRedisUrl(url)).toMatchObject(expected);
   });
@@ -41,6 +42,8 @@ describe("a Redis URL", () => {
     "http://secret@host",
     "redis://secret@",
     "redis://secret@host:port",
+    "redis://secret@host:65536",
+    "redis+cluster://secret@a:0,b:99999",
     "redis://secret@host/name",
     "redis+sentinel://secret@host",
     "redis+other://secret@host",

@@ -44,9 +44,14 @@ export function parseRedisUrl(url: string): RedisTarget {
   }
   const kind = mode === "sentinel" || mode === "cluster" ? mode : "single";
   const [username, password] = readLogin(login);
+  const addresses = hosts.split(",").map((host) => readHost(host, DEFAULT_PORT[kind]));
+  // One usable address is enough to find the Sentinels or the cluster.
+  if (!addresses.some(({ port }) => port >= 1 && port <= 65_535)) {
+    throw unreadable("a port must be from 1 to 65535");
+  }
   return {
     kind,
-    hosts: hosts.split(",").map((host) => readHost(host, DEFAULT_PORT[kind])),
+    hosts: addresses,
     tls: scheme === "rediss",
     username,
     password,
