@@ -17,14 +17,8 @@ const HEAD_BYTES = 20;
 /** Decodes the earlier versions of a session's data. */
 export function unpackHistory(packed: Buffer): EarlierVersion[] {
   const history: EarlierVersion[] = [];
-  for (let at = 0; at < packed.length;) {
-    const end = at + HEAD_BYTES + packed.readUInt32LE(at + 16);
-    history.push({
-      version: packed.readDoubleLE(at),
-      updatedAtMs: packed.readDoubleLE(at + 8),
-      data: packed.subarray(at + HEAD_BYTES, end),
-    });
-    at = end;
+  for (const reader = new PackedReader(packed); reader.rest().length > 0;) {
+    history.push({ version: reader.number(), updatedAtMs: reader.number(), data: reader.bytes() });
   }
   return history;
 }

@@ -13,16 +13,12 @@ export class PackedReader {
   }
 
   byte(): number {
-    const value = this.#bytes.readUInt8(this.#offset);
-    this.#offset += 1;
-    return value;
+    return this.#bytes.readUInt8(this.#skip(1));
   }
 
   /** Reads a whole number. */
   number(): number {
-    const value = this.#bytes.readDoubleLE(this.#offset);
-    this.#offset += 8;
-    return value;
+    return this.#bytes.readDoubleLE(this.#skip(8));
   }
 
   revision(partition: number): Revision {
@@ -31,14 +27,28 @@ export class PackedReader {
 
   /** Reads a length-prefixed UTF-8 string. */
   text(): string {
-    const start = this.#offset + 2;
-    this.#offset = start + this.#bytes.readUInt16LE(this.#offset);
+    const start = this.#skip(this.#bytes.readUInt16LE(this.#skip(2)));
     return this.#bytes.toString("utf8", start, this.#offset);
+  }
+
+  /** Reads bytes that have a four-byte length prefix, without copying them. */
+  bytes(): Buffer {
+    const start = this.#skip(this.#bytes.readUInt32LE(this.#skip(4)));
+    return this.#bytes.subarray(start, this.#offset);
   }
 
   /** Returns the remaining bytes without copying them. */
   rest(): Buffer {
     return this.#bytes.subarray(this.#offset);
+  }
+
+  /** Advances by `length` bytes, and returns the offset of the first. */
+  #skip(length: number): number {
+    this.#offset += length;
+    if (this.#offset > this.#bytes.length) {
+      throw new TypeError("Unexpected reply from a Redis script: a packed value is cut short");
+    }
+    return this.#offset - length;
   }
 }
 
