@@ -25,10 +25,18 @@ export const MEMORY_FLAGS = [
   "--max-semi-space-size=16",
 ];
 
-/** Forces garbage collection in a process that has `PROBE_FLAGS`, and reads its memory use. */
-export async function readMemory(child: Child): Promise<Memory> {
+/**
+ * Forces garbage collection in a process that has `PROBE_FLAGS`, and reads its memory use.
+ *
+ * @param unusedPages Node 24 retains the pages that a collection has emptied. Releasing them makes
+ *   the resident size steady, but also discards compiled code.
+ */
+export async function readMemory(
+  child: Child,
+  unusedPages: "retained" | "released" = "retained",
+): Promise<Memory> {
   const nth = child.stdout.match(/^memory /gm)?.length ?? 0;
-  if (!child.hasEnded) process.kill(child.pid, "SIGUSR2");
+  if (!child.hasEnded) process.kill(child.pid, unusedPages === "retained" ? "SIGUSR2" : "SIGWINCH");
   const [, heap, rss] = await child.waitForLine(new RegExp(`^memory ${nth}: (\\d+) (\\d+)$`));
   return { heap: Number(heap), rss: Number(rss) };
 }

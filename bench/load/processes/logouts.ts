@@ -18,7 +18,7 @@ const HOLDERS = 25;
 const CHECK_INTERVAL_MS = 20;
 const RETRIES = { intervalMs: 200, timeoutMs: 120_000 };
 
-const [target = "", size] = process.argv.slice(2);
+const [target = "", size, entriesMax] = process.argv.slice(2);
 const sdks: SessionClient[] = [];
 const counts = {
   logins: 0,
@@ -72,7 +72,7 @@ async function runLifecycle(index: number): Promise<void> {
 }
 
 await runConcurrently({ count: Number(size), width: 20 }, async () => {
-  sdks.push(await openSdk(target, { deadlineMs: 1_000 }));
+  sdks.push(await openSdk(target, { deadlineMs: 1_000, cacheEntriesMax: Number(entriesMax) }));
 });
 
 const calls = {

@@ -8,9 +8,15 @@ import type { Bench, Scenario } from "../../runner/scenario.js";
 import { deploymentOf, startAuthority } from "../../runner/servers.js";
 import { cost, count, fitSlope } from "../../runner/statistics.js";
 
-const FULL = { clients: 500, rounds: 45, roundMs: 60_000, freezeMs: 5_000 };
-const QUICK = { clients: 5, rounds: 16, roundMs: 300, freezeMs: 50 };
+const FULL = { clients: 500, faultIntervalMs: 20_000, freezeMs: 5_000 };
+const QUICK = { clients: 5, faultIntervalMs: 300, freezeMs: 50 };
+/** A cycle has each fault once. The first ones fill the instance's five minutes of revocations. */
+const [WARM_UP_CYCLES, FITTED_CYCLES] = [3, 8];
+/** A client has recorded this many revocations after 100 s. */
+const CACHE_ENTRIES_MAX = 100;
 const SERIES = ["Authority resident memory", "Authority heap", "SDK resident memory", "SDK heap"];
+/** The run fails unless the upper confidence bound of a heap's growth is within this, in MB/min. */
+const GROWTH_MAX: Readonly<Record<string, number>> = { "Authority heap": 0.2, "SDK heap": 1 };
 const COUNTS = {
   logins: "Logins",
   writes: "Writes",
@@ -22,7 +28,8 @@ const LATEST = "Latest acceptance after a revocation";
 
 export const scenario: Scenario = {
   title: "A fleet under faults",
-  question: "Does a large fleet keep the bound and its memory during 45 minutes of faults?",
+  question:
+    "Does a large fleet keep the bound during 25 minutes of faults, and does its memory level off?",
   tables: [
     {
       heading: "Measurement",
@@ -32,25 +39,38 @@ export const scenario: Scenario = {
     {
       heading: "Memory",
       rows: Object.fromEntries(SERIES.map((name) => [name, name])),
-      columns: { "At the end": "*: at the end", Growth: "*: growth" },
+      columns: {
+        "At the end": "*: at the end",
+        Growth: "*: growth",
+        "Upper 95% confidence bound": "*: upper bound",
+      },
     },
   ],
   async run(bench) {
-    const { clients, rounds, roundMs, freezeMs } = bench.quick ? QUICK : FULL;
+    const { clients, faultIntervalMs, freezeMs } = bench.quick ? QUICK : FULL;
     const { faults, fleet, steady } = await startFleet(bench, { clients, freezeMs });
     const startMs = performance.now();
     const points: { series: string; x: number; y: number }[] = [];
-    for (let round = 0; round < rounds; round += 1) {
-      const [name, inject] = faults[round % faults.length] ?? [];
-      bench.progress(`round ${round + 1} of ${rounds}: ${name}`);
-      if (!bench.quick || round < faults.length) await inject?.();
-      await fleet.call("untilFresh");
-      await sleep(Math.max(0, startMs + (round + 1) * roundMs - performance.now()));
-      const memories = [await readMemory(steady), await readMemory(fleet.child)];
+    for (let cycle = 1; cycle <= WARM_UP_CYCLES + FITTED_CYCLES; cycle += 1) {
+      for (const [name, inject] of bench.quick && cycle > 1 ? [] : faults) {
+        bench.progress(`cycle ${cycle} of ${WARM_UP_CYCLES + FITTED_CYCLES}: ${name}`);
+        const interval = sleep(faultIntervalMs);
+        await inject();
+        await Promise.all([fleet.call("untilFresh"), interval]);
+      }
+      const memories = await Promise.all(
+        [steady, fleet.child].map((it) => readMemory(it, "released")),
+      );
       const x = (performance.now() - startMs) / 60_000;
       const bytes = memories.flatMap(({ rss, heap }) => [rss, heap]);
       points.push(...SERIES.map((series, at) => ({ series, x, y: (bytes[at] ?? NaN) / 1e6 })));
+      bench.progress(`MB: ${bytes.map((each) => (each / 1e6).toFixed(1)).join(", ")}`);
     }
+    const lines = SERIES.map((name) => {
+      const line = points.filter(({ series }) => series === name);
+      return { name, last: line.at(-1)?.y ?? NaN, ...fitSlope(line.slice(WARM_UP_CYCLES)) };
+    });
+    const growing = lines.filter(({ name, upper }) => upper > (GROWTH_MAX[name] ?? Infinity));
     const counts = await fleet.call("counts");
     return {
       figures: [
@@ -59,13 +79,11 @@ export const scenario: Scenario = {
           count(name, counts[key as keyof typeof COUNTS]),
         ),
         cost(LATEST, "ms", [counts.lastAcceptanceMs]),
-        ...SERIES.flatMap((name) => {
-          const line = points.filter(({ series }) => series === name);
-          return [
-            cost(`${name}: growth`, "MB/min", [fitSlope(line.slice(rounds / 3)).slope]),
-            cost(`${name}: at the end`, "MB", [line.at(-1)?.y ?? NaN]),
-          ];
-        }),
+        ...lines.flatMap(({ name, last, slope, upper }) => [
+          cost(`${name}: growth`, "MB/min", [slope]),
+          cost(`${name}: upper bound`, "MB/min", [upper]),
+          cost(`${name}: at the end`, "MB", [last]),
+        ]),
       ],
       plots: [
         {
@@ -75,10 +93,13 @@ export const scenario: Scenario = {
           points,
         },
       ],
-      violations: counts.lateAcceptances > 0 ? ["A cache accepted a session past the bound"] : [],
+      violations: [
+        ...(counts.lateAcceptances > 0 ? ["A cache accepted a session past the bound"] : []),
+        ...(bench.quick ? [] : growing.map(({ name }) => `${name} did not level off`)),
+      ],
       notes: [
-        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. Every minute brings the next of these faults: ${faults.map(([name]) => name).join("; ")}. A freeze or a cut lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
-        "Memory growth is the slope of a line fitted to the last two thirds of the run, for the instance that is never restarted and for the process with all clients. The clients' records of revoked sessions and the instance's event buffers are bounded, but do not fill up in this time.",
+        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. These faults follow each other, at least ${faultIntervalMs / 1000} s apart, in ${WARM_UP_CYCLES + FITTED_CYCLES} cycles: ${faults.map(([name]) => name).join("; ")}. A freeze or a cut lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
+        `Memory is read after each cycle, for the instance that is never restarted and for the process with all clients, after V8 has released its unused pages. Growth is the slope of a line fitted to the last ${FITTED_CYCLES} readings. The buffers have stopped growing by then: the clients have a \`cacheEntriesMax\` of ${CACHE_ENTRIES_MAX}, and each restart of Redis empties the instance's event buffers.`,
       ],
     };
   },
@@ -97,7 +118,11 @@ async function startFleet(
     { nodeArgs: MEMORY_FLAGS },
   );
   let other = await startAuthority(bench, redis);
-  const args = [`ipv4:${steady.address},${other.address}`, String(clients)];
+  const args = [
+    `ipv4:${steady.address},${other.address}`,
+    String(clients),
+    String(CACHE_ENTRIES_MAX),
+  ];
   const fleet = await startRemote<Logouts>(bench, "logouts", { args, nodeArgs: MEMORY_FLAGS });
   async function freeze(pid: number): Promise<void> {
     process.kill(pid, "SIGSTOP");
