@@ -7,11 +7,11 @@
 
 const WINDOW = 20;
 const RUN = /[0-9A-Za-z_-]{20,}/g;
-const TOKEN_SHAPE = /ccr?1_[0-9A-Za-z]{30,}/g;
+const TOKEN_SHAPE = /cc[rd]?1_[0-9A-Za-z]{30,}/g;
 const FOUND_MAX = 20;
 
-/** The secret's offsets in a token: after the prefix and session id, before the checksum. */
-const SECRET = { session: [28, 71], recovery: [29, 72] } as const;
+/** The offsets of a token's secret or MAC from its end, which is the checksum. */
+const SECRET = [-49, -6] as const;
 
 export class Canaries {
   readonly #windows = new Map<string, string>();
@@ -21,10 +21,9 @@ export class Canaries {
     return this.#windows.size;
   }
 
-  /** A session or recovery token. */
+  /** A session, recovery or delegation token. */
   addToken(token: string): void {
-    const [from, to] = token.startsWith("ccr1_") ? SECRET.recovery : SECRET.session;
-    this.addText("a secret", token.slice(from, to));
+    this.addText("a secret", token.slice(...SECRET));
   }
 
   /** `text` must have at least 20 base64url characters. */

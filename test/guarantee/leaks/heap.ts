@@ -3,7 +3,9 @@ import { join } from "node:path";
 
 import type { SessionApi } from "../../kit/clients/session-api.js";
 import { Deployment } from "../../kit/deployment/deployment.js";
+import { keysSection } from "../../kit/deployment/encryption-keys.js";
 import { Canaries } from "./canaries.js";
+import { delegate } from "./traffic.js";
 
 interface HeapFindings {
   readonly bytes: number;
@@ -16,12 +18,14 @@ interface HeapFindings {
   readonly entries: number;
 }
 
+/** Each token is padded to this length in the file that `sdk-process.ts` reads. */
+const SLOT_BYTES = 200;
 const CONCURRENCY = 32;
 const PROCESS_MS = 120_000;
 
 /**
  * Validates tokens in an SDK process, and searches its heap snapshot for them (S-20, T-16). A tenth
- * of the tokens are revoked.
+ * of the tokens are revoked, and a third are delegation tokens.
  */
 export async function searchHeap(options: {
   readonly sessions: number;
@@ -31,7 +35,9 @@ export async function searchHeap(options: {
 }): Promise<HeapFindings> {
   await using deployment = new Deployment();
   const folder = deployment.folder();
-  const authority = await deployment.startAuthority();
+  const authority = await deployment.startAuthority({
+    configuration: { delegation: keysSection(deployment, { ids: ["one"], write: "one" }) },
+  });
   const { secrets, sessionIds, maskedTokens } = await createTokens(authority.api, options.sessions);
   const tokensFile = join(folder, "tokens");
   writeFileSync(tokensFile, maskedTokens, { mode: 0o600 });
@@ -63,9 +69,12 @@ async function createTokens(api: SessionApi, sessions: number): Promise<Tokens> 
   const parts: Buffer[] = [];
   async function createOne(index: number): Promise<void> {
     const { token, session } = await api.create({ subject: `subject-${index}` });
-    secrets.addToken(token);
+    const presented = index % 3 === 2 ? (await delegate(api, token)).token : token;
+    secrets.addToken(presented);
     sessionIds.push(session?.sessionId ?? "");
-    parts.push(Buffer.from(token, "latin1").map((byte) => byte ^ 0xff) as Buffer);
+    parts.push(
+      Buffer.from(presented.padEnd(SLOT_BYTES), "latin1").map((byte) => byte ^ 0xff) as Buffer,
+    );
     if (index % 10 === 0) await api.revoke({ target: { $case: "token", value: token } });
   }
   for (let from = 0; from < sessions; from += CONCURRENCY) {

@@ -8,6 +8,7 @@ import { Redis } from "ioredis";
 
 import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { Deployment } from "../../kit/deployment/deployment.js";
+import { keysSection } from "../../kit/deployment/encryption-keys.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
@@ -37,6 +38,10 @@ export interface ScanResult {
   readonly requests: number;
   readonly failures: number;
   readonly secrets: number;
+  /** The number of delegation tokens among the secrets. */
+  readonly delegations: number;
+  /** The number of exported spans that were searched. */
+  readonly spans: number;
   readonly places: readonly Location[];
 }
 
@@ -50,7 +55,7 @@ interface Location {
 
 const CONCURRENCY = 32;
 const AUDIT_PAGE = 100;
-/** Sessions between reads of the slow log, so that it never fills. Each adds about 20 commands. */
+/** Sessions between reads of the slow log, so that it never fills. Each adds about 30 commands. */
 const SLOWLOG_EVERY = 1000;
 const REDIS_CONFIG = {
   appendonly: "yes",
@@ -75,13 +80,15 @@ export async function leakScan(options: ScanOptions): Promise<ScanResult> {
     responses: [],
     hasTokenInMetadata,
     requests: 0,
+    delegations: 0,
     failures: 0,
   };
   await scanner.sendTraffic(traffic, requests);
   if (planted !== undefined) await scanner.plant(traffic, planted);
   const places = await scanner.search(traffic);
-  const { requests: sent, failures, secrets } = traffic;
-  return { requests: sent, failures, secrets: secrets.size, places };
+  const { requests: sent, failures, secrets, delegations } = traffic;
+  const spans = receiver.spans().length;
+  return { requests: sent, failures, secrets: secrets.size, delegations, spans, places };
 }
 
 class LeakScanner {
@@ -113,6 +120,10 @@ class LeakScanner {
     this.#metricsAddress = `127.0.0.1:${await freePort()}`;
     const { child, api } = await this.#owner.startAuthorityProcess({
       redisUrl: this.#redis.url,
+      configuration: {
+        delegation: keysSection(this.#owner, { ids: ["one"], write: "one" }),
+        limits: { store_wait_max: "10s", event_loop_delay_max: "0s" },
+      },
       env: {
         COATCHECK_METRICS_LISTEN: this.#metricsAddress,
         COATCHECK_LOG_LEVEL: "debug",

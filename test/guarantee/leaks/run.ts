@@ -13,8 +13,11 @@ const TRACED_REQUESTS = 1_000;
 let leaks = 0;
 
 function show(title: string, result: ScanResult): void {
-  const { requests, failures, secrets, places } = result;
-  print(`${title}: ${requests} requests, ${failures} of them refused, ${secrets} secrets`);
+  const { requests, failures, secrets, delegations, spans, places } = result;
+  print(
+    `Result: ${title}, ${requests} requests, ${failures} of them refused, ${secrets} secrets, ` +
+      `${delegations} of them delegation tokens, ${spans} exported spans`,
+  );
   for (const { name, bytes, secrets: found, digests } of places) {
     const isControl = name.startsWith("control");
     const seen = digests === undefined ? "" : `, ${digests.length} digests`;
@@ -30,9 +33,9 @@ function show(title: string, result: ScanResult): void {
 }
 
 const requests = Number(process.argv[2] ?? REQUESTS);
-show("Leak scan", await leakScan({ requests }));
+show("scan", await leakScan({ requests }));
 show(
-  "Leak scan with GRPC_TRACE=all",
+  "scan with GRPC_TRACE=all",
   await leakScan({
     requests: TRACED_REQUESTS,
     // grpc-js traces metadata, which must not hold a token: see docs/operations/monitoring.md.
@@ -48,5 +51,5 @@ print(
 );
 if (heap.secrets.length > 0 || heap.sessionIds === 0) leaks += 1;
 
-print(leaks === 0 ? "No leak" : `${leaks} locations with a leak`);
+print(`Result: ${leaks} locations with a leak`);
 process.exitCode = leaks === 0 ? 0 : 1;

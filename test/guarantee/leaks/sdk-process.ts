@@ -9,10 +9,10 @@ import { createSessionClient } from "@coatcheck/client";
 
 const [address = "", tokensFile = "", snapshotFile = "", validations = "0", isPlanted] =
   process.argv.slice(2);
-const TOKEN_BYTES = 77;
+const SLOT_BYTES = 200;
 
 const maskedTokens = readFileSync(tokensFile);
-const tokens = maskedTokens.length / TOKEN_BYTES;
+const tokens = maskedTokens.length / SLOT_BYTES;
 
 const sessions = createSessionClient({
   target: address,
@@ -43,12 +43,14 @@ process.stdout.write(
 await sessions.close();
 
 async function validateOne(at: number): Promise<string> {
-  const response = await sessions.validate(reveal(at));
+  const response = await sessions.validate(reveal(at), { acceptDelegation: true });
   return response.kind === "invalid" ? response.outcome : response.kind;
 }
 
 /** The file has every bit inverted. */
 function reveal(at: number): string {
-  const bytes = maskedTokens.subarray(at * TOKEN_BYTES, (at + 1) * TOKEN_BYTES);
-  return Buffer.from(bytes.map((byte) => byte ^ 0xff)).toString("latin1");
+  const bytes = maskedTokens.subarray(at * SLOT_BYTES, (at + 1) * SLOT_BYTES);
+  return Buffer.from(bytes.map((byte) => byte ^ 0xff))
+    .toString("latin1")
+    .trimEnd();
 }

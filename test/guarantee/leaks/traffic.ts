@@ -1,10 +1,16 @@
 import { randomBytes } from "node:crypto";
 
 import { tokenDigest } from "#server/session/token.js";
-import { GetSessionRequest, RevocationReason, RotationTrigger, TouchMode } from "@coatcheck/proto";
+import {
+  DelegateSessionRequest,
+  GetSessionRequest,
+  RevocationReason,
+  RotationTrigger,
+  TouchMode,
+} from "@coatcheck/proto";
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 
-import { type SessionApi } from "../../kit/clients/session-api.js";
+import { invoke, type SessionApi } from "../../kit/clients/session-api.js";
 import type { Canaries } from "./canaries.js";
 
 /** The secrets and responses that the traffic collects for the search. */
@@ -17,6 +23,7 @@ export interface TrafficRecord {
   readonly responses: string[];
   readonly hasTokenInMetadata: boolean;
   requests: number;
+  delegations: number;
   failures: number;
 }
 
@@ -24,7 +31,7 @@ export interface TrafficRecord {
 const RAW_SECRETS_MAX = 100;
 
 /**
- * Creates a session and sends about 20 valid and invalid requests for it. The invalid ones carry
+ * Creates a session and sends about 40 valid and invalid requests for it. The invalid ones carry
  * the token in the wrong field, as a caller might by mistake.
  */
 export async function exerciseSession(
@@ -65,6 +72,18 @@ export async function exerciseSession(
   await recorder.call(() => api.update({ sessionId, set: new Map([["locale", "de"]]) }));
   await recorder.misuse(token);
 
+  const delegationToken = (await recorder.issue(() => delegate(api, token)))?.token;
+  if (delegationToken !== undefined) {
+    traffic.delegations += 1;
+    await recorder.call(() => api.validate("", { delegationToken }));
+    await recorder.call(() => api.validate("", { delegationToken, tenantId: "other" }));
+    await recorder.call(() => api.validate("", { delegationToken: corrupt(delegationToken) }));
+    await recorder.call(() => api.batch([{ delegationToken }, { token: delegationToken }]));
+    await recorder.call(() => delegate(api, delegationToken));
+    await recorder.call(() => delegate(api, token, `${delegationToken},`));
+    await recorder.misuse(delegationToken);
+  }
+
   const next = await recorder.issue(() =>
     api.rotate({ token, trigger: RotationTrigger.PERIODIC, requestId: `rotate-${index}` }),
   );
@@ -80,6 +99,17 @@ export async function exerciseSession(
   );
 }
 
+export async function delegate(api: SessionApi, token: string, caller = "orders"): Promise<Issued> {
+  const request = DelegateSessionRequest.create({ tenantId: "acme", token, audience: [caller] });
+  const response = await invoke(api.client.delegateSession.bind(api.client), request);
+  return { token: response.delegationToken };
+}
+
+interface Issued {
+  readonly token: string;
+  readonly recoveryToken?: string;
+}
+
 class CallRecorder {
   readonly #api: SessionApi;
   readonly #traffic: TrafficRecord;
@@ -90,9 +120,7 @@ class CallRecorder {
   }
 
   /** Makes a call that issues tokens, and adds them to the canaries. */
-  async issue<Result extends { readonly token: string; readonly recoveryToken: string }>(
-    call: () => Promise<Result>,
-  ): Promise<Result | undefined> {
+  async issue<Result extends Issued>(call: () => Promise<Result>): Promise<Result | undefined> {
     const response = await this.#count(call);
     for (const token of [response?.token ?? "", response?.recoveryToken ?? ""]) {
       if (token === "") continue;

@@ -10,7 +10,9 @@ const PLANTED_REQUESTS = 200;
 
 describe("a token, a secret or a digest", () => {
   it("is in no log, metric, error, response, file, slow log or monitored command (S-04, S-46, B-17)", async () => {
-    const { places, requests, failures, secrets } = await leakScan({ requests: REQUESTS });
+    const { places, requests, failures, secrets, delegations, spans } = await leakScan({
+      requests: REQUESTS,
+    });
 
     const found = places
       .filter(({ name }) => !name.startsWith("control"))
@@ -21,6 +23,8 @@ describe("a token, a secret or a digest", () => {
     expect(failures / requests).toBeGreaterThan(0.2);
     expect(failures / requests).toBeLessThan(0.6);
     expect(secrets).toBeGreaterThan(REQUESTS / 10);
+    expect(delegations).toBeGreaterThan(REQUESTS / 100);
+    expect(spans).toBeGreaterThan(REQUESTS / 10);
     // Every location had content, and the scan found digests in the locations that store them.
     expect(places.filter(({ bytes }) => bytes === 0)).toEqual([]);
     const controls = places.filter(({ name }) => name.startsWith("control"));
