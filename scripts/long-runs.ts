@@ -23,8 +23,10 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["bare", "npm run suite -- bare"],
   ["members", "npx knip --config scripts/knip.jsonc --include classMembers"],
   ["leaks", "npm run suite -- leaks"],
+  ["http2", "npm run suite -- http2"],
   ["bench", "npm run bench -- --quick"],
   ["soak", "npm run bench -- soak --minutes 60 --out bench/results/recorded"],
+  ["fleet", "npm run bench -- long/fleet --out bench/results/recorded"],
   ["restores", "npm run bench -- journal restores && npm run bench -- failover"],
   ["faults", "npm run suite -- faults --once"],
   ["votes", "npm run suite -- faults --votes --once"],
@@ -33,6 +35,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["stores", "npm run suite -- stores"],
   ["generated", "COATCHECK_TEST_STEPS=100000 npm test -- express-session/generated"],
   ["model", "npm run suite -- model"],
+  ["parsers", "npm run suite -- parsers"],
   ["schedules", "npm run suite -- schedules"],
   ["mutants", "npm run suite -- mutants"],
 ]);

@@ -31,15 +31,16 @@ interface RunSummary {
 
 type RunRecords = Readonly<Record<string, RunRecord>>;
 
-/** The totals of Vitest, and those of the other suites. */
-const TOTALS = /^(?: *Tests +(.+) \(\d+\)|(\d+ of \d+ killed|\d+ passed, \d+ failed))$/gm;
+/** The totals of Vitest, a line that begins with "Result: ", and the totals of the other suites. */
+const TOTALS =
+  /^(?: *Tests +(.+) \(\d+\)|Result: (.+)|(\d+ of \d+ killed|\d+ passed, \d+ failed))$/gm;
 
 /** Extracts the totals and the Redis version from the output of a run. */
 export function summarize(output: string): RunSummary {
   const text = stripVTControlCharacters(output);
   const redis = /^Redis: (\w+ [\d.]+)/m.exec(text)?.[1];
-  const totals = [...text.matchAll(TOTALS)].map(([, vitest, other = ""]) =>
-    (vitest ?? other).replaceAll(" | ", ", "),
+  const totals = [...text.matchAll(TOTALS)].map(([, vitest, result, other = ""]) =>
+    (vitest ?? result ?? other).replaceAll(" | ", ", "),
   );
   return { totals, ...(redis !== undefined && { redis }) };
 }

@@ -148,6 +148,7 @@ const SUITES: Readonly<Record<string, (path: string) => boolean>> = {
   bare: under("external/bare/"),
   example: under("external/examples/"),
   foreign: under("external/foreign/"),
+  http2: under("external/http2/"),
   proxies: under("external/proxies/"),
   deploy: under("external/deploy/"),
   versions: under("compat/"),
@@ -155,6 +156,7 @@ const SUITES: Readonly<Record<string, (path: string) => boolean>> = {
   stores: under("store/contract/sequences"),
   servers: under("store/"),
   model: under(...MODELS),
+  parsers: under("guarantee/parsers/"),
 };
 
 function within(directory: string, names: string): string[] {

@@ -19,6 +19,9 @@ const MODE_SETUP: Readonly<Record<string, string>> = {
   gate: "compat/support/global-setup.ts",
 };
 
+/** The heap within which each parser must handle its largest input. */
+const PARSERS_HEAP = "--max-old-space-size=512";
+
 class LongFirstSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     function rank({ moduleId }: TestSpecification): number {
@@ -50,19 +53,19 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
         "kit/process/worker-setup.ts",
         "kit/process/cpu-setup.ts",
       ],
-      provide: { isModelDeep: mode === "model" },
+      provide: { isModelDeep: mode === "model", isFuzzingLong: mode === "parsers" },
       env: {
         // Otherwise each temporary build of the command line would leave files in the home directory.
         NODE_DISABLE_COMPILE_CACHE: "1",
         ...(mode === "stores" && { COATCHECK_TEST_STEPS: "100000" }),
       },
       // A larger young generation means fewer garbage collections.
-      execArgv: ["--max-semi-space-size=64"],
+      execArgv: ["--max-semi-space-size=64", ...(mode === "parsers" ? [PARSERS_HEAP] : [])],
       // The files of a project share their modules, which saves loading them for each file. So a
       // test must leave modules and the process unchanged.
       isolate: false,
       // Far above what any test takes, so that a busy machine does not fail it.
-      testTimeout: 120_000,
+      testTimeout: mode === "parsers" ? 600_000 : 120_000,
       hookTimeout: 120_000,
     },
   }));

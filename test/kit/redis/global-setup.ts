@@ -14,7 +14,8 @@ interface RootProject extends Selection {
 }
 
 /** The test files that may `inject("redisUrl")`. */
-const USES_REDIS = /\/test\/(store|adapters\/express-session|guarantee\/fault|external\/foreign)\//;
+const USES_REDIS =
+  /\/test\/(store|adapters\/express-session|guarantee\/fault|external\/foreign)\/|\/parsers\/redis-/;
 
 /** Starts the shared Redis if a selected test file needs it, and returns its teardown. */
 export async function setup(project: RootProject): Promise<(() => Promise<void>) | undefined> {
