@@ -32,10 +32,10 @@ local ARCHIVE_ENTRY_OVERHEAD = 250
 -- For each name and value of a hash in the compact encoding.
 local LISTPACK_OVERHEAD = 2
 -- A record's key and TTL with its entries in the expiry queue and in an index, and each name and value
--- of a hash table. Valkey 9 and Redis 8 store both in less memory.
+-- of a hash table. Valkey 9 and Redis 8 store both in less memory, and Valkey 9 also an audit entry.
 local SESSION_OVERHEAD, TABLE_OVERHEAD = 700, 32
 if (rawget(redis, 'VALKEY_VERSION_NUM') or 0) >= 0x090000 then
-  SESSION_OVERHEAD, TABLE_OVERHEAD = 500, 12
+  SESSION_OVERHEAD, TABLE_OVERHEAD, AUDIT_ENTRY_OVERHEAD = 500, 12, 80
 elseif (rawget(redis, 'REDIS_VERSION_NUM') or 0) >= 0x080000 then
   SESSION_OVERHEAD, TABLE_OVERHEAD = 500, 20
 end

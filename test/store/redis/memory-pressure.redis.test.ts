@@ -163,6 +163,20 @@ describe("history on a Redis that runs short of memory", () => {
     ]);
   });
 
+  // The allocator rounds an entry's size up, so its overhead depends on its length.
+  it.each([1, 17, 33, 49])(
+    "leaves the security reserve if a caller's name has %i bytes",
+    async (length) => {
+      await change(6_000, { audit: { ...AUDIT, caller: "c".repeat(length) } });
+      await fillTo(harness.redis, LIMIT, 0.95);
+
+      await runRounds();
+
+      expect((await sizes()).sum("audit")).toBeLessThan(6_000);
+      expect((await securityBytes()) / LIMIT).toBeGreaterThanOrEqual(0.05);
+    },
+  );
+
   it("keeps the routine entries of the last seconds for their readers, at no other's cost", async () => {
     await change(5_000);
     await change(1_000, { audit: UPDATE });
