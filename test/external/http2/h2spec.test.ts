@@ -2,15 +2,19 @@
 // send. The authority must therefore match a bare grpc-js server, and need not pass every case.
 
 import { execFile, execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
+import { LIMITS } from "#server/configuration/limits.js";
 import { credentials, Server, ServerCredentials } from "@grpc/grpc-js";
 import { beforeAll, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
 import { print } from "../../kit/process/print.js";
 import type { Certificate } from "../../kit/tls/certificates.js";
 
@@ -23,10 +27,32 @@ beforeAll(() => {
   execFileSync("go", ["install", MODULE], { env: { ...process.env, GOBIN: FOLDER } });
 }, 600_000);
 
+/**
+ * Starts a relay that passes on the client's frames once it pauses. Otherwise, the results of several
+ * cases depend on whether the server responds to one frame before the next arrives.
+ */
+async function startRelay(port: number): Promise<number> {
+  const relay = createServer((client) => {
+    const server = connect(port, "127.0.0.1");
+    const pending: Buffer[] = [];
+    const pause = setTimeout(() => server.write(Buffer.concat(pending.splice(0))), 100);
+    client.on("data", (bytes: Buffer) => {
+      pending.push(bytes);
+      pause.refresh();
+    });
+    client.on("error", () => undefined).on("close", () => server.destroy());
+    server.on("error", () => client.end()).pipe(client);
+  });
+  deployment.defer(() => relay.close());
+  const relayPort = await freePort();
+  await once(relay.listen(relayPort, "127.0.0.1"), "listening");
+  return relayPort;
+}
+
 /** Returns each case's result, such as "failure: http2/3.5 Sends invalid connection preface". */
 async function resultsOf(port: number, hasTls: boolean): Promise<string[]> {
   const report = join(deployment.folder(), "report.xml");
-  const args = ["--strict", `--port=${port}`, `--junit-report=${report}`];
+  const args = ["--strict", `--port=${await startRelay(port)}`, `--junit-report=${report}`];
   await new Promise((resolve) => {
     // The exit code is 1 if any case fails.
     execFile(`${FOLDER}/h2spec`, hasTls ? [...args, "--tls", "--insecure"] : args, resolve);
@@ -37,7 +63,10 @@ async function resultsOf(port: number, hasTls: boolean): Promise<string[]> {
 }
 
 async function startBareServer(tls: Certificate | undefined): Promise<number> {
-  const server = new Server();
+  // h2spec skips a case unless there is a limit.
+  const server = new Server({
+    "grpc.max_concurrent_streams": LIMITS.streamsPerConnectionMax.default,
+  });
   deployment.defer(server.forceShutdown.bind(server));
   const security =
     tls === undefined
