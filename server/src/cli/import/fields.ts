@@ -59,7 +59,9 @@ export class Fields {
     const { value, missing } = this.locate(path);
     if (missing !== undefined) return undefined;
     const isBox = value instanceof JavaObject && JAVA_BOXES.test(value.className);
-    if (isBox) return String(member(value, "value"));
+    const content = isBox ? member(value, "value") : undefined;
+    // A stream can put anything in a box, such as arrays whose text grows exponentially.
+    if (["number", "bigint", "boolean"].includes(typeof content)) return String(content);
     return typeof value === "bigint" ? String(value) : (value ?? undefined);
   }
 
@@ -97,19 +99,7 @@ export class Fields {
     const value = this.get(path);
     if (value === undefined) return undefined;
     if (typeof value === "string") return nameOf(value, path);
-    let length = 0;
-    return JSON.stringify(value, (key, inner: unknown) => {
-      length += nameOf(key, path).length;
-      if (typeof inner === "string") length += nameOf(inner, path).length;
-      if (length > COPY_LENGTH_MAX) {
-        throw new UnreadableError(`${path} has more than ${COPY_LENGTH_MAX} characters`);
-      }
-      const isRounded = Number.isInteger(inner) !== Number.isSafeInteger(inner);
-      if (!(inner instanceof JavaObject) && !isRounded) return inner;
-      throw new UnreadableError(
-        `${path} cannot be copied as JSON, because it contains a Java object or an integer of 2^53 or more`,
-      );
-    });
+    return jsonOf(value, path);
   }
 
   /** Reads a date or a Unix time. Returns undefined for a missing value, null and "". */
@@ -173,6 +163,30 @@ export function nameOf(value: unknown, label: string): string {
   // Encoding would turn different invalid strings into the same one.
   if (UNPAIRED_SURROGATE.test(value)) throw new UnreadableError(`${label} is not valid Unicode`);
   return value;
+}
+
+function jsonOf(value: unknown, path: string): string {
+  let length = 0;
+  try {
+    return JSON.stringify(value, (key, stored: unknown) => {
+      const inner = typeof stored === "bigint" ? Number(stored) : stored;
+      length += nameOf(key, path).length;
+      if (typeof inner === "string") length += nameOf(inner, path).length;
+      if (length > COPY_LENGTH_MAX) {
+        throw new UnreadableError(`${path} has more than ${COPY_LENGTH_MAX} characters`);
+      }
+      const isRounded = Number.isInteger(inner) !== Number.isSafeInteger(inner);
+      if (!(inner instanceof JavaObject) && !isRounded) return inner;
+      throw new UnreadableError(
+        `${path} cannot be copied as JSON, because it contains a Java object or an integer of 2^53 or more`,
+      );
+    });
+  } catch (error) {
+    if (error instanceof UnreadableError) throw error;
+    throw new UnreadableError(
+      `${path} cannot be copied as JSON, because it contains itself or is nested too deeply`,
+    );
+  }
 }
 
 function textOf(bytes: Buffer): string {

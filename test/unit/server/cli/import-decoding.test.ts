@@ -88,6 +88,32 @@ describe("a serialized Java value", () => {
     expect(() => java(repeated).text("v")).toThrow("more than 65536 characters");
   });
 
+  it("is copied as JSON if it is an array of longs, unless one would be rounded", () => {
+    const longs = `75${classNamed("[J")}7000000002${hex(7, 8)}`;
+
+    expect(java(longs + hex(2 ** 53 - 1, 8)).text("v")).toBe("[7,9007199254740991]");
+    expect(() => java(longs + hex(2 ** 53, 8)).text("v")).toThrow("an integer of 2^53 or more");
+  });
+
+  it.each([
+    ["an array that contains itself", `${ARRAY}0000000171007e0001`],
+    ["a class description", `${classNamed("A")}70`],
+  ])("is not copied if it is %s", (_name, stream) => {
+    expect(() => java(stream).text("v")).toThrow("v cannot be copied as JSON");
+  });
+
+  it("is not a name if it is a Long without a number", () => {
+    // The field `Object value`, and arrays that each contain the next one twice.
+    const field = `00014c0005${Buffer.from("value").toString("hex")}7078`;
+    const box = `73${classNamed("java.lang.Long").replace(/000078$/, field)}70`;
+    const repeats = Array.from({ length: 40 }, (_, level) => `71${hex(0x7e0003 + 40 - level, 4)}`);
+    const arrays = `${ARRAY}00000002${"7571007e000200000002".repeat(40)}7070${repeats.join("")}`;
+
+    for (const stream of [box + arrays, `73${classNamed("java.lang.Long")}70`]) {
+      expect(() => java(stream).name("v")).toThrow("neither a string nor a whole number");
+    }
+  });
+
   it("is refused if it is truncated at any offset", () => {
     const whole = recorded("form login", CONTEXT);
 
