@@ -33,7 +33,8 @@ describe("a Redis URL", () => {
       },
     ],
     ["rediss+cluster://a:1,b:2", { kind: "cluster", tls: true }],
-    ["redis+cluster://a:99999,b:2", { kind: "cluster" }],
+    // ioredis reads a cluster's port 0 as 6379.
+    ["redis+cluster://a:99999,b:0", { kind: "cluster" }],
   ])("%s is parsed", (url, expected) => {
     expect(parseRedisUrl(url)).toMatchObject(expected);
   });
@@ -43,7 +44,8 @@ describe("a Redis URL", () => {
     "redis://secret@",
     "redis://secret@host:port",
     "redis://secret@host:65536",
-    "redis+cluster://secret@a:0,b:99999",
+    "redis://secret@a:99999,b:2",
+    "redis+cluster://secret@a:70000,b:99999",
     "redis://secret@host/name",
     "redis+sentinel://secret@host",
     "redis+other://secret@host",

@@ -46,8 +46,8 @@ export function parseRedisUrl(url: string): RedisTarget {
   const [username, password] = readLogin(login);
   const addresses = hosts.split(",").map((host) => readHost(host, DEFAULT_PORT[kind]));
   // One usable address is enough to find the Sentinels or the cluster.
-  if (!addresses.some(({ port }) => port >= 1 && port <= 65_535)) {
-    throw unreadable("a port must be from 1 to 65535");
+  if (addresses.slice(0, kind === "single" ? 1 : undefined).every(({ port }) => port > 65_535)) {
+    throw unreadable("a port must be at most 65535");
   }
   return {
     kind,
