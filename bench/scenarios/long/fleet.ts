@@ -70,7 +70,7 @@ export const scenario: Scenario = {
       const line = points.filter(({ series }) => series === name);
       return { name, last: line.at(-1)?.y ?? NaN, ...fitSlope(line.slice(WARM_UP_CYCLES)) };
     });
-    const growing = lines.filter(({ name, upper }) => upper > (GROWTH_MAX[name] ?? Infinity));
+    const growing = lines.filter(({ name, upper }) => !(upper <= (GROWTH_MAX[name] ?? Infinity)));
     const counts = await fleet.call("counts");
     return {
       figures: [

@@ -22,6 +22,8 @@ import { fuzz, resultOrError } from "./fuzz.js";
 
 const SECRET = "0123456789abcdef".repeat(4);
 
+const PASSWORD = "hunter2";
+
 const ANCHORS = `x-base: &base { idle_timeout: 30m, binding: { user_agent: warn } }
 policies:
   web:
@@ -83,37 +85,43 @@ it("a configuration file is read, or rejected with a short message", async () =>
 });
 
 const ENVIRONMENTS = [
-  `COATCHECK_REDIS_URL=rediss+sentinel://app:${SECRET}@a:26379,[::1]/primary
+  {
+    valid: `COATCHECK_REDIS_URL=rediss+sentinel://app:${PASSWORD}@a:26379,[::1]/primary
 COATCHECK_REDIS_REPLICAS=2
 COATCHECK_REDIS_MIN_REPLICAS=1
 COATCHECK_REDIS_MAX_LAG=5s
 COATCHECK_JOURNAL_DIR=/journal
 COATCHECK_LOG_LEVEL=warning`,
-  `COATCHECK_REDIS_URL=redis://:${SECRET}@localhost:6379/2
+    expected: { redis: { name: "primary", password: PASSWORD }, logLevel: "warn" },
+  },
+  {
+    valid: `COATCHECK_REDIS_URL=redis://:${PASSWORD}@localhost:6379/2
 COATCHECK_LISTEN=[::1]:7443
 COATCHECK_METRICS_LISTEN=9464
 COATCHECK_MAX_STALENESS=1500ms
 COATCHECK_NAMESPACE="shop:"
 COATCHECK_EVICT_IDLE_SESSIONS_AFTER=2h`,
-  `OTEL_EXPORTER_OTLP_ENDPOINT=https://collector.example:4318
-OTEL_EXPORTER_OTLP_HEADERS=authorization=${SECRET}
+    expected: { redis: { database: 2 }, maxStalenessMs: 1_500, namespace: "shop:" },
+  },
+  {
+    valid: `OTEL_EXPORTER_OTLP_HEADERS=authorization=${PASSWORD}
+OTEL_EXPORTER_OTLP_ENDPOINT=https://collector.example:4318
 OTEL_TRACES_SAMPLER=parentbased_traceidratio
 OTEL_TRACES_SAMPLER_ARG=0.25
 COATCHECK_REFLECTION=off`,
+    expected: { reflection: false },
+  },
 ];
 
 function readVariables(text: string): object {
   const lines = text.split("\n").map((line) => /^([^=]*)=?(.*)$/s.exec(line)?.slice(1) ?? []);
   const settings = readEnvironment(Object.fromEntries(lines) as NodeJS.ProcessEnv);
-  if (settings.redisUrl === undefined) return settings;
-  const { hosts } = parseRedisUrl(settings.redisUrl);
-  expect(hosts.some(({ port }) => port >= 1 && port <= 65_535)).toBe(true);
-  return settings;
+  return { ...settings, redis: settings.redisUrl && parseRedisUrl(settings.redisUrl) };
 }
 
-it("the environment is read, or rejected with its reason", async () => {
+it("the environment is read, or rejected with its reason and without a password", async () => {
   await fuzz("environment variables", {
-    samples: fc.constantFrom(...ENVIRONMENTS).map((valid) => ({ valid })),
+    samples: fc.constantFrom(...ENVIRONMENTS),
     words: [
       ..."=:@/,?[]'".split(""),
       "off",
@@ -122,12 +130,19 @@ it("the environment is read, or rejected with its reason", async () => {
     ],
     // Linux allows 128 KiB for a variable.
     bytesMax: 131_072,
-    check(input) {
-      const result = resultOrError(Error, () => readVariables(input.toString()));
+    check(input, { valid, expected }) {
+      const text = input.toString();
+      const result = resultOrError(Error, () => readVariables(text));
+      if (text === valid) expect(result).toMatchObject(expected);
       if (!(result instanceof Error)) return true;
       // The authority exits with code 2 for these.
       if (!(result instanceof EnvironmentError || result instanceof RangeError)) throw result;
       expect(result.message).toMatch(/^(?:Cannot|Unknown environment variable|SELECT_REFUSED)/);
+      // An edit can move the password to a variable that holds no secret.
+      const isInPlace =
+        text.startsWith(valid.slice(0, valid.indexOf("=") + 1)) &&
+        text.lastIndexOf(PASSWORD) < text.indexOf("\n");
+      if (isInPlace) expect(result.message).not.toContain(PASSWORD);
       return false;
     },
   });

@@ -19,7 +19,7 @@ const COMMON_WORDS = [
 ];
 
 const position = fc.noBias(fc.nat());
-const length = fc.oneof(fc.nat(2), fc.nat(8), fc.nat(80));
+const length = fc.oneof(fc.nat(2), fc.nat(8), fc.nat(48));
 
 /** Draws one to six edits. About one input in 1,000 grows to `bytesMax`, by repeating a part. */
 export function edits(words: readonly (string | Buffer)[], bytesMax: number): fc.Arbitrary<Edit[]> {

@@ -16,6 +16,12 @@ declare module "vitest" {
 /** `npm run suite -- parsers` stops at the first of these. */
 const LONG = { numRuns: 1_000_000, interruptAfterTimeLimit: 180_000 };
 
+/** Far above what a parser needs for its largest input, unless its time is worse than linear. */
+const CPU_MS_MAX = 20_000;
+
+/** V8 throws these as a `RangeError`, which is also the documented error of some parsers. */
+const EXHAUSTED = /^Maximum call stack|^Invalid (?:string|array) length/;
+
 interface Parser<Sample> {
   /** Valid inputs, each with whatever `check` needs to know about it. */
   readonly samples: fc.Arbitrary<Sample & { readonly valid: string | Uint8Array }>;
@@ -41,9 +47,10 @@ export async function fuzz<Sample>(name: string, parser: Parser<Sample>): Promis
       throw new Error("A valid input was rejected");
     }
     const input = changes.reduce(applyEdit, valid);
-    const startMs = performance.now();
+    const before = process.cpuUsage();
     if (!(await check(input, sample))) rejected += 1;
-    slowestMs = Math.max(slowestMs, performance.now() - startMs);
+    const { user, system } = process.cpuUsage(before);
+    slowestMs = Math.max(slowestMs, (user + system) / 1_000);
     // Timers and Vitest's messages need the event loop.
     if ((inputs += 1) % 100 === 0) await nextTurn();
   });
@@ -51,8 +58,10 @@ export async function fuzz<Sample>(name: string, parser: Parser<Sample>): Promis
   if (rejected === 0) throw new Error("No input was rejected");
   if (!isLong) return;
   print(
-    `Result: ${name}, ${inputs} inputs, ${rejected} rejected, slowest ${Math.ceil(slowestMs)} ms`,
+    `Result: ${name}, ${inputs} inputs, ${rejected} rejected, slowest ${Math.ceil(slowestMs)} CPU ms`,
   );
+  if (slowestMs > CPU_MS_MAX || inputs < 10_000)
+    throw new Error("The parser is too slow, or hangs");
 }
 
 /** Returns the result of `parse`, or the error of the documented type that it throws. */
@@ -63,7 +72,7 @@ export function resultOrError<Result, Failure extends Error>(
   try {
     return parse();
   } catch (error) {
-    if (error instanceof type) return error;
+    if (error instanceof type && !EXHAUSTED.test(error.message)) return error;
     throw error;
   }
 }
