@@ -8,10 +8,11 @@ import type { Bench, Scenario } from "../../runner/scenario.js";
 import { deploymentOf, startAuthority } from "../../runner/servers.js";
 import { cost, count, fitSlope } from "../../runner/statistics.js";
 
-const FULL = { clients: 500, faultIntervalMs: 20_000, freezeMs: 5_000 };
-const QUICK = { clients: 5, faultIntervalMs: 300, freezeMs: 50 };
-/** A cycle has each fault once. The first ones fill the instance's five minutes of revocations. */
-const [WARM_UP_CYCLES, FITTED_CYCLES] = [3, 8];
+const FULL = { clients: 500, faultIntervalMs: 15_000, freezeMs: 5_000, minutes: 42 };
+const QUICK = { clients: 5, faultIntervalMs: 300, freezeMs: 50, minutes: 0 };
+/** A cycle has each fault once. A client remembers the leases of its last nine resets. */
+const WARM_UP_CYCLES = 9;
+const CYCLES_MIN = WARM_UP_CYCLES + 8;
 /** A client has recorded this many revocations after 100 s. */
 const CACHE_ENTRIES_MAX = 100;
 const SERIES = ["Authority resident memory", "Authority heap", "SDK resident memory", "SDK heap"];
@@ -28,8 +29,7 @@ const LATEST = "Latest acceptance after a revocation";
 
 export const scenario: Scenario = {
   title: "A fleet under faults",
-  question:
-    "Does a large fleet keep the bound during 25 minutes of faults, and does its memory level off?",
+  question: "Does a large fleet keep the bound during faults, and does its memory level off?",
   tables: [
     {
       heading: "Measurement",
@@ -47,13 +47,15 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const { clients, faultIntervalMs, freezeMs } = bench.quick ? QUICK : FULL;
+    const { clients, faultIntervalMs, freezeMs, minutes } = bench.quick ? QUICK : FULL;
     const { faults, fleet, steady } = await startFleet(bench, { clients, freezeMs });
     const startMs = performance.now();
     const points: { series: string; x: number; y: number }[] = [];
-    for (let cycle = 1; cycle <= WARM_UP_CYCLES + FITTED_CYCLES; cycle += 1) {
+    let cycle = 0;
+    while (cycle < CYCLES_MIN || performance.now() - startMs < minutes * 60_000) {
+      cycle += 1;
       for (const [name, inject] of bench.quick && cycle > 1 ? [] : faults) {
-        bench.progress(`cycle ${cycle} of ${WARM_UP_CYCLES + FITTED_CYCLES}: ${name}`);
+        bench.progress(`cycle ${cycle}: ${name}`);
         const interval = sleep(faultIntervalMs);
         await inject();
         await Promise.all([fleet.call("untilFresh"), interval]);
@@ -98,8 +100,8 @@ export const scenario: Scenario = {
         ...(bench.quick ? [] : growing.map(({ name }) => `${name} did not level off`)),
       ],
       notes: [
-        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. These faults follow each other, at least ${faultIntervalMs / 1000} s apart, in ${WARM_UP_CYCLES + FITTED_CYCLES} cycles: ${faults.map(([name]) => name).join("; ")}. A freeze or a cut lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
-        `Memory is read after each cycle, for the instance that is never restarted and for the process with all clients, after V8 has released its unused pages. Growth is the slope of a line fitted to the last ${FITTED_CYCLES} readings. The buffers have stopped growing by then: the clients have a \`cacheEntriesMax\` of ${CACHE_ENTRIES_MAX}, and each restart of Redis empties the instance's event buffers.`,
+        `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. These faults follow each other, at least ${faultIntervalMs / 1000} s apart, in ${cycle} cycles: ${faults.map(([name]) => name).join("; ")}. A freeze or a cut lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
+        `Memory is read after each cycle, for the instance that is never restarted and for the process with all clients, after V8 has released its unused pages. Growth is the slope of a line fitted to the readings after the first ${WARM_UP_CYCLES} cycles. The buffers have stopped growing by then: the clients have a \`cacheEntriesMax\` of ${CACHE_ENTRIES_MAX}, and each restart of Redis empties the instance's event buffers.`,
       ],
     };
   },
