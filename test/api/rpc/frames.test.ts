@@ -1,8 +1,10 @@
 // Floods of HTTP/2 frames that are cheap to send and do no useful work (S-41, B-09).
 
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { connect, constants } from "node:http2";
 import { connect as connectTcp, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
 
 import type { Authority } from "#server/authority/create-authority.js";
 import { ValidateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
@@ -148,6 +150,44 @@ describe("a flood of frames", () => {
     );
     await eventually(() => connection.destroyed);
   });
+
+  it.each(["without", "with"])(
+    "of open calls is refused above the limit on streams %s TLS",
+    async (mode) => {
+      const ca = deployment.certificateAuthority();
+      const tls =
+        mode === "with"
+          ? { ...ca.issue({ names: "IP:127.0.0.1" }), clientCaPath: undefined }
+          : undefined;
+      const { port } = await deployment.startAuthority({
+        tls,
+        limits: { streamsPerConnectionMax: 8 },
+      });
+      const target = { port, host: "127.0.0.1" };
+      const rawSocket =
+        tls === undefined
+          ? connectTcp(target)
+          : connectTls({ ...target, ca: readFileSync(ca.path), ALPNProtocols: ["h2"] });
+      deployment.defer(() => rawSocket.destroy());
+      const received: Buffer[] = [];
+      rawSocket.on("data", (bytes: Buffer) => received.push(bytes)).on("error", () => undefined);
+      const streams = [1, 3, 5, 7, 9, 11, 13, 15, 17];
+      function isRefused(stream: number): boolean {
+        const payload = Buffer.of(0, 0, 0, constants.NGHTTP2_REFUSED_STREAM);
+        return Buffer.concat(received).includes(frame("RST_STREAM", { stream, payload }));
+      }
+
+      rawSocket.write(Buffer.concat([PREFACE, settings([])]));
+      for (const stream of streams) {
+        rawSocket.write(
+          frame("HEADERS", { stream, flags: END_HEADERS, payload: callHeaders(VALIDATE) }),
+        );
+      }
+
+      await eventually(() => isRefused(17));
+      expect(streams.filter(isRefused)).toEqual([17]);
+    },
+  );
 
   it("of empty DATA in an unfinished request ends at the transfer timeout", async () => {
     const strictAuthority = await deployment.startAuthority({

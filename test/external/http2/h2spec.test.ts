@@ -8,7 +8,6 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { LIMITS } from "#server/configuration/limits.js";
 import { credentials, Server, ServerCredentials } from "@grpc/grpc-js";
 import { beforeAll, expect, it } from "vitest";
 
@@ -22,6 +21,11 @@ const MODULE = "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible";
 const FOLDER = `${ROOT}node_modules/.cache/h2spec`;
 const CASE =
   /<testcase package="([^"]*)" classname="([^"]*)"[^>]*>(?:\s*<(failure|error|skipped))?/g;
+/**
+ * This case's requests get an immediate response, so they need not be concurrent. api/rpc/frames.test.ts
+ * tests the limit with calls that stay open.
+ */
+const STREAM_LIMIT = "http2/5.1.2";
 
 beforeAll(() => {
   execFileSync("go", ["install", MODULE], { env: { ...process.env, GOBIN: FOLDER } });
@@ -57,16 +61,13 @@ async function resultsOf(port: number, hasTls: boolean): Promise<string[]> {
     // The exit code is 1 if any case fails.
     execFile(`${FOLDER}/h2spec`, hasTls ? [...args, "--tls", "--insecure"] : args, resolve);
   });
-  return [...readFileSync(report, "utf8").matchAll(CASE)].map(
-    ([, section, title, result = "passed"]) => `${result}: ${section} ${title}`,
-  );
+  return [...readFileSync(report, "utf8").matchAll(CASE)]
+    .filter(([, section]) => section !== STREAM_LIMIT)
+    .map(([, section, title, result = "passed"]) => `${result}: ${section} ${title}`);
 }
 
 async function startBareServer(tls: Certificate | undefined): Promise<number> {
-  // h2spec skips a case unless there is a limit.
-  const server = new Server({
-    "grpc.max_concurrent_streams": LIMITS.streamsPerConnectionMax.default,
-  });
+  const server = new Server();
   deployment.defer(server.forceShutdown.bind(server));
   const security =
     tls === undefined
