@@ -116,7 +116,7 @@ COATCHECK_REFLECTION=off`,
 function readVariables(text: string): object {
   const lines = text.split("\n").map((line) => /^([^=]*)=?(.*)$/s.exec(line)?.slice(1) ?? []);
   const settings = readEnvironment(Object.fromEntries(lines) as NodeJS.ProcessEnv);
-  return { ...settings, redis: settings.redisUrl && parseRedisUrl(settings.redisUrl) };
+  return { ...settings, redis: parseRedisUrl(settings.redisUrl ?? "redis://localhost") };
 }
 
 it("the environment is read, or rejected with its reason and without a password", async () => {

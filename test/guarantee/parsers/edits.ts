@@ -1,7 +1,7 @@
 import fc from "fast-check";
 
 /** One change to an input. Positions are taken modulo the input's length. */
-export type Edit = { readonly at: number } & (
+type Edit = { readonly at: number } & (
   | { readonly kind: "flip"; readonly bit: number }
   | { readonly kind: "truncate" }
   | { readonly kind: "replace"; readonly length: number; readonly word: Buffer }

@@ -53,17 +53,15 @@ it("a packed reply of Redis is decoded, or rejected as unexpected", async () => 
     const reply = (await run.mock.results.at(-1)?.value) as Reply;
     const parts = [reply].flat() as Buffer[];
     for (const [index, valid] of parts.slice(0, 2).entries()) {
-      const replyWith = (input: Buffer) =>
-        Array.isArray(reply) ? parts.with(index, input) : input;
-      samples.push({ call, expected, valid, replyWith });
+      samples.push({ call, expected, valid, parts, index, isList: Array.isArray(reply) });
     }
   }
 
   await fuzz("packed Redis replies", {
     samples: fc.constantFrom(...samples),
     bytesMax: 1_048_576,
-    async check(input, { call, expected, valid, replyWith }) {
-      run.mockClear().mockResolvedValue(replyWith(input));
+    async check(input, { call, expected, valid, parts, index, isList }) {
+      run.mockClear().mockResolvedValue(isList ? parts.with(index, input) : input);
       const result = await call().catch((error: unknown) => error);
       if (input.equals(valid)) expect(result).toEqual(expected);
       if (result instanceof Error && !(result instanceof StoreBehindError)) {

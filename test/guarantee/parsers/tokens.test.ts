@@ -50,7 +50,8 @@ it("the authority and the SDK accept exactly the session tokens of the format", 
     check(input) {
       const [edited, repaired] = variantsOf(input);
       for (const text of [edited, repaired]) {
-        const { prefix, id = "", secret } = (text === repaired && TOKEN.exec(text)?.groups) || {};
+        const match = text === repaired ? TOKEN.exec(text) : null;
+        const { prefix, id = "", secret } = match?.groups ?? {};
         const parts = { sessionId: id, partition: Number.parseInt(id.slice(0, 2), 16), secret };
 
         expect(parseToken(text)).toEqual(prefix === "cc1_" ? parts : undefined);
