@@ -6,7 +6,7 @@ import { parseJson } from "./json-value.js";
 import type { ForeignRecord } from "./record-reader.js";
 import { DecodeError, UnreadableError } from "./unreadable.js";
 
-const JAVA_BOXES = /^java\.lang\.(?:Long|Integer|Short|Boolean|Double)$/;
+const JAVA_BOXES = /^java\.lang\.(?:Long|Integer|Short|Byte|Double|Float|Boolean|Character)$/;
 
 /**
  * Replaces bytes that are not UTF-8. Its first surrogate is unpaired in any context, so the string
@@ -58,10 +58,8 @@ export class Fields {
   get(path: string): unknown {
     const { value, missing } = this.locate(path);
     if (missing !== undefined) return undefined;
-    const isBox = value instanceof JavaObject && JAVA_BOXES.test(value.className);
-    const content = isBox ? member(value, "value") : undefined;
-    // A stream can put anything in a box, such as arrays whose text grows exponentially.
-    if (["number", "bigint", "boolean"].includes(typeof content)) return String(content);
+    const content = unbox(value);
+    if (content !== undefined) return String(content);
     return typeof value === "bigint" ? String(value) : (value ?? undefined);
   }
 
@@ -165,11 +163,20 @@ export function nameOf(value: unknown, label: string): string {
   return value;
 }
 
+/** Returns the primitive in a Java box, or undefined for any other value. */
+function unbox(value: unknown): string | number | bigint | boolean | undefined {
+  if (!(value instanceof JavaObject) || !JAVA_BOXES.test(value.className)) return undefined;
+  const content = value.fields.get("value");
+  // A stream can put anything in a box, such as arrays whose text grows exponentially.
+  return typeof content === "object" ? undefined : (content as ReturnType<typeof unbox>);
+}
+
 function jsonOf(value: unknown, path: string): string {
   let length = 0;
   try {
     return JSON.stringify(value, (key, stored: unknown) => {
-      const inner = typeof stored === "bigint" ? Number(stored) : stored;
+      const content = unbox(stored) ?? stored;
+      const inner = typeof content === "bigint" ? Number(content) : content;
       length += nameOf(key, path).length;
       if (typeof inner === "string") length += nameOf(inner, path).length;
       if (length > COPY_LENGTH_MAX) {

@@ -96,6 +96,23 @@ describe("a serialized Java value", () => {
   });
 
   it.each([
+    ["Long", "J", hex(7, 8), "7", "[7]"],
+    ["Integer", "I", hex(7, 4), "7", "[7]"],
+    ["Short", "S", hex(7, 2), "7", "[7]"],
+    ["Byte", "B", "fd", "-3", "[-3]"],
+    ["Double", "D", "3ff8000000000000", "1.5", "[1.5]"],
+    ["Float", "F", "3fc00000", "1.5", "[1.5]"],
+    ["Boolean", "Z", "00", "false", "[false]"],
+    ["Character", "C", "00e9", "é", '["é"]'],
+  ])("is copied if it is a %s, alone or in an array", (name, type, content, alone, inArray) => {
+    const field = `0001${Buffer.from(`${type}\0\u0005value`).toString("hex")}78`;
+    const box = `73${classNamed(`java.lang.${name}`).replace(/000078$/, field)}70${content}`;
+
+    expect(java(box).text("v")).toBe(alone);
+    expect(java(`${ARRAY}00000001${box}`).text("v")).toBe(inArray);
+  });
+
+  it.each([
     ["an array that contains itself", `${ARRAY}0000000171007e0001`],
     ["a class description", `${classNamed("A")}70`],
   ])("is not copied if it is %s", (_name, stream) => {
