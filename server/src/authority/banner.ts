@@ -2,7 +2,7 @@ import { styleText } from "node:util";
 
 import { isLoopback } from "../base/address.js";
 import type { Log } from "../base/log.js";
-import { quoteForShell } from "../base/sanitize.js";
+import { quoteForShell, sanitizeLine } from "../base/sanitize.js";
 import type { EnvironmentSettings } from "../configuration/environment/read-environment.js";
 import { VARIABLES } from "../configuration/environment/variables.js";
 
@@ -103,7 +103,7 @@ function startOnRedis({ config, isFromSource }: BannerInfo): string {
   const all: NodeJS.ProcessEnv = { ...config.given, COATCHECK_REDIS_URL: "redis://127.0.0.1:6379" };
   const words = Object.keys(VARIABLES).flatMap((name) => {
     const value = all[name];
-    return value === undefined ? [] : [`${name}=${quoteForShell(value)}`];
+    return value === undefined ? [] : [`${name}=${quoteForShell(sanitizeLine(value))}`];
   });
   return [...words, isFromSource ? "npm start" : "node_modules/.bin/coatcheck serve"].join(" ");
 }

@@ -23,6 +23,14 @@ export function printable(text: string): string {
   return text.replace(UNPRINTABLE, "\u00b7");
 }
 
+/** The user name and password of a URL. A Redis password can contain `/` and `@`. */
+const URL_LOGIN = /(?<=:\/\/)[^\s/]\S{0,4096}@/g;
+
+/** Makes a line that quotes an argument or a setting printable, and redacts tokens and URL logins. */
+export function sanitizeLine(line: string): string {
+  return printable(redact(line).replace(URL_LOGIN, "[redacted]@"));
+}
+
 /**
  * Escapes the control and format characters that `JSON.stringify` leaves. The value is unchanged.
  */

@@ -1,7 +1,7 @@
 import { Writable } from "node:stream";
 
 import { systemClock } from "../base/clock.js";
-import { printable, redact } from "../base/sanitize.js";
+import { sanitizeLine } from "../base/sanitize.js";
 import { nativeHandleOf, redirectConsole } from "../transport/internals/node-streams.js";
 
 const { writeSync } = process.getBuiltinModule("node:fs");
@@ -144,12 +144,12 @@ export function queueConsole(): void {
 }
 
 /**
- * Writes a command's last error, behind the queued output if the command has any. Removes tokens and
+ * Writes a command's last error, behind the queued output if the command has any. Removes secrets and
  * control characters, because an error can quote an argument, a setting or a server's text.
  */
 export function writeFatal(text: string): void {
   if (isConsoleQueued) prepareFatalOutput();
-  const lines = redact(text).split("\n").map(printable);
+  const lines = text.split("\n").map(sanitizeLine);
   (isConsoleQueued ? stderr : process.stderr).write(lines.join("\n"));
 }
 

@@ -90,3 +90,20 @@ it("an error at start-up has no token and no control character of a variable", a
     "Unknown environment variable COATCHECK_\u00b7[2J\u00b7[redacted]. ",
   );
 });
+
+describe("a Redis URL in the wrong place", () => {
+  const url = "redis://app:s3c/r@et@127.0.0.1:1";
+
+  it.each([
+    ["an unknown option", ["doctor", `--redis-url=${url}`], {}],
+    ["an unknown command", [url], {}],
+    ["the configuration's path", ["serve"], { COATCHECK_CONFIG: url }],
+    ["the path of the edge's rules", ["edge", url], {}],
+  ])("is printed without its login if it is %s", async (_name, args, env) => {
+    const child = startChild("server/src/cli/coatcheck.ts", { args, env });
+
+    expect(await child.exited).toMatchObject({ code: 2 });
+    expect(child.stderr).toContain("redis://[redacted]@127.0.0.1:1");
+    expect(child.stderr).not.toContain("s3c");
+  });
+});

@@ -53,6 +53,12 @@ describe("the banner of the development default", () => {
     );
   });
 
+  it("repeats no token and no control character of a variable", () => {
+    const banner = bannerFor({ COATCHECK_AUDIT_FILE: `/a\u001b[31m\nb/cc1_${"0".repeat(73)}` });
+
+    expect(banner).toContain(" COATCHECK_AUDIT_FILE='/a\u00b7[31m\u00b7b/[redacted]' npm start\n");
+  });
+
   it("shows the staleness bound", () => {
     expect(bannerFor({ COATCHECK_MAX_STALENESS: "1s" })).toContain("a staleness bound of 1 s");
   });
