@@ -104,7 +104,8 @@ describe("a serialized Java value", () => {
     ["Float", "F", "3fc00000", "1.5", "[1.5]"],
     ["Boolean", "Z", "00", "false", "[false]"],
     ["Character", "C", "00e9", "é", '["é"]'],
-  ])("is copied if it is a %s, alone or in an array", (name, type, content, alone, inArray) => {
+  ])("is copied if it is a %s, alone or in an array", (name, type, ...rest) => {
+    const [content, alone, inArray] = rest;
     const field = `0001${Buffer.from(`${type}\0\u0005value`).toString("hex")}78`;
     const box = `73${classNamed(`java.lang.${name}`).replace(/000078$/, field)}70${content}`;
 
