@@ -194,7 +194,7 @@ class JavaStream {
     if (type === "S") return bytes.readInt16BE(this.#skip(2));
     if (type === "I") return bytes.readInt32BE(this.#skip(4));
     if (type === "J") return bytes.readBigInt64BE(this.#skip(8));
-    if (type === "F") return bytes.readFloatBE(this.#skip(4));
+    if (type === "F") return shortestFloat(bytes.readFloatBE(this.#skip(4)));
     return type === "D" ? bytes.readDoubleBE(this.#skip(8)) : malformed();
   }
 
@@ -270,4 +270,13 @@ function entriesOf(keysAndValues: readonly unknown[]): Record<string, unknown> {
 
 function malformed(): never {
   throw new DecodeError("is a damaged or unsupported Java serialization stream");
+}
+
+/** Returns 0.1 for the float 0.1, which is 0.10000000149011612 as a double. */
+function shortestFloat(float: number): number {
+  for (let digits = 6; digits <= 9; digits += 1) {
+    const rounded = Number(float.toPrecision(digits));
+    if (Math.fround(rounded) === float) return rounded;
+  }
+  return float;
 }

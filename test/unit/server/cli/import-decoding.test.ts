@@ -101,7 +101,7 @@ describe("a serialized Java value", () => {
     ["Short", "S", hex(7, 2), "7", "[7]"],
     ["Byte", "B", "fd", "-3", "[-3]"],
     ["Double", "D", "3ff8000000000000", "1.5", "[1.5]"],
-    ["Float", "F", "3fc00000", "1.5", "[1.5]"],
+    ["Float", "F", "419feb85", "19.99", "[19.99]"],
     ["Boolean", "Z", "00", "false", "[false]"],
     ["Character", "C", "00e9", "é", '["é"]'],
   ])("is copied if it is a %s, alone or in an array", (name, type, ...rest) => {
