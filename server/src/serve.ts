@@ -9,6 +9,7 @@ import { systemClock } from "./base/clock.js";
 import { ExpiryMonitor } from "./base/expiry-monitor.js";
 import type { Log } from "./base/log.js";
 import { SERVER_VERSION } from "./base/version.js";
+import { flattenQuotedValues } from "./configuration/environment/command-variables.js";
 import {
   type EnvironmentSettings,
   EnvironmentError,
@@ -140,7 +141,7 @@ function readEnvironmentOrExit(): EnvironmentSettings {
 }
 
 function exitWithError(message: string, exitCode: number): never {
-  writeFatal(`${message}\n`);
+  writeFatal(`${flattenQuotedValues(message)}\n`);
   process.exit(exitCode);
 }
 

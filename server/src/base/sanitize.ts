@@ -23,8 +23,8 @@ export function printable(text: string): string {
   return text.replace(UNPRINTABLE, "\u00b7");
 }
 
-/** The user name and password of a URL. A Redis password can contain `/` and `@`. */
-const URL_LOGIN = /(?<=:\/\/)[^\s/]\S{0,4096}@/g;
+/** The user name and password of a URL. In a Redis URL, they can contain any character. */
+const URL_LOGIN = /(?<=rediss?(?:\+\w{1,8})?:\/\/).{1,4096}@|(?<=:\/\/)[^\s/]{1,4096}@/g;
 
 /** Makes a line that quotes an argument or a setting printable, and redacts tokens and URL logins. */
 export function sanitizeLine(line: string): string {

@@ -1,6 +1,7 @@
 import { Command, CommanderError, Option } from "commander";
 
 import { SERVER_VERSION } from "../base/version.js";
+import { flattenQuotedValues } from "../configuration/environment/command-variables.js";
 import { DEFAULT_ADDRESS } from "../configuration/environment/health-variables.js";
 import { writeFatal } from "../telemetry/output.js";
 import type { Runner } from "./common/connection.js";
@@ -63,7 +64,7 @@ export async function runCommandLine(args: readonly string[]): Promise<ExitCode>
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
     if (error instanceof CommandError) {
-      writeFatal(`${error.message}\n`);
+      writeFatal(`${flattenQuotedValues(error.message)}\n`);
       return error.exitCode;
     }
     throw error;
@@ -77,7 +78,7 @@ function childOf(parent: Command | undefined, name: string | undefined): Command
 /** Commander does not suggest `--env` for `--env-file`, its name in Docker and Node. */
 function writeUsageError(text: string): void {
   const meansEnv = /^error: unknown option '--env[-_]?file\b/.test(text);
-  writeFatal(meansEnv ? `${text}(Did you mean --env?)\n` : text);
+  writeFatal(flattenQuotedValues(meansEnv ? `${text}(Did you mean --env?)\n` : text));
 }
 
 /** Creates the top-level command with the global options. */

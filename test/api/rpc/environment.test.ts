@@ -92,7 +92,7 @@ it("an error at start-up has no token and no control character of a variable", a
 });
 
 describe("a Redis URL in the wrong place", () => {
-  const url = "redis://app:s3c/r@et@127.0.0.1:1";
+  const url = "redis://app:s3c/r@e t@127.0.0.1:1";
 
   it.each([
     ["an unknown option", ["doctor", `--redis-url=${url}`], {}],
@@ -106,4 +106,14 @@ describe("a Redis URL in the wrong place", () => {
     expect(child.stderr).toContain("redis://[redacted]@127.0.0.1:1");
     expect(child.stderr).not.toContain("s3c");
   });
+});
+
+it.each([
+  ["a variable", ["serve"], { COATCHECK_CONFIG: "/no\nfile" }],
+  ["an argument", ["edge", "/no\nfile"], {}],
+])("an error does not print the line break of %s", async (_name, args, env) => {
+  const child = startChild("server/src/cli/coatcheck.ts", { args, env });
+
+  expect(await child.exited).toMatchObject({ code: 2 });
+  expect(child.stderr).toMatch(/^Cannot use \/no\u00b7file: .*\n$/);
 });

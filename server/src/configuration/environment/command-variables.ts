@@ -1,5 +1,6 @@
 /* eslint-disable no-restricted-syntax -- the command line reads these without loading zod */
 
+import { printable } from "../../base/sanitize.js";
 import { cleanValue } from "../values.js";
 
 const { existsSync } = process.getBuiltinModule("node:fs");
@@ -30,6 +31,14 @@ export function setVariables(variables: Readonly<Record<string, string>>): void 
 export function readLaunchVariables(): NodeJS.ProcessEnv {
   const { PATH, INIT_CWD, npm_config_user_agent } = process.env;
   return { PATH, INIT_CWD, npm_config_user_agent };
+}
+
+/** Replaces the line breaks of any argument or variable that an error quotes, and keeps the others. */
+export function flattenQuotedValues(message: string): string {
+  return [...process.argv, ...Object.values(process.env)]
+    .map((value = "") => value.trim())
+    .filter((value) => value.includes("\n"))
+    .reduce((text, value) => text.replaceAll(value, printable), message);
 }
 
 /** Leaves the path of an existing file unchanged, because its name may really end in a space. */

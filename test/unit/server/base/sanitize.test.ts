@@ -1,4 +1,4 @@
-import { printableJson } from "#server/base/sanitize.js";
+import { printableJson, sanitizeLine } from "#server/base/sanitize.js";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 
@@ -14,4 +14,14 @@ it("printableJson leaves no control or format character, and keeps the value", (
       expect(JSON.parse(json)).toEqual({ [text]: text });
     }),
   );
+});
+
+it.each([
+  ["redis://app:p@ss word@host:1", "redis://[redacted]@host:1"],
+  ["rediss+sentinel:///password@a,b/main", "rediss+sentinel://[redacted]@a,b/main"],
+  ["https://app:p@ssword@host/@path", "https://[redacted]@host/@path"],
+  ["https://host/@path", "https://host/@path"],
+  ["file:///node_modules/@coatcheck/server", "file:///node_modules/@coatcheck/server"],
+])("sanitizeLine prints %s as %s", (url, printed) => {
+  expect(sanitizeLine(`Cannot use ${url}: why`)).toBe(`Cannot use ${printed}: why`);
 });
