@@ -7,15 +7,16 @@ import { startHarness } from "./fixtures.js";
 
 /** Starts an instance without traffic, whose reaper runs and whose monotonic time the test moves. */
 export async function startTrimmer(url: string, options: HarnessOptions) {
-  let [reaps, nowMs] = [0, 0];
+  let [reaps, nowMs, nextMs] = [0, 0, 0];
+  // The time moves before a round measures. Otherwise an earlier measurement could get the new time.
   function meter(name: string): void {
-    if (name === "reap_sessions") reaps += 1;
+    if (name === "reap_sessions") [reaps, nowMs] = [reaps + 1, nextMs];
   }
   const clock = { ...systemClock, monotonicMs: () => nowMs };
   const { store } = await startHarness(url, { ...options, clock, reapIntervalMs: 20, meter });
   /** Moves the time, and waits until some rounds have evicted whatever they can. */
   async function pass(ms: number, rounds = 3): Promise<void> {
-    [reaps, nowMs] = [0, nowMs + ms];
+    [reaps, nextMs] = [0, nextMs + ms];
     await eventually(() => reaps >= rounds * PARTITION_COUNT);
   }
   await pass(0);
