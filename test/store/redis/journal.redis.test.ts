@@ -5,6 +5,7 @@ import { join } from "node:path";
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
@@ -265,13 +266,18 @@ describe("the journal", () => {
     expect(journalText().match(/"event":/g)).toHaveLength(1);
   });
 
-  it("retains an event for as long as the longest session can live", async () => {
+  it.each([
+    ["created just before it stopped", true],
+    ["only learned of in a pull", false],
+  ])("retains an event for the lifetime of a session that the instance %s", async (_, isOwn) => {
     const before = await start();
     const policy = { idleTimeoutMs: 0, absoluteTimeoutMs: 100 * HOUR_MS };
-    const session = await before.create({ policy });
+    const session = await (isOwn ? before : await start({})).create({ policy });
     await before.revoke(session);
-    await before.head();
+    if (!isOwn) await before.head();
     await stopAll();
+    const { state } = await new JournalDirectory(journalPath, "t:").scan();
+    expect(state.lifetimeMs).toBe(100 * HOUR_MS);
 
     const after = await start({ journalPath, rememberForMs: 0 });
     await after.elapse(99 * HOUR_MS);

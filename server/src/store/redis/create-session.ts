@@ -9,6 +9,7 @@ import { StoreUnavailableError } from "../store-error.js";
 import { type Attach, batchMutations } from "./connection/batched-mutation.js";
 import { encodePrecondition, unexpectedStatus } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
+import type { LossRepair } from "./failover/loss-repair.js";
 import type { HeldRecords } from "./held-records.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
 import { tenantDigest } from "./scripts/keys.js";
@@ -21,6 +22,7 @@ type StepCommand = CreateCommand & { readonly progress?: unknown };
 export function createBatchingCreator(
   runner: ScriptRunner,
   held: HeldRecords,
+  repair: Pick<LossRepair, "recordGrant">,
 ): SessionStore["create"] {
   const runStep = batchMutations<StepCommand, CreateStep<unknown>>(runner, {
     script: "create_session",
@@ -28,7 +30,9 @@ export function createBatchingCreator(
     encode: (command, attach) => encodeCreate(command, runner, attach),
     decode: (reply, command) => {
       const step = decodeStep(reply, command);
-      if (step.kind === "created") held.hold(step.record, step.revision.generation);
+      if (step.kind !== "created") return step;
+      held.hold(step.record, step.revision.generation);
+      repair.recordGrant(command.policy.absoluteTimeoutMs + command.policy.recoveryWindowMs);
       return step;
     },
   });

@@ -400,7 +400,7 @@ class RedisStore implements Store {
     const { calls: runner, revocations } = this.#connections;
     const [held, trimmer] = [this.#held, this.#trimmer];
     return {
-      create: trimmer.makingRoom(createBatchingCreator(runner, held)),
+      create: trimmer.makingRoom(createBatchingCreator(runner, held, this.#repair)),
       validate: createBatchingValidator(runner),
       touch: (partition, touches, tenantIds) =>
         touchSessions(runner, { partition, touches, tenantIds }),

@@ -80,6 +80,8 @@ export class LossRepair {
   readonly #journal: Journal | undefined;
   readonly #replay: JournalReplay | undefined;
   readonly #recorded = { lifetimeMs: 0, deploymentId: "" };
+  /** The longest lifetime that this instance has granted. It is written with the next event. */
+  #grantedMs = 0;
 
   constructor(options: RepairOptions) {
     const { clock, log, namespace, journalPath: path, otherJournals = [] } = options;
@@ -100,6 +102,7 @@ export class LossRepair {
       retentionMs,
       capacity: options.logRetention,
       onNewEvent: (event) => {
+        this.#retainFor(this.#grantedMs);
         journal?.append({ revision: event.revision, atMs: event.atMs, effect: effectOf(event) });
       },
     });
@@ -108,6 +111,7 @@ export class LossRepair {
       retentionMs,
       onNewMapping: ({ revision, effect }) => {
         const lane = { ...revision, partition: importLane(revision.partition) };
+        this.#retainFor(this.#grantedMs);
         journal?.append({ revision: lane, atMs: Math.ceil(this.state.now()), effect });
       },
     });
@@ -153,13 +157,22 @@ export class LossRepair {
       const isCovered = Math.max(sinceMs, lossUntilMs) <= restart.dataUntilMs;
       if (!isCovered) this.#report.recordRestart(partition, restart.dataUntilMs);
     }
-    if (lifetimeMs > this.#recorded.lifetimeMs) {
-      this.#recorded.lifetimeMs = lifetimeMs;
-      this.#journal?.updateState({ lifetimeMs });
-    }
+    this.#retainFor(lifetimeMs);
     if (deploymentId !== "" && deploymentId !== this.#recorded.deploymentId) {
       this.#recorded.deploymentId = deploymentId;
       this.#journal?.updateState({ deploymentIds: [deploymentId] });
+    }
+  }
+
+  /** Notes a new session's lifetime, because its revocation may come before a pull reports that. */
+  recordGrant(lifetimeMs: number): void {
+    this.#grantedMs = Math.max(this.#grantedMs, lifetimeMs);
+  }
+
+  #retainFor(lifetimeMs: number): void {
+    if (lifetimeMs > this.#recorded.lifetimeMs) {
+      this.#recorded.lifetimeMs = lifetimeMs;
+      this.#journal?.updateState({ lifetimeMs });
     }
   }
 
