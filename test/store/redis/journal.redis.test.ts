@@ -271,7 +271,11 @@ describe("the journal", () => {
     ["only learned of in a pull", false],
   ])("retains an event for the lifetime of a session that the instance %s", async (_, isOwn) => {
     const before = await start();
-    const policy = { idleTimeoutMs: 0, absoluteTimeoutMs: 100 * HOUR_MS };
+    const policy = {
+      idleTimeoutMs: 0,
+      absoluteTimeoutMs: 90 * HOUR_MS,
+      recoveryWindowMs: 10 * HOUR_MS,
+    };
     const session = await (isOwn ? before : await start({})).create({ policy });
     await before.revoke(session);
     if (!isOwn) await before.head();

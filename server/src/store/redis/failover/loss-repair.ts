@@ -80,7 +80,7 @@ export class LossRepair {
   readonly #journal: Journal | undefined;
   readonly #replay: JournalReplay | undefined;
   readonly #recorded = { lifetimeMs: 0, deploymentId: "" };
-  /** The longest lifetime that this instance has granted. It is written with the next event. */
+  /** The longest lifetime that this instance has granted. Only an event needs it on disk. */
   #grantedMs = 0;
 
   constructor(options: RepairOptions) {
@@ -164,7 +164,7 @@ export class LossRepair {
     }
   }
 
-  /** Notes a new session's lifetime, because its revocation may come before a pull reports that. */
+  /** Notes a new session's lifetime, because the session may be revoked before the next pull. */
   recordGrant(lifetimeMs: number): void {
     this.#grantedMs = Math.max(this.#grantedMs, lifetimeMs);
   }
