@@ -58,7 +58,9 @@ it("lets visitors log in again, and keeps a returning visitor's session", async 
   await sleep(BOUND_MS);
   expect(await peek()).toBe("invalid");
   expect((await returning.open()).cart).toBe("csrf");
+  // These logins take 3 % of the memory, which is all that one round of eviction leaves free.
   for (let id = 1; id <= 100; id += 1) {
+    await sleep(50);
     const visitor = new Visitor([application]);
     expect(await openForm(visitor)).toBe(true);
     expect((await visitor.logIn(id)).user).toEqual({ id });
