@@ -42,8 +42,22 @@ export const STYLE = css`
     overflow-wrap: anywhere;
     white-space: pre-wrap;
   }
-  .port {
+  /* A session id or an address moves to the next line whole, and breaks only if no line fits it. */
+  .whole {
     display: inline-block;
+    max-width: 100%;
+  }
+  /* It also sets the minimum width of its column, except for a host name, which can be too long. */
+  .whole:not(.host) {
+    overflow-wrap: break-word;
+  }
+  a :is(bdi, .whole) {
+    text-decoration: inherit;
+  }
+  @media (width >= 52rem) {
+    :is(table:not(.stacked), .where) wbr {
+      display: none;
+    }
   }
   time {
     white-space: nowrap;
@@ -263,7 +277,7 @@ export const STYLE = css`
     display: none;
   }
   dialog > article {
-    max-width: 32rem;
+    max-width: 35rem;
     padding: 1.5rem;
     border-radius: 0.6rem;
   }
@@ -335,11 +349,15 @@ export const STYLE = css`
 
   /* Devices */
   .devices {
+    display: grid;
+    grid-template-columns: 3.25rem minmax(0, 5fr) minmax(min-content, 3fr) minmax(0, 2fr) auto;
+    column-gap: 1rem;
     padding: 0;
   }
   .devices .device {
     display: grid;
-    grid-template-columns: 2rem minmax(0, 5fr) minmax(0, 3fr) minmax(0, 2fr) auto;
+    grid-column: 1 / -1;
+    grid-template-columns: subgrid;
     align-items: center;
     gap: 0.25rem 1rem;
     margin: 0;
@@ -403,7 +421,42 @@ export const STYLE = css`
   tr:last-child td {
     border-bottom: 0;
   }
-  .numbers :is(th, td):not(:first-child) {
+  table.stacked {
+    thead {
+      position: absolute;
+      clip-path: inset(50%);
+      width: 1px;
+      overflow: hidden;
+    }
+    tr {
+      display: block;
+      padding: 0.6rem 0;
+    }
+    tr + tr {
+      border-top: 1px solid var(--line);
+    }
+    td {
+      display: flex;
+      flex-wrap: wrap;
+      gap: 0 0.5rem;
+      padding-block: 0.1rem;
+      border: 0;
+    }
+    td > div {
+      flex: 1;
+    }
+    td::before {
+      width: 6rem;
+      content: attr(data-label) / "";
+      color: var(--pico-muted-color);
+      font-size: 0.85rem;
+      line-height: 1.5rem;
+    }
+    time small {
+      display: inline;
+    }
+  }
+  .numbers > :not(.stacked) :is(th, td):not(:first-child) {
     text-align: right;
     font-variant-numeric: tabular-nums;
   }
@@ -493,7 +546,7 @@ export const STYLE = css`
       text-align: center;
     }
     .connection {
-      flex: 1;
+      flex: auto;
       justify-items: end;
       gap: 0;
       margin: 0;
@@ -522,8 +575,11 @@ export const STYLE = css`
     .bar a + button {
       margin-left: auto;
     }
+    .devices {
+      display: block;
+    }
     .devices .device {
-      grid-template-columns: 2rem minmax(0, 1fr) auto;
+      grid-template-columns: 2rem minmax(min-content, 1fr) auto;
       gap: 0.4rem 0.75rem;
       padding-inline: 1rem;
     }
@@ -544,38 +600,7 @@ export const STYLE = css`
     .device dd {
       margin-bottom: 0.4rem;
     }
-    :not(.numbers) > table {
-      thead {
-        position: absolute;
-        clip-path: inset(50%);
-        width: 1px;
-        overflow: hidden;
-      }
-      tr {
-        display: block;
-        padding: 0.6rem 0;
-      }
-      tr + tr {
-        border-top: 1px solid var(--line);
-      }
-      td {
-        display: grid;
-        grid-template-columns: 6rem minmax(0, 1fr);
-        gap: 0.5rem;
-        padding-block: 0.1rem;
-        border: 0;
-      }
-      td::before {
-        content: attr(data-label) / "";
-        color: var(--pico-muted-color);
-        font-size: 0.85rem;
-        line-height: 1.5rem;
-      }
-      time small {
-        display: inline;
-      }
-    }
-    .numbers :is(th, td) {
+    .numbers > :not(.stacked) :is(th, td) {
       min-width: 0;
       padding: 0.5rem 0.3rem;
       font-size: 0.75rem;

@@ -6,6 +6,9 @@ import { expect, onTestFinished } from "vitest";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
+/** Phones, both sides of each breakpoint, and the range in which tables are tightest. */
+const WIDTHS = [320, 390, 600, 831, 832, 900, 1000, 1119, 1120, 1200, 1300, 1920];
+
 /** The console in a new browser profile. Any script error or CSP violation fails the test. */
 export class ConsoleTab {
   readonly page: Page;
@@ -86,6 +89,51 @@ export class ConsoleTab {
     }
     expect(await this.focused()).toBe(text);
     await this.page.keyboard.press("Enter");
+  }
+
+  /**
+   * Returns the values that are missing, clipped or broken across lines at any width, and any
+   * sideways scrolling. On a phone, an IPv6 address may break after a single colon.
+   */
+  async brokenValues(values: readonly string[]): Promise<string[]> {
+    const found: string[] = [];
+    for (const width of WIDTHS) {
+      await this.page.setViewportSize({ width, height: 800 });
+      const defects = await this.page.evaluate<string[]>(`(async () => {
+        await new Promise(requestAnimationFrame);
+        const found = document.documentElement.scrollWidth > innerWidth ? ["scrolls sideways"] : [];
+        const characters = [];
+        const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+        while (walker.nextNode()) {
+          const node = walker.currentNode;
+          for (let offset = 0; offset < node.length; offset += 1) characters.push([node, offset]);
+        }
+        const text = document.body.textContent;
+        const range = new Range();
+        for (const value of ${JSON.stringify(values)}) {
+          if (!text.includes(value)) found.push("lacks " + value);
+          const mayBreak = innerWidth < 600 && value.split(":").length > 2;
+          for (let at = text.indexOf(value); at >= 0; at = text.indexOf(value, at + 1)) {
+            let previous;
+            for (let index = 0; index < value.length; index += 1) {
+              const [node, offset] = characters[at + index];
+              range.setStart(node, offset);
+              range.setEnd(node, offset + 1);
+              const box = [...range.getClientRects()].at(-1);
+              const frame = node.parentElement.closest("td, dd, .where, .side, main");
+              const before = value.slice(0, index);
+              if (box.right > frame.getBoundingClientRect().right + 1) found.push("clips " + value);
+              if (box.top > previous?.top + 5 && !(mayBreak && /[^:]:$/.test(before)))
+                found.push("breaks " + value + " after " + before);
+              previous = box;
+            }
+          }
+        }
+        return [...new Set(found)];
+      })()`);
+      found.push(...defects.map((defect) => `${width}: ${defect}`));
+    }
+    return found;
   }
 
   /** Returns axe-core's findings and any sideways scrolling, narrow and dark, then wide and light. */

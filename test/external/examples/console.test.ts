@@ -457,6 +457,60 @@ describe("what the console reports", () => {
     await tab.sees("All sessions of this user have ended");
   });
 
+  it("keeps session ids and addresses on one line at every width, and wraps other text", async () => {
+    const backend = await startConsoleAuthority();
+    const shop = backend.service("shop");
+    const ipv4 = "203.200.113.200";
+    const ipv6 = "2001:0db8:85a3:4000:8000:8a2e:0370:7334";
+    const mapped = `0000:0000:0000:0000:0000:ffff:${ipv4}`;
+    const addresses = [ipv4, ipv6, mapped];
+    const ids: string[] = [];
+    for (const ipAddress of [...addresses, "W".repeat(45)]) {
+      const device = { ...PHONE, ipAddress, name: "W".repeat(128) };
+      ids.push((await shop.create({ subject: "ada", device })).session.sessionId);
+    }
+    const named = backend.authority.address.replace("127.0.0.1", "localhost");
+    const tab = await openConsole({ address: named });
+    async function check(view: string, values: readonly string[]): Promise<void> {
+      expect.soft(await tab.brokenValues([named, ...values]), view).toEqual([]);
+    }
+
+    await tab.rows("Recent sessions");
+    await check("recent sessions", [...ids, ...addresses]);
+    await tab.search(ipv6);
+    await tab.rows("Sessions from this address");
+    await check("search by address", [ipv6]);
+    await tab.go("Revocations");
+    await tab.sees(/^Live$/);
+    await tab.go("Users");
+    await tab.search("ada");
+    await tab.sees("4 active sessions");
+    for (const summary of await tab.page.getByText("Details").all()) await summary.click();
+    await check("devices", [...ids, ...addresses]);
+    const device = tab.page.getByRole("listitem").filter({ hasText: mapped });
+    await device.getByRole("button", { name: "Revoke" }).click();
+    await tab.page.getByLabel("Note").fill(`Seen at ip:${ipv4} and ${ipv6}`);
+    await check("dialog", [mapped]);
+    await tab.click("Revoke session");
+    await tab.sees("Session revoked");
+    for (const id of ids) await shop.revoke({ sessionId: id });
+    await tab.click("Search");
+    await eventually(async () => (await tab.rows("Ended sessions")).length === ids.length);
+    await check("ended sessions", [...ids, ...addresses]);
+    await tab.go("Revocations");
+    await eventually(async () => (await tab.rows("Revocations")).length >= ids.length);
+    await check("revocations", ids);
+    await tab.go("Audit trail");
+    await tab.rows("Audit trail");
+    await check("audit trail", [...ids, ipv4, ipv6]);
+    await tab.go("Services");
+    await tab.sees(`Instance ${named}`);
+    await check("services", []);
+    await tab.go("Session counts");
+    await tab.rows("Daily statistics");
+    await check("session counts", []);
+  });
+
   it.each([
     ["memory", startConsoleAuthority],
     ["Redis", startOnRedis],

@@ -7,7 +7,7 @@ import { Caller } from "./caller.js";
 import { SessionCounts } from "./counts.js";
 import { durationText } from "./format.js";
 import { IncidentMode, restrictionsText } from "./incident.js";
-import { Address, Badge, FAILURE_TITLES, Loaded, Outage, Text, type ViewProps } from "./parts.js";
+import { Badge, FAILURE_TITLES, Loaded, Outage, Text, type ViewProps } from "./parts.js";
 import { isOutage, type Query, useQuery } from "./query.js";
 import { Revocations } from "./revocations.js";
 import { linkTo, type Route } from "./route.js";
@@ -138,7 +138,7 @@ function Connection(props: {
       {target !== undefined && !outage && !isLimited && <Badge tone="good">Connected</Badge>}
       {target !== undefined && (
         <small>
-          <Address of={target} />
+          <Text of={target} />
         </small>
       )}
       {data && (

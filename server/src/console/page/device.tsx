@@ -55,7 +55,7 @@ export function Device(props: { session: SessionRow; onRevoke: () => void }): VN
           {detailsOf(session).map(([name, value]) => (
             <>
               <dt>{name}</dt>
-              <dd>
+              <dd class={value === sessionId ? "id" : undefined}>
                 <Text of={value} />
               </dd>
             </>

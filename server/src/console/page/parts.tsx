@@ -1,5 +1,5 @@
-import { type ComponentChildren, createContext, type VNode } from "preact";
-import { useContext, useState } from "preact/hooks";
+import { type ComponentChildren, createContext, type RefObject, type VNode } from "preact";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import type { Failure, Info, Status, User } from "./api.js";
 import { clockText, dateText } from "./format.js";
@@ -23,6 +23,19 @@ const INVISIBLE = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 const OUTER_SPACE = /^\s+|(?<!\s)\s+$/g;
 const LONG = /^(.{44}).{2,}(.{15})$/su;
 
+export const SESSION_ID = "0[0-9a-f][0-9A-Za-z]{22}";
+const IPV4 = String.raw`\d{1,3}(?:\.\d{1,3}){3}`;
+const IPV6 = String.raw`(?:[\dA-Fa-f]{0,4}:){2,8}(?:${IPV4}|[\dA-Fa-f]{0,4})`;
+const IP = String.raw`\[?(?:${IPV4}|${IPV6})(?:%\w{1,15})?\]?(?:[:/]\d{1,5})?`;
+/** The lookahead excludes a label before an IP address, as in "ip:203.0.113.7". */
+const HOST_AND_PORT = String.raw`[A-Za-z][\w.-]{0,252}:\d{1,5}(?![.:][\w:])`;
+/** Captures a session id or an IP address, or else a host name with its port. */
+const IDENTIFIER = new RegExp(
+  String.raw`(?<!\w)(?:(${SESSION_ID}|${IP})|(${HOST_AND_PORT}))(?!\w)`,
+);
+/** A line that ends in "::" would read as a whole IPv6 address. */
+const AFTER_SINGLE_COLON = /(?<=[^:]:)(?!:)/;
+
 /**
  * Shows text from outside. It cannot reorder its surroundings or hide characters. `short` omits the
  * middle of a long text, because ids often differ only at the end.
@@ -34,18 +47,20 @@ export function Text(props: { of: string; or?: string; short?: boolean | undefin
     .replace(INVISIBLE, (match) => `\\u{${match.codePointAt(0)?.toString(16) ?? ""}}`)
     .replace(OUTER_SPACE, (match) => "␣".repeat(match.length));
   const shown = short ? escaped.replace(LONG, "$1…$2") : escaped;
-  return <bdi title={shown === escaped ? undefined : escaped}>{shown}</bdi>;
+  return <bdi title={shown === escaped ? undefined : escaped}>{keepIdentifiersWhole(shown)}</bdi>;
 }
 
-/** Shows the address of an authority instance. A line never breaks inside its port. */
-export function Address({ of }: { of: string }): VNode {
-  const port = /:\d+$/.exec(of)?.[0] ?? "";
-  return (
-    <span>
-      <Text of={of.slice(0, of.length - port.length)} />
-      <span class="port">{port}</span>
-    </span>
-  );
+/** Marks the session ids and addresses in a string, because a part of one reads as another. */
+function keepIdentifiersWhole(text: string): ComponentChildren {
+  // `split` returns plain text and the two captures in turn.
+  return text.split(IDENTIFIER).map((part: string | undefined, index) => {
+    if (part === undefined || index % 3 === 0) return part;
+    return (
+      <span class={index % 3 === 1 ? "whole" : "whole host"}>
+        {part.split(AFTER_SINGLE_COLON).map((piece, at) => [at > 0 && <wbr />, piece])}
+      </span>
+    );
+  });
 }
 
 /** Links to a user's devices. */
@@ -151,7 +166,34 @@ export function Loaded<Data>(props: {
   );
 }
 
-/** A table. On a narrow screen, each row becomes a list of labelled values. */
+/** Returns the ref for a table, which has the class `stacked` while its columns do not fit. */
+function useStacking(): RefObject<HTMLTableElement | null> {
+  const ref = useRef<HTMLTableElement>(null);
+  // Unstacking a table only to measure it would shorten the page and move the scroll position.
+  const neededPx = useRef(0);
+  useLayoutEffect(() => {
+    function fit(): void {
+      const table = ref.current;
+      if (!table?.parentElement) return;
+      const availablePx = table.parentElement.offsetWidth;
+      const isNarrow =
+        availablePx < neededPx.current ||
+        (matchMedia("(width < 52rem)").matches && !table.closest(".numbers"));
+      table.classList.toggle("stacked", isNarrow);
+      if (isNarrow || table.offsetWidth <= availablePx) return;
+      neededPx.current = table.offsetWidth;
+      table.classList.add("stacked");
+    }
+    fit();
+    addEventListener("resize", fit);
+    return () => {
+      removeEventListener("resize", fit);
+    };
+  });
+  return ref;
+}
+
+/** A table. If the screen is too narrow for it, each row becomes a list of labelled values. */
 export function Table<Row>(props: {
   label: string;
   rows: readonly Row[];
@@ -160,8 +202,9 @@ export function Table<Row>(props: {
   columns: Readonly<Record<string, (row: Row) => ComponentChildren>>;
 }): VNode {
   const columns = Object.entries(props.columns);
+  const ref = useStacking();
   return (
-    <table aria-label={props.label}>
+    <table ref={ref} aria-label={props.label}>
       <thead>
         <tr>
           {columns.map(([heading]) => (

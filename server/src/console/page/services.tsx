@@ -2,17 +2,7 @@ import type { VNode } from "preact";
 
 import type { WatcherRow } from "./api.js";
 import { countText, durationText } from "./format.js";
-import {
-  Address,
-  Badge,
-  Empty,
-  Loaded,
-  Pager,
-  Table,
-  Text,
-  usePages,
-  type ViewProps,
-} from "./parts.js";
+import { Badge, Empty, Loaded, Pager, Table, Text, usePages, type ViewProps } from "./parts.js";
 import { useQuery } from "./query.js";
 
 /** Lists the clients of each authority instance. */
@@ -38,7 +28,7 @@ function Instance({ target }: { target: string }): VNode {
     <section aria-label={`Instance ${target}`}>
       <header class="bar">
         <h2>
-          Instance <Address of={target} />
+          Instance <Text of={target} />
         </h2>
         {query.data && <span class="muted">{countText(query.data.total, "client")}</span>}
       </header>

@@ -6,7 +6,16 @@ import { type Outcome, Report } from "./confirm.js";
 import { Device } from "./device.js";
 import { countText } from "./format.js";
 import { Field, Filters } from "./forms.js";
-import { Empty, Loaded, Pager, Text, usePages, UserLink, type ViewProps } from "./parts.js";
+import {
+  Empty,
+  Loaded,
+  Pager,
+  SESSION_ID,
+  Text,
+  usePages,
+  UserLink,
+  type ViewProps,
+} from "./parts.js";
 import { useQuery } from "./query.js";
 import { RevokeDialog } from "./revoke.js";
 import { linkTo } from "./route.js";
@@ -15,7 +24,7 @@ import { AddressSessions, EndedSessions, RecentSessions } from "./session-lists.
 const REFRESH_MS = 5000;
 const REQUIRED_ROLES = "auditor, revoker, issuer or admin, with access to this tenant";
 
-const SESSION_ID = /^0[0-9a-f][0-9A-Za-z]{22}$/;
+const ONLY_SESSION_ID = new RegExp(`^${SESSION_ID}$`);
 const IP = String.raw`\d+(?:\.\d+){3}|(?:[\da-f]{0,4}:){2,8}(?:[\da-f]{0,4}|[\d.]+)`;
 const PARTIAL_IP = String.raw`\d+(?:\.\d+){1,2}\.?|[\da-f]{4}:[\da-f]{1,4}`;
 /** An address or a range, including a mistyped one, which must not be taken for a user. */
@@ -75,7 +84,7 @@ export function Users({ info, params, tenant }: ViewProps): VNode {
 /** Guesses what the search box holds. A user id can have any form, and keeps its spaces. */
 function classify(text: string): ViewProps["params"] {
   const trimmed = text.trim();
-  if (SESSION_ID.test(trimmed)) return { session: trimmed };
+  if (ONLY_SESSION_ID.test(trimmed)) return { session: trimmed };
   return IP_ADDRESS.test(trimmed) ? { address: trimmed } : { subject: text };
 }
 
