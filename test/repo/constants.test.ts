@@ -42,6 +42,14 @@ it.each([
   expect(typescriptConstants(typescript)).toContain(value);
 });
 
+it("the contract and the SDK name the same failures as possibly applied", () => {
+  const proto = readFileSync(join(ROOT, "proto/coatcheck/v1/error_reason.proto"), "utf8");
+  const sdk = readFileSync(join(ROOT, "client/src/transport/service-error.ts"), "utf8");
+  const stated = /except possibly with ([^`]*)/.exec(proto)?.[1].match(/[A-Z_]{2,}/g) ?? [];
+
+  expect(stated.toSorted()).toEqual(sdk.match(/[A-Z_]+(?=: \{.*"unknown" \},$)/gm)?.toSorted());
+});
+
 function luaConstants(file: string): number[] {
   const text = readFileSync(join(ROOT, "server/lua", file), "utf8");
   return (text.match(/(?<=^local \w+ = )[\d.]+(?= *(?:--|$))/gm) ?? []).map(Number);

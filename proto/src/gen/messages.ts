@@ -4692,7 +4692,7 @@ export const AdminServiceClient = makeGenericClientConstructor(
  * with the gRPC status code.
  *
  * The failed call changed nothing, except possibly with REQUEST_SUPERSEDED, STORE_OUTCOME_UNKNOWN,
- * UNSUPPORTED_SCHEMA or INTERNAL, or if the error metadata has `updated_count`.
+ * DRAINING, PROVIDER_LOGGED_OUT or INTERNAL, or if the error metadata has `updated_count`.
  */
 export const ErrorReason = {
   /** UNSPECIFIED - Never returned. */
