@@ -11,7 +11,13 @@ import { CAPACITY_PAGE, PAGES, writePage } from "./runner/manual/pages.js";
 import { compare } from "./runner/report/compare.js";
 import { formatFigure, formatVerdict } from "./runner/report/format.js";
 import { summarizeProfiles } from "./runner/report/profile.js";
-import { readResults, recordResult, type Result, runMetadata } from "./runner/report/results.js";
+import {
+  readResults,
+  recordResult,
+  type Result,
+  runMetadata,
+  withoutRounds,
+} from "./runner/report/results.js";
 import { RECORDED, reportPath, writeReport } from "./runner/report/write-report.js";
 import { findScenarios } from "./runner/run-scenario.js";
 import type { RunRequest, RunUpdate } from "./runner/scenario-process.js";
@@ -44,6 +50,7 @@ await runCommand(async () => {
   const mode = quick ? "quick" : profile ? "profiled" : "full";
   const folder = values.out ?? `bench/results/${mode}`;
   const names = values.report ? [] : findScenarios(positionals);
+  const isRecorded = resolve(folder) === RECORDED;
   prepareFolder(folder, mode);
   const failed: string[] = [];
   for (const [index, name] of names.entries()) {
@@ -54,12 +61,13 @@ await runCommand(async () => {
       `[${index + 1}/${names.length}] ${name}`,
     );
     if ((result.failure ?? result.violations?.[0]) !== undefined) failed.push(name);
-    await writeReport(folder, recordResult(folder, name, result));
+    const stored = isRecorded ? withoutRounds(result) : result;
+    await writeReport(folder, recordResult(folder, name, stored));
   }
   if (values.report) await writeReport(folder, readResults(folder));
   console.log(`Wrote the report to ${reportPath(folder)}`);
   if (failed.length > 0) console.log(`These scenarios failed: ${failed.join(", ")}`);
-  if (resolve(folder) === RECORDED) {
+  if (isRecorded) {
     for (const page of PAGES) await writePage(page, readResults(folder));
   }
   return failed.length === 0;

@@ -6,8 +6,11 @@ export interface Scenario {
   /** The heading of the scenario's section in the report. */
   readonly title: string;
   readonly question: string;
-  /** The figures that the report shows, besides those with a `target`. */
-  readonly tables: readonly Table[];
+  /**
+   * The figures that the report shows, besides those with a `target`. Without it, the manual omits
+   * the scenario, and a local report lists all its figures.
+   */
+  readonly tables?: readonly Table[];
   /** The scenario's own command-line flags, by name without the dashes. */
   readonly options?: Readonly<Record<string, Option>>;
   /** The parts that positional arguments can select. */

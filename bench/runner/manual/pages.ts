@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 
 import { ROOT } from "../../../test/kit/process/child.js";
-import { formatFigure } from "../report/format.js";
-import { figuresOf, type Results } from "../report/results.js";
+import { formatNumber } from "../report/format.js";
+import { mediansOf, type Results } from "../report/results.js";
 import { formatMarkdown, markdownTable } from "../report/tables.js";
 import { capacityTables, sizesTable } from "./capacity/tables.js";
 
@@ -38,19 +38,39 @@ export async function writePage(page: string, results: Results): Promise<void> {
   console.log(`Wrote ${page}`);
 }
 
-/** The README's figures all come from one run, and so from one machine. */
+/** Makes the README's figures. Throws unless they all come from one machine. */
 function headlineTable(results: Results): string {
-  const scenario = "sdk/replacement";
-  const figures = Object.entries({
-    reads: "Pages that read the session",
-    mix: "90 % reads, 9 % changes and 1 % logins",
-    changes: "Pages that change one key",
-    logins: "Logins",
-  }).map(([part, label]) => {
-    const name = `Rate of ${part} with the replacement, relative to express-session`;
-    return { label, ...figuresOf(results, scenario)(name) };
+  const machines = new Set<string | undefined>();
+  function sum(scenario: string, ...names: string[]): number {
+    machines.add(results[scenario]?.machine);
+    return names.map(mediansOf(results, scenario)).reduce((total, each) => total + each);
+  }
+  function variants(valueOf: (variant: string) => number): string {
+    const [ours, redis, jwt] = ["coatcheck", "redis", "jwt"].map(valueOf).map(formatNumber);
+    return `**${ours} ms** (Redis at each hop: ${redis} ms, JWTs: ${jwt} ms)`;
+  }
+  const stores: Record<string, string[]> = { coatcheck: ["server", "Redis"], redis: ["Redis"] };
+  const latency = variants((name) => sum("fleet/whole-system", `${name}: added latency, p50`));
+  const cpu = variants((name) => {
+    const others = (stores[name] ?? []).map((process) => `${name}: CPU of ${process}`);
+    return sum("fleet/whole-system", `${name}: added CPU of services`, ...others) / 1000;
   });
-  const rows = figures.map((figure) => [figure.label, formatFigure(figure)]);
-  const table = markdownTable(["Requests", "Rate, relative to express-session"], rows);
-  return `${table}\n\nThe median, lowest and highest of ${figures[0]?.samples.length} rounds, on ${results[scenario]?.machine}.`;
+  const [adapter, bare, p50, p99, mix] = [
+    sum("sdk/express", "Express: CPU of adapter"),
+    sum("sdk/express", "Express: CPU of bare"),
+    sum("fleet/fan-out", "SDKs, 100: last, p50"),
+    sum("fleet/fan-out", "SDKs, 100: last, p99"),
+    sum("sdk/replacement", "Rate of mix with the replacement, relative to express-session"),
+  ].map(formatNumber);
+  if (machines.size > 1)
+    throw new Error(`The README's figures need one machine, but have: ${[...machines].join("; ")}`);
+  const rows = [
+    ["Added latency through a gateway and two services", latency],
+    ["Added CPU for that request, in all processes", cpu],
+    ["CPU per Express request with the adapter", `**${adapter} µs** (without: ${bare} µs)`],
+    ["From a revocation to the last of 100 services", `**${p50} ms** (p99: ${p99} ms)`],
+    ["Rate with 90 % reads, 9 % changes and 1 % logins", `**${mix} ×** express-session's`],
+  ];
+  const table = markdownTable(["Measurement", "Median"], rows);
+  return `${table}\n\nAll processes shared ${[...machines].join()}.`;
 }

@@ -31,27 +31,69 @@ export interface Result extends Findings, RunMetadata {
 /** The content of `results.json`: results by `group/name`. */
 export type Results = Readonly<Record<string, Result>>;
 
-/** Reads the results in a folder; none if it has no `results.json`. */
+/** A figure in the published results. Its `range` is the lowest and highest of several rounds. */
+interface Summary extends Omit<Figure, "samples"> {
+  readonly median: number;
+  readonly range?: readonly [number, number];
+  readonly rounds?: number;
+}
+
+type Stored = Omit<Result, "figures"> & { readonly figures: readonly (Figure | Summary)[] };
+
+/** Reads the results in a folder. A summary's samples are its lowest, median and highest round. */
 export function readResults(folder: string): Results {
-  const path = join(folder, "results.json");
-  if (!existsSync(path)) return {};
-  return JSON.parse(readFileSync(path, "utf8"), (_key, value: unknown) => value ?? NaN) as Results;
+  const entries = Object.entries(readStored(folder)).map(
+    ([name, result]) => [name, { ...result, figures: result.figures.map(expand) }] as const,
+  );
+  return Object.fromEntries(entries);
 }
 
 /**
  * Saves one result in `results.json` and returns all results. If the run failed, the scenario's
  * earlier figures are retained.
  */
-export function recordResult(folder: string, name: string, result: Result): Results {
-  const earlier = readResults(folder);
+export function recordResult(folder: string, name: string, result: Stored): Results {
+  const earlier = readStored(folder);
   const { failure } = result;
   const entry = failure === undefined ? result : { ...result, ...earlier[name], failure };
   const entries = Object.entries({ ...earlier, [name]: entry });
   const results = Object.fromEntries(entries.sort(([a], [b]) => a.localeCompare(b)));
+  // Each figure and plot takes one line.
+  const json = JSON.stringify(results, undefined, 1).replaceAll(
+    /(?<=^ {3})\{$.*?^ {3}\}/gms,
+    (item) => JSON.stringify(JSON.parse(item)),
+  );
   const path = join(folder, "results.json");
-  writeFileSync(`${path}.new`, `${JSON.stringify(results, undefined, 1)}\n`);
+  writeFileSync(`${path}.new`, `${json}\n`);
   renameSync(`${path}.new`, path);
-  return results;
+  return readResults(folder);
+}
+
+function readStored(folder: string): Readonly<Record<string, Stored>> {
+  const path = join(folder, "results.json");
+  const json = existsSync(path) ? readFileSync(path, "utf8") : "{}";
+  return JSON.parse(json, (_key, value: unknown) => value ?? NaN) as Record<string, Stored>;
+}
+
+/** Replaces the rounds of each figure with their median and range. */
+export function withoutRounds(result: Result): Stored {
+  return { ...result, figures: result.figures.map(summarize) };
+}
+
+function summarize({ samples, ...figure }: Figure): Summary {
+  const range = [shorten(Math.min(...samples)), shorten(Math.max(...samples))] as const;
+  const rounds = samples.length;
+  return { ...figure, median: shorten(median(samples)), ...(rounds > 1 && { range, rounds }) };
+}
+
+function shorten(value: number): number {
+  return Number.isInteger(value) ? value : Number(value.toPrecision(6));
+}
+
+function expand(figure: Figure | Summary): Figure {
+  if ("samples" in figure) return figure;
+  const { median: middle, range } = figure;
+  return { ...figure, samples: range ? [range[0], middle, range[1]] : [middle] };
 }
 
 /** Like `figuresOf`, but reads medians. */

@@ -45,12 +45,14 @@ export async function writeReport(folder: string, results: Results): Promise<voi
 /** Returns the Markdown text of the report for a directory of results. */
 export async function renderReport(folder: string, results: Results): Promise<string> {
   const page = dirname(reportPath(folder));
-  const sections = await sectionsOf(results);
+  const sections = (await sectionsOf(results)).filter(
+    ({ scenario }) => scenario.tables !== undefined || resolve(folder) !== RECORDED,
+  );
   const settings = new Set(sections.map(({ result }) => settingOf(result)));
   const manual = relative(page, join(ROOT, "docs"));
   const blocks = [
     "# Benchmark results",
-    `\`npm run bench\` generates this page from [the raw results](${relative(page, join(folder, "results.json"))}), which also contain the secondary figures, the project's targets and the commit of each run. [Performance](${manual}/performance.md) explains what the results mean.`,
+    `\`npm run bench\` generates this page from [the saved results](${relative(page, join(folder, "results.json"))}), which also contain the secondary figures, the project's targets and the commit of each run. [Performance](${manual}/performance.md) explains what the results mean.`,
     ...(settings.size === 1 ? [`All scenarios ran ${[...settings].join()}.`] : []),
     "The authority, Redis and the load generator share one machine. Unless a scenario says otherwise, there is no TLS, Redis persistence or Redis replica.",
     `Each figure is the median of the scenario's rounds, and parentheses give the lowest and highest round. A ratio (×) is computed within each round, so it can differ from the ratio of two medians. L is the [staleness bound](${manual}/guide/how-it-works.md#how-a-cache-stays-correct). [Benchmarking](${manual}/internals/benchmarking.md#method) describes the setup and the two load generators: ghz, and a lean generator that sends prepared bytes and decodes nothing.`,
@@ -60,8 +62,10 @@ export async function renderReport(folder: string, results: Results): Promise<st
     ...sections.flatMap((section) => [
       `## ${section.scenario.title}`,
       ...describe(section, settings.size > 1),
-      ...section.scenario.tables.flatMap((table) => figureTable(table, section.result.figures)),
-      ...keyFigures(section.result),
+      ...(section.scenario.tables ?? []).flatMap((table) =>
+        figureTable(table, section.result.figures),
+      ),
+      ...otherFigures(section),
       ...plotsOf(section).map(
         ({ path, chart }) => `![${chart.title.text}](${relative(page, join(folder, path))})`,
       ),
@@ -85,7 +89,7 @@ async function sectionsOf(results: Results): Promise<Section[]> {
 }
 
 function plotsOf({ name, scenario, result }: Section) {
-  return chartsOf(scenario.tables, result).map((chart, index) => ({
+  return chartsOf(scenario.tables ?? [], result).map((chart, index) => ({
     chart,
     path: `plots/${name.replace("/", "-")}-${index + 1}.svg`,
   }));
@@ -122,16 +126,25 @@ function formatCell(figure: Figure | undefined): string {
   if (figure === undefined) return "–";
   if (figure.text !== undefined) return figure.text;
   // The median of a success rate can hide a round in which nearly every call failed.
-  if (figure.unit === "%") return formatFigure(figure);
+  if (figure.unit === "%" || figure.unit === "×") return formatFigure(figure);
   const value = formatNumber(median(figure.samples));
   // The heading of a column of rates already says "per second".
   return figure.unit.endsWith("/s") ? value : `${value} ${figure.unit}`;
 }
 
-/** Targets and comparisons with a release concern developers, who see them in the terminal. */
-function keyFigures({ figures }: Result): string[] {
+/**
+ * Lists the figures with a target that no table shows, even under another name. Targets and
+ * comparisons with a release concern developers, who see them in the terminal.
+ */
+function otherFigures({ scenario: { tables }, result: { figures } }: Section): string[] {
+  function identity({ name, samples }: Figure): string {
+    return samples.length > 1 ? samples.join() : name;
+  }
+  const cells = tables?.flatMap((table) => rowsOf(table, figures)).flatMap((row) => row.cells);
+  const shown = new Set(cells?.map((cell) => cell && identity(cell)));
   const rows = figures
-    .filter(({ name, target }) => target !== undefined && !namesRelease(name))
+    .filter(({ name, target }) => !tables || (target !== undefined && !namesRelease(name)))
+    .filter((figure) => !shown.has(identity(figure)))
     .map((figure) => [figure.name, formatFigure(figure)]);
   return rows.length === 0 ? [] : [markdownTable(["Figure", "Result"], rows)];
 }

@@ -39,16 +39,6 @@ interface FaultContext {
 export const scenario: Scenario = {
   title: "An instance loses Redis",
   question: "If one of two authority instances loses Redis, how soon do all calls succeed again?",
-  tables: [
-    {
-      heading: "Case",
-      rows: Object.fromEntries(CASES.map(({ name }) => [name, name])),
-      columns: {
-        "Last failure": "last failure, *",
-        "Until all connections have left": "until all connections have left, *",
-      },
-    },
-  ],
   async run(bench) {
     const redis = await startRedis(bench);
     const [failing, healthy] = [

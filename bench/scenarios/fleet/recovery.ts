@@ -70,20 +70,6 @@ export const scenario: Scenario = {
   options: {
     "skip-baselines": { type: "boolean", description: "run only the first fleet of each part" },
   },
-  tables: [
-    {
-      heading: "Event and fleet",
-      rows: Object.fromEntries(
-        Object.values(PARTS)
-          .flatMap((part) => Object.keys(part.fleets).map((name) => rowOf(part, name)))
-          .filter((row) => !row.includes(RELEASE))
-          .map((row) => [row, row]),
-      ),
-      columns: Object.fromEntries(
-        Object.values(MEASURES).map((heading) => [heading, `*: ${heading.toLowerCase()}`]),
-      ),
-    },
-  ],
   async run(bench) {
     const figures: Figure[] = [];
     let pinning = "";

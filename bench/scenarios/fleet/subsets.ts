@@ -50,16 +50,6 @@ export const scenario: Scenario = {
   title: "Subsets of the instances",
   question:
     "Do more instances have fewer connections each, and how soon is a client served if its whole subset fails?",
-  tables: [
-    {
-      heading: "Fleet",
-      rows: Object.fromEntries(Object.keys(FLEETS).map((name) => [name, name])),
-      columns: {
-        "Connections per instance": "connections per instance, *",
-        "On the busiest instance": "connections of the busiest instance, *",
-      },
-    },
-  ],
   parts: ["connections", "faults"],
   async run(bench) {
     const sdks = bench.quick ? 6 : 300;

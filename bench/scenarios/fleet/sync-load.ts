@@ -27,6 +27,7 @@ const QUICK = {
 } as const;
 const CURRENT = "this build";
 const FLOOR = "bare grpc-js";
+const OWN_CPU = "An idle client's own CPU per second";
 const RESIDENT = "Authority resident memory per idle client";
 const HEAP = "Authority heap per idle client";
 
@@ -76,7 +77,7 @@ const QUANTITIES: Readonly<Record<string, Quantity>> = {
     unit: "µs",
     of: (round, sizes) => 1e6 * marginalCores(round, sizes),
   },
-  "An idle client's own CPU per second": {
+  [OWN_CPU]: {
     unit: "µs",
     of: ({ many }, sizes) => (1e6 * coresOf(many, "SDKs")) / sizes[1],
   },
@@ -97,16 +98,12 @@ const QUANTITIES: Readonly<Record<string, Quantity>> = {
 export const scenario: Scenario = {
   title: "Idle clients",
   question: "What do idle clients cost an authority instance, Redis and their own process?",
+  // The capacity model shows the other figures.
   tables: [
     {
       heading: "Cost",
-      rows: Object.fromEntries(Object.keys(QUANTITIES).map((name) => [name, name])),
-      columns: { Result: `*: ${CURRENT}` },
-    },
-    {
-      heading: "Floor",
-      rows: { [RESIDENT]: "Resident memory per idle client", [HEAP]: "Heap per idle client" },
-      columns: { "Bare grpc-js": `*: ${FLOOR}` },
+      rows: { [OWN_CPU]: OWN_CPU, [HEAP]: HEAP },
+      columns: { Coatcheck: `*: ${CURRENT}`, "Bare grpc-js": `*: ${FLOOR}` },
     },
   ],
   async run(bench) {

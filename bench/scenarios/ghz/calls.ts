@@ -29,8 +29,6 @@ export const scenario: Scenario = {
         "Calls per second": "*",
         p50: "*: p50",
         p99: "*: p99",
-        "Authority CPU": "*: CPU of server",
-        "Redis CPU": "*: CPU of Redis",
       },
     },
   ],

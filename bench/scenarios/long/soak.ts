@@ -4,11 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Memory, MEMORY_FLAGS, readMemory } from "../../load/memory.js";
 import type { SoakLoad } from "../../load/processes/soak-load.js";
 import { startRemote } from "../../load/remote.js";
-import { type SessionBytes, storeSessions } from "../../load/session-bytes.js";
-import { attributesOf, DEVICE } from "../../load/store.js";
-import type { Bench, Figure, Findings, Scenario, Target } from "../../runner/scenario.js";
+import type { Bench, Findings, Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, fitSlope, ratio } from "../../runner/statistics.js";
+import { cost, fitSlope } from "../../runner/statistics.js";
 
 /**
  * The share of readings that the fit ignores, while the instance collects five minutes of events.
@@ -20,7 +18,7 @@ const LABELS = { server: "Authority", SDK: "SDK", rss: "resident memory", heap: 
 
 export const scenario: Scenario = {
   title: "Memory",
-  question: "Does memory level off under load, and how much Redis memory does a session use?",
+  question: "Does memory level off under load?",
   options: {
     minutes: { type: "string", description: "the length of the run, at least 10", default: "10" },
   },
@@ -38,58 +36,13 @@ export const scenario: Scenario = {
         Growth: "*: growth",
       },
     },
-    {
-      heading: "Redis memory per session",
-      rows: {
-        "no attributes": "No attributes",
-        "a device and 200 B": "A device and 200 B of attributes",
-      },
-      columns: {
-        "When created": "Redis memory per session with *: when created",
-        "After ten minutes": "Redis memory per session with *: after 10 minutes",
-        "Audit entry (included)": "Redis memory per session with *: audit entry",
-      },
-    },
   ],
-  async run(bench) {
-    const minutes = Number(bench.options["minutes"]);
-    assert(minutes >= 10, "--minutes must be at least 10");
-    const count = bench.quick ? 100 : 10_000;
-    bench.progress(`creating two sets of ${count} sessions`);
-    const measureMinimal = await storeSessions(bench, count, {});
-    const initialMinimal = await measureMinimal();
-    const attributes = Object.fromEntries(attributesOf(200));
-    const measureTypical = await storeSessions(bench, count, { device: DEVICE, attributes });
-    const initialTypical = await measureTypical();
-    // The sessions may expire before a longer run ends.
-    const later = sleep(bench.quick ? 0 : 601_000, undefined, { ref: false }).then(() =>
-      Promise.all([measureMinimal(), measureTypical()]),
-    );
-    const [{ figures, plots, notes }, [laterMinimal, laterTypical]] = await Promise.all([
-      soak(bench, minutes),
-      later,
-    ]);
-    return {
-      figures: [
-        ...figures,
-        ...bytesFigures("no attributes", [initialMinimal, laterMinimal], {
-          atMost: 1_000,
-        }),
-        ...bytesFigures("a device and 200 B", [initialTypical, laterTypical]),
-      ],
-      plots,
-      notes: [
-        ...notes,
-        `To measure Redis memory, a separate deployment holds ${formatCount(count)} sessions of each kind. The figure is the growth of \`used_memory\` per session, so it includes every key. A session uses less memory after ten minutes, because the record that makes its creation idempotent expires then.`,
-      ],
-    };
-  },
+  run: soak,
 };
 
-async function soak(
-  bench: Bench,
-  minutes: number,
-): Promise<Required<Omit<Findings, "violations">>> {
+async function soak(bench: Bench): Promise<Findings> {
+  const minutes = Number(bench.options["minutes"]);
+  assert(minutes >= 10, "--minutes must be at least 10");
   const [sampleCount, intervalMs] = bench.quick ? [16, 200] : [60, minutes * 1_000];
   const { address, child } = await startAuthority(bench, await startRedis(bench), {
     env: { COATCHECK_MAX_STALENESS: "10s" },
@@ -145,20 +98,4 @@ async function soak(
 
 function formatCount(count: number): string {
   return count.toLocaleString("en-US");
-}
-
-function bytesFigures(
-  shape: string,
-  [initial, later]: readonly [SessionBytes, SessionBytes],
-  bound: Target = {},
-): Figure[] {
-  const name = `Redis memory per session with ${shape}`;
-  const first = cost(`${name}: when created`, "B", [initial.all]);
-  const lasting = cost(`${name}: after 10 minutes`, "B", [later.all]);
-  return [
-    first,
-    { ...lasting, target: bound },
-    cost(`${name}: audit entry`, "B", [later.audit]),
-    ratio(`${name}: after 10 minutes, relative to when created`, [lasting, first]),
-  ];
 }

@@ -34,7 +34,6 @@ export const scenario: Scenario = {
       heading: `${CLIENTS} clients with one request each`,
       rows: { "this build": "Cache miss" },
       columns: {
-        "Authority CPU per miss": "*: CPU of server",
         "Client CPU per miss": "*: CPU of service",
       },
     },
@@ -48,15 +47,6 @@ export const scenario: Scenario = {
       columns: {
         p50: "single *, p50",
         p99: "single *, p99",
-      },
-    },
-    {
-      heading: "Memory in the SDK",
-      rows: {
-        "heap of a cached entry": "One cached session",
-      },
-      columns: {
-        Heap: "*",
       },
     },
   ],

@@ -16,10 +16,7 @@ export const scenario: Scenario = {
       heading: "Credential",
       rows: {
         "delegation token": "Delegation token, cache hit",
-        "session token": "Session token, cache hit",
-        "session token with acceptDelegation": "The same with `acceptDelegation`",
         "jose HS256": "JWT (HS256) with jose",
-        "jose EdDSA": "JWT (EdDSA, as in the edge's assertions) with jose",
       },
       columns: { "Validations per second": "*", "CPU per validation": "*: CPU of service" },
     },

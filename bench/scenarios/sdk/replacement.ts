@@ -11,40 +11,23 @@ import {
   viewsOf,
 } from "../../compare/express-rounds.js";
 import { SETUP_NOTE } from "../../load/setup.js";
-import { namesRelease } from "../../runner/builds.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
-import {
-  cpuOf,
-  interleave,
-  rates,
-  type Throughput,
-  throughputFigures,
-} from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario, Table } from "../../runner/scenario.js";
+import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { cost, crossing, median, ratio } from "../../runner/statistics.js";
 
-const RELEASE = "483b531e";
 const ROUNDS = 15;
 
-/** The applications, each with its label, file and variant. */
+/** The applications, each with its file and variant. */
 const APPS = {
-  "the replacement": ["Coatcheck's replacement", "replacement"],
-  "express-session": ["express-session with connect-redis", "express-session"],
-  "the replacement in dictionary mode": [
-    "The replacement in dictionary mode",
-    "replacement",
-    "dictionary-mode",
-  ],
-  "express-session in dictionary mode": [
-    "express-session in dictionary mode",
-    "express-session",
-    "dictionary-mode",
-  ],
-  "no sessions": ["Floor: no sessions", "no-sessions"],
-  "only the old store's calls": ["Floor: only the old store's two calls", "old-store-calls"],
-  "only the SDK's calls": ["Floor: only the SDK's calls", "sdk-calls"],
-  [RELEASE]: ["An earlier release", "replacement"],
+  "the replacement": ["replacement"],
+  "express-session": ["express-session"],
+  "the replacement in dictionary mode": ["replacement", "dictionary-mode"],
+  "express-session in dictionary mode": ["express-session", "dictionary-mode"],
+  "no sessions": ["no-sessions"],
+  "only the old store's calls": ["old-store-calls"],
+  "only the SDK's calls": ["sdk-calls"],
 } as const;
 
 type AppName = keyof typeof APPS;
@@ -108,8 +91,6 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 };
 
 const MAIN_PAIR = ["the replacement", "express-session"] as const;
-/** The release runs every workload too, because earlier workloads slow a process down. */
-const RELEASE_PAIR = ["the replacement", RELEASE] as const;
 
 function readsWith(changes: number): Workload {
   const label = `Reads with ${changes} % changes`;
@@ -117,7 +98,7 @@ function readsWith(changes: number): Workload {
 }
 
 function appsOf({ pairs = [] }: Workload): AppName[] {
-  return [...new Set([...MAIN_PAIR, ...RELEASE_PAIR, ...pairs.flat()])];
+  return [...new Set([...MAIN_PAIR, ...pairs.flat()])];
 }
 
 const WORKLOAD_LABELS = Object.fromEntries(
@@ -143,6 +124,7 @@ export const scenario: Scenario = {
       columns: {
         "Relative to express-session":
           "Rate of * with the replacement, relative to express-session",
+        "Requests per second": "* with the replacement",
       },
       chart: "Requests per second through the replacement, relative to express-session",
     },
@@ -154,29 +136,25 @@ export const scenario: Scenario = {
         "express-session": "* with express-session: latency alone",
       },
     },
-    ...Object.entries(WORKLOADS).map(([key, workload]): Table => ({
-      heading: workload.label,
-      rows: Object.fromEntries(
-        appsOf(workload)
-          .filter((name) => !namesRelease(name))
-          .map((name) => [name, APPS[name][0]]),
-      ),
+    {
+      heading: "CPU per request",
+      rows: WORKLOAD_LABELS,
       columns: {
-        "Requests per second": `${key} with *`,
-        "Application CPU": `${key} with *: CPU of app`,
-        "Authority CPU": `${key} with *: CPU of server`,
-        "Redis CPU": `${key} with *: CPU of Redis`,
+        "Replacement: application": "* with the replacement: CPU of app",
+        Authority: "* with the replacement: CPU of server",
+        "Its Redis": "* with the replacement: CPU of Redis",
+        "express-session: application": "* with express-session: CPU of app",
+        "Its own Redis": "* with express-session: CPU of Redis",
       },
-    })),
+    },
   ],
   async run(bench) {
     const workloads = Object.entries(WORKLOADS).filter(([part]) => bench.parts.includes(part));
     const oldSite = await startSite(bench, "express-session");
     const sites = new Map<AppName, SiteWithStore>([["express-session", oldSite]]);
-    const chosen = bench.options["release"] === true ? "e436f6c3" : "current";
+    const build = bench.options["release"] === true ? "e436f6c3" : "current";
     for (const name of workloads.flatMap(([, workload]) => appsOf(workload))) {
-      const [, file, variant = ""] = APPS[name];
-      const build = name === RELEASE ? RELEASE : chosen;
+      const [file, variant = ""] = APPS[name];
       if (!sites.has(name))
         sites.set(name, await startSite(bench, file, { redis: oldSite.redis, variant, build }));
     }
@@ -190,18 +168,15 @@ export const scenario: Scenario = {
         sides[`${part} with ${name}`] = await prepare(bench, sites.get(name) ?? oldSite, oldSite);
       }
       const rounds = await interleave(bench, ROUNDS, sides);
-      const ratios = [MAIN_PAIR, RELEASE_PAIR, ...pairs].map(([name, other], index) =>
+      const ratios = [MAIN_PAIR, ...pairs].map(([name, other], index) =>
         ratio(
           `Rate of ${part} with ${name}, relative to ${other}`,
           rates(rounds, `${part} with ${name}`, `${part} with ${other}`),
-          index === 0 && atLeast !== undefined
-            ? { atLeast }
-            : { ...(other === RELEASE && part === "changes" && { atLeast: 1.3 }) },
+          index === 0 && atLeast !== undefined ? { atLeast } : {},
         ),
       );
       figures.push(
         ...ratios,
-        ...(part === "changes" ? [cpuToRelease(rounds)] : []),
         ...throughputFigures(rounds),
         ...(await latenciesAlone(bench, sides)),
       );
@@ -216,14 +191,6 @@ export const scenario: Scenario = {
     };
   },
 };
-
-function cpuToRelease(rounds: Record<string, readonly Throughput[]>): Figure {
-  function cpu(name: AppName): Figure {
-    return cpuOf(name, rounds[`changes with ${name}`] ?? [], "app");
-  }
-  const name = `Application CPU of changes, relative to ${RELEASE}`;
-  return ratio(name, [cpu("the replacement"), cpu(RELEASE)], { atMost: 0.65 });
-}
 
 /** Interpolates the time per request, which unlike the rate is roughly linear in the share. */
 function breakEven(figures: readonly Figure[]): Figure[] {

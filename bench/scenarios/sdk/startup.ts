@@ -39,14 +39,6 @@ export const scenario: Scenario = {
   title: "Start-up time",
   question: "How long does a short command take, or a process that validates one token?",
   parts: Object.keys(LABELS),
-  tables: [
-    {
-      heading: "Process",
-      rows: LABELS,
-      columns: { Time: "*: current" },
-    },
-    { heading: "Baseline", rows: { node: "Node with an empty program" }, columns: { Time: "*" } },
-  ],
   async run(bench) {
     const { caller } = await startSetup(bench);
     const created = await runProgram(bench, {

@@ -17,25 +17,9 @@ const WRITES = ["create", "update", "revoke"] as const;
 const CALLS = [...WRITES, "echo"] as const;
 type Round = Record<(typeof CALLS)[number], Throughput>;
 
-const ROWS = Object.fromEntries(WRITES.map((write) => [write, `Coatcheck \`${write}\``]));
-
 export const scenario: Scenario = {
   title: "Writes through the SDK",
   question: "How much CPU time do the SDK, the authority and Redis spend on a write?",
-  tables: [
-    {
-      heading: `${CONCURRENCY} concurrent calls`,
-      rows: { ...ROWS, echo: "Baseline: bare unary grpc-js echo" },
-      columns: {
-        "CPU of all processes, in echoes": "CPU per *, in unary echoes",
-        "Calls per second": "*",
-        "Client CPU": "*: CPU of service",
-        "Authority CPU": "*: CPU of server",
-        "Redis CPU": "*: CPU of Redis",
-      },
-      chart: "CPU time of a write, relative to a bare unary gRPC call",
-    },
-  ],
   async run(bench) {
     const count = bench.quick ? 512 : 5_120;
     const current = await startWriter(bench, { count });

@@ -15,19 +15,6 @@ export const scenario: Scenario = {
   title: "Batch validation",
   question:
     "How close does BatchValidateSessions come to the rate at which one Redis can read sessions?",
-  tables: [
-    {
-      heading: "Load",
-      rows: {
-        "all partitions": "Batches of 64 tokens from all partitions",
-        "one partition": "Batches of 64 tokens from one partition",
-        "bare reads": "Baseline script, sent directly to Redis",
-      },
-      columns: {
-        "Tokens per second": "*",
-      },
-    },
-  ],
   async run(bench) {
     const instance = await startInstance(bench);
     const sessions = await seedHotSet(bench, instance);

@@ -8,18 +8,6 @@ import { cost, count } from "../../runner/statistics.js";
 export const scenario: Scenario = {
   title: "An interrupted import",
   question: "Is each session imported exactly once if the importer is killed and run again?",
-  tables: [
-    {
-      heading: "Measurement",
-      rows: {
-        "sessions at the kill": "Sessions imported before the kill",
-        sessions: "Sessions after the second run, one for each subject",
-        cookies: "Sampled cookies, each exchanged exactly once",
-        duration: "Total time, including the setup and the checks",
-      },
-      columns: { Result: "*" },
-    },
-  ],
   async run(bench) {
     const sessions = bench.quick ? 600 : 100_000;
     const deployment = await startImportDeployment();

@@ -15,7 +15,6 @@ import { ratio } from "../../runner/statistics.js";
 export const scenario: Scenario = {
   title: "Single validation",
   question: "How fast is ValidateSession, compared with a grpc-js server that does no work?",
-  tables: [],
   async run(bench) {
     const { child, redis, caller, variables } = await startSetup(bench);
     const {

@@ -70,16 +70,6 @@ const CASES = OPERATIONS.flatMap(({ name, sizes, call }) =>
 export const scenario: Scenario = {
   title: "Time that scripts block Redis",
   question: "How long does each store operation block Redis?",
-  tables: DATA_BYTES.map((bytes) => ({
-    heading: `Operation and items, with ${bytes} B of session data`,
-    rows: Object.fromEntries(CASES.map(({ name }) => [`${name}, ${bytes} B`, name])),
-    columns: {
-      Scripts: "*: scripts",
-      Total: "*: total",
-      "Per item": "*: per item",
-      "Longest script": "*: longest",
-    },
-  })),
   async run(bench) {
     const rounds = bench.quick ? 3 : 15;
     const figures: Figure[] = [];

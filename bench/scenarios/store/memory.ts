@@ -1,26 +1,34 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+
+import type { Redis } from "ioredis";
+
 import { attributesOf, DEVICE, startWithKey } from "../../load/store.js";
+import { runConcurrently } from "../../runner/concurrency.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { startRedis } from "../../runner/servers.js";
-import { count, text } from "../../runner/statistics.js";
+import { cost, text } from "../../runner/statistics.js";
 
 interface Case {
   readonly label: string;
   readonly bytes: number;
-  /** The value of `hash-max-listpack-value`. */
-  readonly listpack: number;
+  /** The value of `hash-max-listpack-value`. @default 2048, as in the sample configuration */
+  readonly listpack?: number;
   readonly keyId?: string;
   /** For each update, the letter that fills the attributes. */
   readonly updates?: readonly string[];
 }
 
+const SESSIONS = 10_000;
+
 const CASES: readonly Case[] = [
-  { label: "None", bytes: 0, listpack: 1024 },
-  { label: "200 B", bytes: 200, listpack: 1024 },
-  { label: "200 B, encrypted", bytes: 200, listpack: 1024, keyId: "2026-12" },
-  { label: "200 B, with two earlier versions", bytes: 200, listpack: 2048, updates: ["y", "z"] },
-  { label: "1 KB, over the listpack limit", bytes: 1024, listpack: 1024 },
-  { label: "1 KB", bytes: 1024, listpack: 2048 },
-  { label: "1 KB, encrypted", bytes: 1024, listpack: 2048, keyId: "2026-12" },
+  { label: "None", bytes: 0 },
+  { label: "200 B", bytes: 200 },
+  { label: "200 B, encrypted", bytes: 200, keyId: "2026-12" },
+  { label: "200 B, with two earlier versions", bytes: 200, updates: ["y", "z"] },
+  { label: "200 B, with Redis's default `hash-max-listpack-value`", bytes: 200, listpack: 64 },
+  { label: "1 KB", bytes: 1024 },
+  { label: "1 KB, encrypted", bytes: 1024, keyId: "2026-12" },
 ];
 
 export const scenario: Scenario = {
@@ -30,12 +38,7 @@ export const scenario: Scenario = {
     {
       heading: "Attributes",
       rows: Object.fromEntries(CASES.map(({ label }) => [label, label])),
-      columns: {
-        "`hash-max-listpack-value`": "*: listpack limit",
-        Encoding: "*: encoding",
-        "Record (B)": "*: record bytes",
-        "With index and expiry queue (B)": "*: total bytes",
-      },
+      columns: { Encoding: "*: encoding", "Redis memory per session": "*: session" },
     },
   ],
   async run(bench) {
@@ -44,7 +47,7 @@ export const scenario: Scenario = {
     return {
       figures,
       notes: [
-        "The authority instance runs in the scenario's process. Each session has its own subject, a device and a recovery token. The sizes are means from `MEMORY USAGE`. They leave out the revocation log and the audit trail, which have their own size limits.",
+        `The authority instance runs in the scenario's process, and creates ${SESSIONS.toLocaleString("en-US")} sessions for each row. Each has its own subject, a device and a recovery token. A size is the growth of \`used_memory\`, so it includes the indexes and Redis's key tables. The benchmark deletes the idempotency records and the audit trail in turn, which gives their sizes and leaves them out of the session's. \`hash-max-listpack-value\` is 2048, as in the sample configuration, except in one row.`,
       ],
     };
   },
@@ -52,32 +55,44 @@ export const scenario: Scenario = {
 
 async function measure(
   bench: Bench,
-  { label, bytes, listpack, keyId, updates = [] }: Case,
+  { label, bytes, listpack = 2048, keyId, updates = [] }: Case,
 ): Promise<Figure[]> {
   bench.progress(label);
-  const sessions = bench.quick ? 5 : 320;
-  const redis = await startRedis(bench);
+  const count = bench.quick ? 5 : SESSIONS;
+  // The slow log would retain the arguments of scripts on a busy machine.
+  const redis = await startRedis(bench, { "slowlog-max-len": "0", "latency-tracking": "no" });
   const { admin } = redis;
-  // The second setting gives the expiry queue the encoding that it has with many sessions.
-  await admin.config("SET", "hash-max-listpack-value", listpack, "zset-max-listpack-entries", 4);
+  await admin.config("SET", "hash-max-listpack-value", listpack);
   const api = await startWithKey(bench, redis, keyId);
   const login = { clientId: "web", device: DEVICE, attributes: attributesOf(bytes) };
-  for (let index = 0; index < sessions; index += 1) {
-    const { session } = await api.create({ ...login, subject: `user-${index}` });
+  const empty = await usedBytes(admin);
+  await runConcurrently({ count, width: 32 }, async (index) => {
+    const { session } = await api.create({
+      ...login,
+      subject: `user-${index}`,
+      requestId: randomUUID(),
+    });
     for (const letter of updates) {
       await api.update({ sessionId: session?.sessionId ?? "", set: attributesOf(bytes, letter) });
     }
+  });
+  async function freedBy(pattern: string): Promise<number> {
+    const before = await usedBytes(admin);
+    for (const key of await admin.keys(pattern)) await admin.del(key);
+    return (before - (await usedBytes(admin))) / count;
   }
-  async function bytesPerSession(pattern: string): Promise<number> {
-    const keys = await admin.keys(pattern);
-    const sizes = await Promise.all(keys.map((key) => admin.memory("USAGE", key, "SAMPLES", 0)));
-    return Math.round(sizes.reduce((sum: number, size) => sum + (size ?? 0), 0) / sessions);
-  }
-  const [recordKey = ""] = await admin.keys("*}:s:*");
+  const records = await admin.keys("*}:s:*");
+  assert.equal(records.length, count, "Redis does not hold exactly the created sessions");
   return [
-    text(`${label}: listpack limit`, String(listpack)),
-    text(`${label}: encoding`, String(await admin.object("ENCODING", recordKey))),
-    count(`${label}: record bytes`, await bytesPerSession("*}:s:*")),
-    count(`${label}: total bytes`, await bytesPerSession("*}:[sux]*")),
+    text(`${label}: encoding`, String(await admin.object("ENCODING", records[0] ?? ""))),
+    cost(`${label}: idempotency records`, "B", [await freedBy("*}:r:*")]),
+    cost(`${label}: audit entries`, "B", [await freedBy("*}:a:*")]),
+    cost(`${label}: session`, "B", [((await usedBytes(admin)) - empty) / count]),
   ];
+}
+
+async function usedBytes(admin: Redis): Promise<number> {
+  const info = await admin.info("memory");
+  const buffers = Number(/^mem_clients_normal:(\d+)/m.exec(info)?.[1]);
+  return Number(/^used_memory:(\d+)/m.exec(info)?.[1]) - buffers;
 }

@@ -31,19 +31,6 @@ interface Sample {
 export const scenario: Scenario = {
   title: "Subjects with many sessions",
   question: "Do the operations on a subject take longer if it has many sessions?",
-  tables: [
-    {
-      heading: "Operation",
-      rows: Object.fromEntries(Object.keys(BASELINES).map((name) => [name, name])),
-      columns: {
-        "3 sessions": "*: 3 sessions",
-        "100 sessions": "*: 100 sessions",
-        "10,000 sessions": "*: 10000 sessions",
-        "Relative to the baseline": "*: ratio",
-        Scripts: "*: scripts",
-      },
-    },
-  ],
   async run(bench) {
     const [rounds, largest] = bench.quick ? [2, 300] : [7, 10_000];
     const sizes = [3, 100, largest];

@@ -2,12 +2,13 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
+import { readConstants, SOURCES } from "../../../bench/runner/manual/capacity/constants.js";
 import { PAGES, renderPage } from "../../../bench/runner/manual/pages.js";
 import { readResults } from "../../../bench/runner/report/results.js";
 import { rowsOf } from "../../../bench/runner/report/tables.js";
 import { RECORDED, renderReport, reportPath } from "../../../bench/runner/report/write-report.js";
 import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.js";
-import { count, text } from "../../../bench/runner/statistics.js";
+import { cost, count, text } from "../../../bench/runner/statistics.js";
 import { ROOT } from "../../kit/process/child.js";
 
 const RESULTS = readResults(RECORDED);
@@ -43,7 +44,7 @@ describe("the benchmark report", () => {
 
   it.each(SCENARIOS)(
     "finds a recorded figure for every table row and column of %s",
-    (name, { tables }) => {
+    (name, { tables = [] }) => {
       for (const table of tables) {
         const rows = rowsOf(table, RESULTS[name]?.figures ?? []);
         const columns = Object.keys(table.columns);
@@ -74,7 +75,43 @@ describe("the benchmark report", () => {
     expect(report).toContain("This was a quick run");
   });
 
+  it("lists all figures of a scenario without tables, except in the manual", async () => {
+    const results = { "server/batch": { ...CACHED, figures: [count("bare reads", 39_512)] } };
+
+    expect(await renderReport("elsewhere", results)).toMatch(/bare reads +\| 39,512/);
+    expect(await renderReport(RECORDED, results)).not.toContain("server/batch");
+  });
+
+  it("shows a figure with a target only once", async () => {
+    const figure = { ...cost("validate", "×", [7.77, 8.88, 9.99]), target: {} };
+    const figures = [figure, { ...figure, name: "a copy" }, { ...count("other", 5), target: {} }];
+    const report = await renderReport("elsewhere", { "sdk/cached": { ...CACHED, figures } });
+
+    expect(report.match(/8\.88.*\)/g)).toEqual(["8.88 × (7.77 to 9.99)"]);
+    expect(report).toContain("| other ");
+  });
+
   it("shows neither targets nor comparisons with a commit", async () => {
     expect(await renderReport(RECORDED, RESULTS)).not.toMatch(/\| Target|: reached|\b[\da-f]{8}\b/);
+  });
+});
+
+describe("the published figures", () => {
+  it("are stored without their rounds", () => {
+    expect(readFileSync(`${RECORDED}/results.json`, "utf8")).not.toContain('"samples"');
+  });
+
+  it("come from one machine for the README and for the capacity model", async () => {
+    const mixed = { ...RESULTS, "sdk/express": { ...RESULTS["sdk/express"], machine: "other" } };
+
+    await expect(renderPage("README.md", mixed)).rejects.toThrow("need one machine");
+    expect(new Set(SOURCES.map((name) => RESULTS[name]?.machine)).size).toBe(1);
+  });
+
+  it("agree with the SDK's comment on the size of a cached session", () => {
+    const source = readFileSync(`${ROOT}client/src/options/client-options.ts`, "utf8");
+    const stated = /Each takes about[\s*]+([\d.]+) KB/.exec(source)?.[1];
+
+    expect(stated).toBe((readConstants(RESULTS).entry / 1000).toFixed(1));
   });
 });

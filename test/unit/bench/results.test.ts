@@ -1,8 +1,15 @@
+import { readFileSync } from "node:fs";
+
 import { describe, expect, it } from "vitest";
 
 import { compare } from "../../../bench/runner/report/compare.js";
 import { formatVerdict } from "../../../bench/runner/report/format.js";
-import { readResults, recordResult, type Result } from "../../../bench/runner/report/results.js";
+import {
+  readResults,
+  recordResult,
+  type Result,
+  withoutRounds,
+} from "../../../bench/runner/report/results.js";
 import type { Figure } from "../../../bench/runner/scenario.js";
 import { testFolder } from "../../kit/process/test-folder.js";
 
@@ -71,6 +78,20 @@ describe("recorded benchmark results", () => {
       a: result({}, { failure: "no" }),
       b: result({}, { commit: "new" }),
     });
+  });
+
+  it("retain the median and range without the rounds, in one line that later runs leave alone", () => {
+    const folder = testFolder();
+
+    recordResult(folder, "a", withoutRounds(result({ samples: [9, 1 / 3, 2, 4, 8, 3] })));
+    const results = recordResult(folder, "b", withoutRounds(result({ samples: [1_234_567] })));
+
+    expect(readFileSync(`${folder}/results.json`, "utf8")).toContain(
+      '{"name":"f","unit":"×","better":"higher","median":3.5,"range":[0.333333,9],"rounds":6}\n',
+    );
+    expect(results["a"]?.figures[0]?.samples).toEqual([0.333333, 3.5, 9]);
+    expect(results["b"]?.figures[0]?.samples).toEqual([1_234_567]);
+    expect(compare(results, { a: result({ samples: [0.1, 0.2, 0.3] }) }).regressions).toBe(1);
   });
 
   it("meet or miss a target according to the median of their samples", () => {

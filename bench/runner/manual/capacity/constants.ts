@@ -9,7 +9,7 @@ export const SOURCES = [
   "sdk/writes",
   "fleet/fan-out",
   "fleet/sync-load",
-  "long/soak",
+  "store/memory",
 ] as const;
 
 /** The symbols of the page's formulas, each with its unit and meaning. */
@@ -63,12 +63,7 @@ export function readConstants(results: Results): Constants {
   const calls = mediansOf(results, "ghz/calls");
   const writes = mediansOf(results, "sdk/writes");
   const fanOut = mediansOf(results, "fleet/fan-out");
-  function bytes(part: string): number {
-    return mediansOf(
-      results,
-      "long/soak",
-    )(`Redis memory per session with a device and 200 B: ${part}`);
-  }
+  const memory = mediansOf(results, "store/memory");
   function idle(quantity: string): number {
     return mediansOf(results, "fleet/sync-load")(`${quantity}: this build`);
   }
@@ -88,9 +83,9 @@ export function readConstants(results: Results): Constants {
     redisRevoke: calls("revoke: CPU of Redis"),
     redisUpdate: writes("update: CPU of Redis"),
     redisPulls: idle("Redis CPU with 500 idle clients"),
-    session: bytes("after 10 minutes") - bytes("audit entry"),
-    request: bytes("when created") - bytes("after 10 minutes"),
-    audit: bytes("audit entry"),
+    session: memory("200 B: session"),
+    request: memory("200 B: idempotency records"),
+    audit: memory("200 B: audit entries"),
     watcher: idle("Authority resident memory per idle client"),
     entry: mediansOf(results, "sdk/cold-cache")("heap of a cached entry"),
     receive: fanOut("SDKs, 1000: CPU of watchers"),
