@@ -21,11 +21,12 @@ interface Size {
   readonly revocations: number;
 }
 
+/** With conda-forge's Node 24, an SDK holds five files: two sockets, and `/dev/urandom` per channel. */
 const SIZES: readonly Size[] = [
   { watchers: 1, revocations: 100 },
   { watchers: 100, revocations: 100 },
   { watchers: 1_000, revocations: 100 },
-  { watchers: 5_000, revocations: 10 },
+  { watchers: 3_000, revocations: 10 },
 ];
 const QUICK_SIZES: readonly Size[] = [{ watchers: 20, revocations: 10 }];
 const LEGENDS = {
@@ -56,7 +57,7 @@ export const scenario: Scenario = {
         "1": "1",
         "100": "100",
         "1000": "1,000",
-        "5000": "5,000",
+        "3000": "3,000",
       },
       columns: {
         "SDK clients, p50": "SDKs, *: last, p50",

@@ -157,7 +157,7 @@ function delayTable(costs: Costs): string {
 }
 
 function checkTable(costs: Costs, fanOut: (name: string) => number): string {
-  const rows = [1_000, 5_000].map((services) => {
+  const rows = [1_000, 3_000].map((services) => {
     // The benchmark revokes one session at a time. Its cost per message already includes its few
     // Syncs and log reads.
     const load = { revocationsPerSecond: 0.001, syncsPerSecond: 0 };
