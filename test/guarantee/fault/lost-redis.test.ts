@@ -121,6 +121,8 @@ describe.each([
     async (fault) => {
       const service = open(await target());
       await service.ready();
+      // A revocation between the first Sync and the stream's start would cause a reset (P-24).
+      await eventually(() => service.status().isStreaming);
       await expectNoFailures(service);
 
       failing.toRedis[fault]();
