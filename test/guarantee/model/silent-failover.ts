@@ -1,6 +1,21 @@
 /*
  * An abstract model of one partition behind a proxy that moves connections to another primary
  * without closing them. It runs no product code. Each write affects a session of its own.
+ *
+ * A failover takes the data back to any snapshot, even of an abandoned timeline. Three instances
+ * crash and restart with or without a journal, and two caches move between them. It checks these
+ * properties:
+ *
+ * 1. No logout stays undone if a running instance, or its journal, has seen it.
+ * 2. After quiescence, no cache accepts a session that is revoked in Redis.
+ * 3. A rotation that Redis has retained is never replayed.
+ * 4. Without evidence of a loss, a timeline gets at most one generation a minute, and none after
+ *    quiescence.
+ *
+ * Further traces show the unnoticed losses of docs/protocol/enterprise.md. The model leaves out
+ * cutoffs, the limits on observations, the one-second exception and the longer waits of P-157, two
+ * primaries that serve at once, the expiry of remembered events, the stored progress of a journal's
+ * replay, and single validations by a cache.
  */
 
 export type Rule =

@@ -1,6 +1,20 @@
 /*
  * An abstract model of the vote in one partition. It runs no product code. Time passes only in
  * steps of W, and a voter's message can arrive at any later time, on any primary.
+ *
+ * It has three voters, an instance that does not vote, and up to three failovers or failbacks.
+ * Replicas lag, clocks are wrong, voters restart, run release 483b531e or lose journals, and votes
+ * arrive late, twice or at another primary. It checks these properties:
+ *
+ * 1. Once a generation has been trusted, no later probe gets a majority in a lower one.
+ * 2. Once a primary has been trusted, no later probe gets a majority on an older one, unless that
+ *    was promoted again.
+ * 3. A promoted replica is never refused as superseded while it is the newest primary.
+ * 4. A failback keeps every logout that two voters have read, or one whose journal still exists.
+ *
+ * The model also assumes that a promoted replica starts with data in which all three voters have
+ * voted. It leaves out `coatcheck restore`, a Redis that restarts with older data or none, copies
+ * of a journal, two simultaneous processes with one name, and failbacks behind a plain endpoint.
  */
 
 /** The rules of the protocol, and its assumptions. A search can switch one off. */

@@ -1,3 +1,30 @@
+/*
+ * Runs the `replica` scenarios.
+ *
+ * Each step prints what each stream received, and `events: N` is the number of events in a message.
+ * The defaults are partition 0 and tenant `acme`.
+ *
+ * - `replica [retention=] [ring=]`: Starts the instance. The log keeps `retention` events per
+ *   partition, 10,000 by default. The instance keeps `ring` events in memory, by default as in
+ *   production, and polls every 100 ms.
+ * - `append N [partition=] [tenant=] [all]`: Commits N events.
+ * - `fork [partition=] [lost=]`: Simulates a failover that loses the last `lost` events, 0 by
+ *   default. The generation increases by 2, so the skipped number is an unknown generation.
+ * - `freeze partition=`, `thaw`: Stop and resume the store's responses for one partition.
+ * - `wait T`: Advances time.
+ * - `watch W POSITION… [tenant=] [not-reading] [sparse]`, `read W`: Open a stream, for all tenants
+ *   unless `tenant=` is given. A `not-reading` stream reads nothing until `read W`. `sparse` sets
+ *   `sparse_progress`.
+ * - `sync POSITION… [tenant=]`: Sends a Sync request. If a partition is frozen, time advances until
+ *   the instance stops waiting for it.
+ * - `item ID [renewal] [may-wait] POSITION…`: Writes a Sync to the Sync stream, complete or in the
+ *   short form, and advances time by 20 ms. The step in which the result arrives prints its fields
+ *   that are not empty, or the reason of its error.
+ * - `allow TENANT…`, `redeploy`: `allow` sets the tenants that the Sync stream's caller may access,
+ *   at first `acme`. `redeploy` changes the `deployment_id` that its items must match.
+ * - `drain T`: Shuts the instance down.
+ */
+
 import { IncidentTracker } from "#server/revocations/log/incident-tracker.js";
 import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
 import type { CloseCause } from "#server/revocations/stream/watcher-types.js";

@@ -1,3 +1,32 @@
+/*
+ * Runs the `service` scenarios.
+ *
+ * Each step prints the client's requests and its callers' results. Calls have a deadline of 1 s,
+ * and activity is reported every 5 s.
+ *
+ * - `service [syncs=by-hand] [random=] [bound=] [tenants=]`: Starts the client, whose random number
+ *   is always `random`, 0.5 by default. `tenants` is a list or `*`, and defaults to `acme`. Without
+ *   `syncs=by-hand`, the runner responds to each Sync request immediately, with the stream's last
+ *   revision as the head.
+ * - `ready C`, `validate C NAME [peek] [min=] [min-aal=] [ip=] [stale=]`, `validate C garbage`,
+ *   `follow F NAME`: Start a caller. `validate` and `follow` also take `tenant=`, and `validate`
+ *   takes `any-tenant`. Outputs omit the tenant `acme`.
+ * - `listen L`: Registers an end listener.
+ * - `answer NAME … [recoverable-for=] [due-in=]`, `fail NAME REASON [retry-after=]`: Complete the
+ *   session's oldest pending validation request, with a response or an error. The arguments and
+ *   defaults are those of a `client` scenario's `validate`.
+ * - `answer-sync HEAD… [deployment=]`, `fail-sync REASON [retry-after=]`: Complete the oldest
+ *   pending Sync request. The `deployment_id` defaults to `d`.
+ * - The message and event directives of `client` scenarios, `goaway T`, `end-stream REASON
+ *   [retry-after=]`: Act on the most recently opened stream. `open` and `answer-sync` include a
+ *   `coverage` field only if they have `covers=`.
+ * - `answer-reports [REASON] [retry-after=]`: Makes later `ReportRefusals` calls fail with
+ *   `REASON`, or succeed if `REASON` is omitted.
+ * - `answer-uses OUTCOME [due-in=]`, `answer-read NAME [revoked]`: Set the response to later
+ *   `TouchSessions` and `GetSession` calls respectively. `due-in=` is `touch_due_in`, which is
+ *   unset by default.
+ */
+
 import type { FailureReason } from "#client/base/errors.js";
 import type { WatchMessage } from "#client/base/event.js";
 import type { Revision } from "#client/base/revision.js";

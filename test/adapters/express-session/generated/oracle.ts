@@ -1,5 +1,20 @@
-// Checks the invariants that docs/internals/generated-programs.md lists.
-// A violation starts with its number.
+/*
+ * Checks these invariants. A violation starts with its number:
+ *
+ * 1. An ended session is never accepted, and a socket that follows it is notified.
+ * 2. No operation extends an absolute deadline, or weakens a policy or loses a private attribute
+ *    that the login set.
+ * 3. Only a logout, a revocation or an expiry logs a user out, unless a rule in `exemptions.ts`
+ *    applies.
+ * 4. No request raises privileges, the AAL or the authentication time, unless its handler set them
+ *    or its login counts as an authentication.
+ * 5. No save undoes an earlier `updateSubject` that its request did not see.
+ * 6. An expired write does not replace one that was acknowledged later.
+ * 7. No session that derives from a revoked one is valid, even if no browser has its cookie.
+ *
+ * Under `guardLogin`, invariants 2 and 4 also require a successor without a marker to keep the
+ * exact absolute deadline, to accept a lower AAL and to ignore a higher one.
+ */
 
 import pick from "lodash/pick.js";
 

@@ -1,4 +1,14 @@
-// Revokes between two calls of a request, and checks that no derived session escapes.
+/*
+ * Revokes between two calls of a request, and checks that no derived session escapes.
+ *
+ * With `"afterCalls":3`, a separate client revokes before the request's fourth SDK call. Cache hits
+ * count. On the replacement, a session derives from its predecessor if `req.login` or `regenerate`
+ * keeps the user.
+ *
+ * The successor must fail if the revocation covered its predecessor, with the exceptions of
+ * docs/reference/express-session.md. Otherwise it must survive, unless its request checks a
+ * credential. `sweep.ts` tries every position.
+ */
 
 import type { Session, SessionClient } from "@coatcheck/client";
 

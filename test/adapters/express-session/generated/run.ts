@@ -1,4 +1,11 @@
-// Executes the steps of a program, and shows each event to the oracle.
+/*
+ * Executes the steps of a program, and shows each event to the oracle.
+ *
+ * Only one request runs at a time, the clock moves only in a wait, and both caches receive every
+ * event before the next step. The `late-write` step uses real time, so it can vary between runs.
+ *
+ * No revocation is placed inside one SDK call, or in a request that does not wait for its save.
+ */
 
 import type { SharedContext } from "./context.js";
 import {

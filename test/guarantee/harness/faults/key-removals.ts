@@ -1,3 +1,9 @@
+/*
+ * A cache reset would hide a violation, so during every third removal the harness injects only
+ * faults that reset no cache. Timing decides their number. The harness's exit code is 2 unless a
+ * service accepted a token from its cache and validated it again past the bound.
+ */
+
 import { createHash, createSecretKey } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
