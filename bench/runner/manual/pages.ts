@@ -69,7 +69,7 @@ function headlineTable(results: Results): string {
     ["Added CPU for that request, in all processes", cpu],
     ["CPU per Express request with the adapter", `**${adapter} µs** (without: ${bare} µs)`],
     ["From a revocation to the last of 100 services", `**${p50} ms** (p99: ${p99} ms)`],
-    ["Rate with 90 % reads, 9 % changes and 1 % logins", `**${mix} ×** express-session's`],
+    ["The express-session replacement, with 10 % writes", `**${mix} ×** the original's rate`],
   ];
   const table = markdownTable(["Measurement", "Median"], rows);
   return `${table}\n\nAll processes shared ${[...machines].join()}.`;

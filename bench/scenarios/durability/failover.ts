@@ -1,3 +1,7 @@
+// Once a Sentinel names the successor, Coatcheck needs the next poll of the Sentinels (every 250
+// ms), the loading of its scripts, the replay, two flushes of each voter's disk, and the probes
+// that collect the votes (every 140 ms).
+
 import { startRedis } from "../../../test/kit/redis/start-redis.js";
 import {
   LOGIN_INTERVAL_MS,

@@ -1,3 +1,5 @@
+// Fan-out, like lease renewal, is mostly socket work in Node, grpc-js and the kernel.
+
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 

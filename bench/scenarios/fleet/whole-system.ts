@@ -1,3 +1,5 @@
+// Most of the SDK's share of a click is cache hits, two for each hop.
+
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";

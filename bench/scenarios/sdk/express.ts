@@ -1,3 +1,7 @@
+// An adapter's cache hit has no hot spot. It runs between two system calls with cold CPU caches, so
+// it costs several times as much as in a loop. Check a change with `--trace-gc`: if requests
+// survive scavenges, see the comment on `OpenVisit`.
+
 import { startApp } from "../../compare/apps.js";
 import {
   loginsOf,

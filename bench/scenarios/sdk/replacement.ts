@@ -1,3 +1,6 @@
+// A change costs the application, the authority and Redis about a third each. Only Redis has a hot
+// spot: Lua costs more than the commands. Larger batches do not raise the rate.
+
 import {
   loginsOf,
   logUsersIn,

@@ -1,3 +1,5 @@
+// Start-up is mostly module loading. conda-forge's Node starts without a snapshot.
+
 import assert from "node:assert/strict";
 
 import { startProcess } from "../../../test/kit/process/child.js";

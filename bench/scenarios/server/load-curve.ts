@@ -1,3 +1,6 @@
+// The slowest revocations coincide with full garbage collections. Goodput can exceed the capacity,
+// because calls that are read in batches cost less.
+
 import { checkOutcomes, readCounts } from "#server/cli/load/outcomes.js";
 
 import { eventually } from "../../../test/kit/time/eventually.js";

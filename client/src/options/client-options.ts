@@ -112,7 +112,7 @@ export interface SessionClientOptions {
   readonly maxStalenessMs?: number;
   /**
    * The maximum number of cached sessions, from 0 (no caching) to 10,000,000. Each takes about
-   * 1.6 KB plus its attributes and device. The cache also remembers up to this many revoked
+   * 1.5 KB plus its attributes and device. The cache also remembers up to this many revoked
    * sessions. Defaults to 100,000.
    */
   readonly cacheEntriesMax?: number;

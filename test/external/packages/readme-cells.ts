@@ -27,7 +27,10 @@ async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
   const code = documentedProgram("@coatcheck/client", await sandbox.authority(redisUrl));
   const project = await sandbox.project(documentedLines("install the SDK"));
   const folder = await sandbox.folderWith({ "try.mjs": code }, project);
-  assert.equal(await shell("node try.mjs", folder), "valid\n");
+  assert.match(
+    await shell("node try.mjs", folder),
+    /^valid\nuser-logout \{ kind: 'session', sessionId: '\w+' \}\ninvalid\n$/,
+  );
 }
 
 /** test/repo/guide.test.ts runs the rest of the guide, but cannot install packages. */
