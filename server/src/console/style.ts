@@ -51,6 +51,9 @@ export const STYLE = css`
   .whole:not(.host) {
     overflow-wrap: break-word;
   }
+  .unbroken bdi {
+    white-space: nowrap;
+  }
   a :is(bdi, .whole) {
     text-decoration: inherit;
   }

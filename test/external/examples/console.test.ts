@@ -469,6 +469,7 @@ describe("what the console reports", () => {
       const device = { ...PHONE, ipAddress, name: "W".repeat(128) };
       ids.push((await shop.create({ subject: "ada", device })).session.sessionId);
     }
+    await shop.create({ subject: "customer-6839" });
     const named = backend.authority.address.replace("127.0.0.1", "localhost");
     const tab = await openConsole({ address: named });
     async function check(view: string, values: readonly string[]): Promise<void> {
@@ -476,7 +477,7 @@ describe("what the console reports", () => {
     }
 
     await tab.rows("Recent sessions");
-    await check("recent sessions", [...ids, ...addresses]);
+    await check("recent sessions", [...ids, ...addresses, "customer-6839"]);
     await tab.search(ipv6);
     await tab.rows("Sessions from this address");
     await check("search by address", [ipv6]);

@@ -21,6 +21,7 @@ export const Outage = createContext<Failure | undefined>(undefined);
 const INVISIBLE = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
 const OUTER_SPACE = /^\s+|(?<!\s)\s+$/g;
+const SHORT_ID = /^[\w@.-]{1,16}$/;
 const LONG = /^(.{44}).{2,}(.{15})$/su;
 
 export const SESSION_ID = "0[0-9a-f][0-9A-Za-z]{22}";
@@ -63,10 +64,13 @@ function keepIdentifiersWhole(text: string): ComponentChildren {
   });
 }
 
-/** Links to a user's devices. */
+/** Links to a user's devices. A short user id stays on one line. */
 export function UserLink({ tenant, subject, short }: User & { short?: boolean }): VNode {
   return (
-    <a href={linkTo("users", { tenant, subject })}>
+    <a
+      class={SHORT_ID.test(subject) ? "unbroken" : undefined}
+      href={linkTo("users", { tenant, subject })}
+    >
       <Text of={subject} short={short} />
     </a>
   );
