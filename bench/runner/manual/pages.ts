@@ -68,9 +68,9 @@ function headlineTable(results: Results): string {
     ["Added latency through a gateway and two services", latency],
     ["Added CPU for that request, in all processes", cpu],
     ["CPU per Express request with the adapter", `**${adapter} µs** (without: ${bare} µs)`],
-    ["From a revocation to the last of 100 services", `**${p50} ms** (p99: ${p99} ms)`],
-    ["The express-session replacement, with 10 % writes", `**${mix} ×** the original's rate`],
+    ["From a revocation to the last of 100 clients", `**${p50} ms** (p99: ${p99} ms)`],
+    ["Rate with 9 % changes and 1 % logins", `**${mix} ×** that of express-session`],
   ];
-  const table = markdownTable(["Measurement", "Median"], rows);
-  return `${table}\n\nAll processes shared ${[...machines].join()}.`;
+  const table = markdownTable(["Measurement", "Result"], rows);
+  return `${table}\n\nMedians, with all processes on ${[...machines].join()}.`;
 }

@@ -92,18 +92,13 @@ function shorten(value: number): number {
 
 function expand(figure: Figure | Summary): Figure {
   if ("samples" in figure) return figure;
-  const { median: middle, range } = figure;
-  return { ...figure, samples: range ? [range[0], middle, range[1]] : [middle] };
+  const { median: middle, range, rounds } = figure;
+  if (range === undefined) return { ...figure, samples: [middle] };
+  return { ...figure, samples: rounds === 2 ? range : [range[0], middle, range[1]] };
 }
 
-/** Like `figuresOf`, but reads medians. */
+/** Returns a reader of a scenario's medians. Throws unless its full run succeeded. */
 export function mediansOf(results: Results, scenario: string): (name: string) => number {
-  const figureOf = figuresOf(results, scenario);
-  return (name) => median(figureOf(name).samples);
-}
-
-/** Returns a reader of a scenario's figures. Throws unless its full run succeeded. */
-export function figuresOf(results: Results, scenario: string): (name: string) => Figure {
   const result = results[scenario];
   if (result?.mode !== "full" || result.failure !== undefined) {
     throw new Error(
@@ -113,7 +108,7 @@ export function figuresOf(results: Results, scenario: string): (name: string) =>
   return (name) => {
     const figure = result.figures.find((each) => each.name === name);
     if (figure === undefined) throw new Error(`${scenario} has no figure "${name}"`);
-    return figure;
+    return median(figure.samples);
   };
 }
 

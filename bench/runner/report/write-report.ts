@@ -52,7 +52,7 @@ export async function renderReport(folder: string, results: Results): Promise<st
   const manual = relative(page, join(ROOT, "docs"));
   const blocks = [
     "# Benchmark results",
-    `\`npm run bench\` generates this page from [the saved results](${relative(page, join(folder, "results.json"))}), which also contain the secondary figures, the project's targets and the commit of each run. [Performance](${manual}/performance.md) explains what the results mean.`,
+    `\`npm run bench\` generates this page from [the saved results](${relative(page, join(folder, "results.json"))}), which also contain the secondary figures, the project's targets and the commit of each run. [Performance](${manual}/performance.md) explains what the results mean, and [the capacity model](${manual}/reference/capacity-model.md#unit-costs) has the CPU and memory costs of calls, idle clients and cached sessions.`,
     ...(settings.size === 1 ? [`All scenarios ran ${[...settings].join()}.`] : []),
     "The authority, Redis and the load generator share one machine. Unless a scenario says otherwise, there is no TLS, Redis persistence or Redis replica.",
     `Each figure is the median of the scenario's rounds, and parentheses give the lowest and highest round. A ratio (×) is computed within each round, so it can differ from the ratio of two medians. L is the [staleness bound](${manual}/guide/how-it-works.md#how-a-cache-stays-correct). [Benchmarking](${manual}/internals/benchmarking.md#method) describes the setup and the two load generators: ghz, and a lean generator that sends prepared bytes and decodes nothing.`,

@@ -12,8 +12,7 @@ import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Cost of each call",
-  question:
-    "How many calls of each kind can one authority instance serve, and how much CPU does each use?",
+  question: "How many calls of each kind can one authority instance serve?",
   tables: [
     {
       heading: "Call",

@@ -16,8 +16,7 @@ const ROUNDS = 5;
 
 export const scenario: Scenario = {
   title: "Cache misses",
-  question:
-    "How fast does the SDK fill an empty cache, and how much memory does a cached session use?",
+  question: "How fast does the SDK fill an empty cache?",
   tables: [
     {
       heading: `${CONCURRENCY} concurrent requests`,

@@ -188,7 +188,7 @@ export const scenario: Scenario = {
       figures: [...figures, ...breakEven(figures)],
       notes: [
         `The same handlers run with each library. express-session uses a Redis with an append-only file, which is also the replacement's old store. The replacement is set up as the migration guide shows. ${SETUP_NOTE} ${pinning}`,
-        `wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn over 50 connections, or over one for the latency. Logins carry no cookie. A moved session was created by express-session, and its requests carry both cookies. The page is only a status line. No request failed, every change was saved and every login stored a session. Each workload has ${ROUNDS} rounds of 2 s. The share of changes at which both libraries are equal is interpolated from the median ratios at 0, 3, 10 and 100 % changes.`,
+        `wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn over 50 connections, or over one for the latency. Logins carry no cookie. A moved session was created by express-session, and its requests carry both cookies. The page is only a status line. Applications without sessions, or with only the old store's or the SDK's calls, show the least cost of that work. No request failed, every change was saved and every login stored a session. Each workload has ${ROUNDS} rounds of 2 s. The share of changes at which both libraries are equal is interpolated from the median ratios at 0, 3, 10 and 100 % changes.`,
         "Before Node 24, the replacement switches Express's request and response objects to V8's dictionary mode, which there also speeds up Express itself. The rows in dictionary mode make that switch on both sides, on any Node version.",
       ],
     };

@@ -14,6 +14,8 @@ import { type Costs, simulate, type Fleet } from "./simulate.js";
 
 /** The share of an instance's core that renewals may take, which leaves room for a recovery. */
 const IDLE_CORES_MAX = 0.25;
+/** An instance's memory and garbage collection pauses grow with its services, however fast it is. */
+const SERVICES_MAX = 2_000;
 
 type Row = readonly (string | number)[];
 
@@ -123,13 +125,17 @@ function instancesTable(c: Constants): string {
   return table(head, rows);
 }
 
+function idleInstances(services: number, syncCores: number): number {
+  return Math.ceil(Math.max(syncCores / IDLE_CORES_MAX, services / SERVICES_MAX));
+}
+
 /** The cost of fleets that only renew their leases. */
 function fleetsTable(results: Results, c: Constants): string {
   const measured = mediansOf(results, "fleet/sync-load");
   const rows = [100, 500, 5_000, 100_000].map((services) => {
     const isMeasured = services <= 500;
     const syncCores = (services * c.sync) / 1e6;
-    const instances = Math.ceil(syncCores / IDLE_CORES_MAX);
+    const instances = idleInstances(services, syncCores);
     const cores = isMeasured
       ? measured(`Authority CPU with ${services} idle clients: this build`)
       : syncCores + instances * c.pulls;
@@ -145,12 +151,13 @@ function fleetsTable(results: Results, c: Constants): string {
 function delayTable(costs: Costs): string {
   const services = 10_000;
   const rows = [BOUND_SECONDS, 10].flatMap((seconds) =>
-    [2, 4, 8, 16, 32].map((instances) => {
+    [4, 8, 16, 32].map((instances) => {
       const load = { revocationsPerSecond: 20, syncsPerSecond: (3 * services) / seconds };
-      const fits = (load.syncsPerSecond * costs.sync) / 1000 <= instances * IDLE_CORES_MAX;
+      const syncCores = (load.syncsPerSecond * costs.sync) / 1000;
+      const fits = instances >= idleInstances(services, syncCores);
       const fleet = { services, instances, ...load, isOneProcess: false };
       const times = fits ? simulated(fleet, costs) : undefined;
-      return [`${seconds} s`, instances, ...(times ?? ["Too few instances for the renewals", "–"])];
+      return [`${seconds} s`, instances, ...(times ?? ["Too few instances", "–"])];
     }),
   );
   return table(["L", "Instances", "p50 (ms)", "p99 (ms)"], rows);
