@@ -338,7 +338,7 @@ function outboundTable(): string {
       [
         "`coatcheck doctor` and `coatcheck restore`",
         "Redis, `COATCHECK_REDIS_URL`",
-        "1 connection for `doctor`, and as many as the authority for `restore`",
+        "1 connection for `doctor`, which with TLS also checks each Redis replica, and as many as the authority for `restore`",
         connecting,
         formatDuration(INSPECTION_TIMEOUT_MS),
         "reports the error",

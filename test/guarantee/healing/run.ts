@@ -1,5 +1,14 @@
-// Runs random operations, two at a time, on the setup of `coatcheck init --sentinel`, and checks
-// that it heals without an operator. docs/internals/long-runs.md describes it.
+/*
+ * Runs random operations, two at a time, on the setup of `coatcheck init --sentinel`, and checks
+ * that it heals without an operator.
+ *
+ * The run stops at the first of these failures, and keeps its logs and data:
+ *
+ * - An instance does not serve all partitions within 90 s, although all instances run and the
+ *   Sentinels agree on a running primary.
+ * - After a round, an instance or a cache accepts a session whose logout was acknowledged.
+ * - An operation has no effect, or a process exits by itself.
+ */
 
 import assert from "node:assert/strict";
 import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
