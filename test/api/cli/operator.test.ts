@@ -321,9 +321,12 @@ describe("coatcheck stats and incident", () => {
 
   it("turns incident mode on, shows it, and turns it off", async () => {
     const set = await json("incident", "set", "--lasts", "10m", "--max-staleness", "1s");
+    // An instance learns the mode from its next poll, or from the pulls of a Sync.
+    await api.sync();
     const during = await json("stats");
     const incident = await json("incident");
     const end = await json("incident", "end");
+    await api.sync();
     const after = await json("incident");
     const auditEvents = await json("audit", "--limit", "2");
 
