@@ -123,6 +123,69 @@ beforeAll(async () => {
   aheadMs = 1_000;
 });
 
+// This comes first, because the denials of the other tests can fill the audit queue, which then drops
+// entries.
+describe("a validation", () => {
+  it("from another device than the session's is refused and recorded, whatever a proxy says (S-31, S-32)", async () => {
+    const binding = { ipAddress: "192.0.2.1", userAgent: "", deviceId: "" };
+    const created = CreateSessionRequest.create({
+      tenantId: "acme",
+      subject: "bound",
+      policy: "bound",
+      device: { id: "", name: "", ipAddress: "192.0.2.1", userAgent: "" },
+    });
+    const { bytes } = await call("createSession", created, keys.get("root"));
+    const { token } = SessionServiceService.createSession.responseDeserialize(bytes);
+    async function outcome(ipAddress: string, forwarded: string): Promise<ValidationOutcome> {
+      const metadata = bearer(keys.get("validator-of-acme"));
+      metadata.set("x-forwarded-for", forwarded);
+      const request = ValidateSessionRequest.create({
+        tenantId: "acme",
+        token,
+        binding: { ...binding, ipAddress },
+      });
+      const result = await send("validateSession", request, metadata);
+      return ValidateSessionResponse.decode(result.bytes).outcome;
+    }
+
+    expect(await outcome("192.0.2.1", "203.0.113.9")).toBe(ValidationOutcome.VALID);
+    expect(await outcome("203.0.113.9", "192.0.2.1")).toBe(ValidationOutcome.BINDING_MISMATCH);
+    expect(await outcome("", "192.0.2.1")).toBe(ValidationOutcome.BINDING_MISMATCH);
+
+    const items = ["192.0.2.1", "203.0.113.9"].map((ipAddress) =>
+      ValidateSessionRequest.create({
+        tenantId: "acme",
+        token,
+        binding: { ...binding, ipAddress },
+      }),
+    );
+    await call("batchValidateSessions", { items }, keys.get("validator-of-acme"));
+    const { session } = SessionServiceService.createSession.responseDeserialize(bytes);
+    const sessionId = session?.sessionId ?? "";
+    const listing = ListAuditEventsRequest.create({ tenantId: "acme", sessionId });
+    async function recorded(): Promise<object[]> {
+      const result = await call("listAuditEvents", listing, keys.get("auditor-of-acme"));
+      const { events } = ListAuditEventsResponse.decode(result.bytes);
+      return events.filter(({ method }) => method.includes("Validate"));
+    }
+    const service = "coatcheck.v1.SessionService";
+    const expected = {
+      caller: "validator-of-acme",
+      tenantId: "acme",
+      sessionId,
+      reasonAdmin: "BINDING_MISMATCH",
+      statusCode: 0,
+    };
+    await eventually(async () => (await recorded()).length === 3);
+    expect(await recorded()).toMatchObject(
+      ["BatchValidateSessions", "ValidateSession", "ValidateSession"].map((method) => ({
+        ...expected,
+        method: `${service}/${method}`,
+      })),
+    );
+  });
+});
+
 describe("the table of methods and roles", () => {
   it("has a row for every method of the contract and no other", () => {
     expect(Object.keys(RPC_METHODS).sort()).toEqual([...NAMES].sort());
@@ -320,65 +383,6 @@ describe("a call", () => {
     expect(await send("validateSession", foreign, metadata)).toMatchObject({
       reason: "CALLER_UNKNOWN",
     });
-  });
-
-  it("from another device than the session's is refused and recorded, whatever a proxy says (S-31, S-32)", async () => {
-    const binding = { ipAddress: "192.0.2.1", userAgent: "", deviceId: "" };
-    const created = CreateSessionRequest.create({
-      tenantId: "acme",
-      subject: "bound",
-      policy: "bound",
-      device: { id: "", name: "", ipAddress: "192.0.2.1", userAgent: "" },
-    });
-    const { bytes } = await call("createSession", created, keys.get("root"));
-    const { token } = SessionServiceService.createSession.responseDeserialize(bytes);
-    async function outcome(ipAddress: string, forwarded: string): Promise<ValidationOutcome> {
-      const metadata = bearer(keys.get("validator-of-acme"));
-      metadata.set("x-forwarded-for", forwarded);
-      const request = ValidateSessionRequest.create({
-        tenantId: "acme",
-        token,
-        binding: { ...binding, ipAddress },
-      });
-      const result = await send("validateSession", request, metadata);
-      return ValidateSessionResponse.decode(result.bytes).outcome;
-    }
-
-    expect(await outcome("192.0.2.1", "203.0.113.9")).toBe(ValidationOutcome.VALID);
-    expect(await outcome("203.0.113.9", "192.0.2.1")).toBe(ValidationOutcome.BINDING_MISMATCH);
-    expect(await outcome("", "192.0.2.1")).toBe(ValidationOutcome.BINDING_MISMATCH);
-
-    const items = ["192.0.2.1", "203.0.113.9"].map((ipAddress) =>
-      ValidateSessionRequest.create({
-        tenantId: "acme",
-        token,
-        binding: { ...binding, ipAddress },
-      }),
-    );
-    await call("batchValidateSessions", { items }, keys.get("validator-of-acme"));
-    const { session } = SessionServiceService.createSession.responseDeserialize(bytes);
-    const sessionId = session?.sessionId ?? "";
-    const listing = ListAuditEventsRequest.create({ tenantId: "acme", sessionId });
-    async function recorded(): Promise<object[]> {
-      const result = await call("listAuditEvents", listing, keys.get("auditor-of-acme"));
-      const { events } = ListAuditEventsResponse.decode(result.bytes);
-      return events.filter(({ method }) => method.includes("Validate"));
-    }
-    const service = "coatcheck.v1.SessionService";
-    const expected = {
-      caller: "validator-of-acme",
-      tenantId: "acme",
-      sessionId,
-      reasonAdmin: "BINDING_MISMATCH",
-      statusCode: 0,
-    };
-    await eventually(async () => (await recorded()).length === 3);
-    expect(await recorded()).toMatchObject(
-      ["BatchValidateSessions", "ValidateSession", "ValidateSession"].map((method) => ({
-        ...expected,
-        method: `${service}/${method}`,
-      })),
-    );
   });
 });
 
