@@ -69,7 +69,10 @@ function headlineTable(results: Results): string {
     ["Added CPU for that request, in all processes", cpu],
     ["CPU per Express request with the adapter", `**${adapter} µs** (without: ${bare} µs)`],
     ["From a revocation to the last of 100 clients", `**${p50} ms** (p99: ${p99} ms)`],
-    ["Rate with 9 % changes and 1 % logins", `**${mix} ×** that of express-session`],
+    [
+      "The express-session replacement, with 9 % changes and 1 % logins",
+      `**${mix} ×** express-session's rate`,
+    ],
   ];
   const table = markdownTable(["Measurement", "Result"], rows);
   return `${table}\n\nMedians, with all processes on ${[...machines].join()}.`;
