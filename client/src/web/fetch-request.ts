@@ -6,17 +6,19 @@ import { RequestEnd } from "./request-end.js";
 import type { Visit } from "./session-gate.js";
 
 /** A Fetch API request as a `GateRequest`. It ends when the response body has been sent. */
-export class FetchRequest extends RequestEnd implements GateRequest<Request> {
+export class FetchRequest implements GateRequest<Request> {
   readonly native: Request;
   readonly method: string;
   readonly ipAddress: string | undefined;
   readonly isEncrypted: boolean;
   readonly header: GateRequest<Request>["header"];
   readonly #env: unknown;
+  /** A separate object, because a body refers to `end` and must not retain the request. */
+  readonly #ending = new RequestEnd();
+  readonly end: () => void = this.#ending.end;
 
   /** `env` is the second argument that the server passes to a handler. */
   constructor(request: Request, env?: unknown) {
-    super();
     this.native = request;
     this.method = request.method;
     this.ipAddress = nodeAddressOf(env);
@@ -29,10 +31,10 @@ export class FetchRequest extends RequestEnd implements GateRequest<Request> {
     return await peekForm(this.native);
   }
 
-  override onEnd(listener: () => void): void {
+  onEnd(listener: () => void): void {
     // The body of a pipelined response is never read or cancelled if its connection closes first.
-    if (!this.hasEnded && !this.hasListeners) onNodeEnd(this.#env, this.end);
-    super.onEnd(listener);
+    if (!this.#ending.hasEnded && !this.#ending.hasListeners) onNodeEnd(this.#env, this.end);
+    this.#ending.onEnd(listener);
   }
 
   /** Returns the response to send, with the visit's headers. */
@@ -42,8 +44,9 @@ export class FetchRequest extends RequestEnd implements GateRequest<Request> {
     // A WebSocket outlives Hono's placeholder response, so the end of that response ends nothing.
     const isUpgraded =
       this.native.headers.has("upgrade") && response.status === 200 && response.body === null;
-    const mayFollow = visit.coatcheck.session !== undefined || this.hasListeners;
-    const copy = copyResponse(response, visit, mayFollow && !isUpgraded ? this.end : undefined);
+    const mayFollow = visit.coatcheck.session !== undefined || this.#ending.hasListeners;
+    const onEnd = mayFollow && !isUpgraded ? this.end : undefined;
+    const copy = copyResponse(this.native, response, visit, onEnd);
     // The body of a HEAD response may never be read, so end the request now.
     if (this.method === "HEAD") this.end();
     return copy;

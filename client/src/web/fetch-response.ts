@@ -4,6 +4,9 @@ import type { Visit } from "./session-gate.js";
 /** The key under which Node's web streams have the promise of their end, for `stream.finished`. */
 const CLOSED = Symbol.for("nodejs.webstream.isClosedPromise");
 
+/** Deno's streams have `CLOSED` too, but its server sends a string or a file without ending one. */
+const IS_DENO = "deno" in process.versions;
+
 type Body = ReadableStream<Uint8Array> & { readonly [CLOSED]?: { promise?: Promise<void> } };
 
 /** The status, body and headers that a response of `@hono/node-server` has stored. */
@@ -14,12 +17,20 @@ const TEXT_HEADERS = { "content-type": "text/plain; charset=UTF-8" };
 
 let storedKey: symbol | undefined;
 
+/** The original responses that a request or a copy retains, by their bodies. */
+const originals = new WeakMap<Request | Response, WeakMap<Body, Response>>();
+
 /**
  * Returns a copy of a response with the visit's headers. The original's may be immutable, or shared
  * with other requests. The copy has the same body, so a server frames it as it would the original.
  * `onEnd` is called when the body is complete, has failed or is no longer wanted.
  */
-export function copyResponse(response: Response, visit: Visit, onEnd?: () => void): Response {
+export function copyResponse(
+  request: Request,
+  response: Response,
+  visit: Visit,
+  onEnd?: () => void,
+): Response {
   const stored = storedArguments(response);
   const body = watch(stored === undefined ? response.body : stored[1], onEnd);
   const given = stored && (stored[2] ?? (typeof body === "string" ? TEXT_HEADERS : undefined));
@@ -29,9 +40,26 @@ export function copyResponse(response: Response, visit: Visit, onEnd?: () => voi
   // Hono frames each of these differently: the built-in class, its own, and its own once `body` is read.
   const builtIn = Object.getPrototypeOf(Response) as typeof Response;
   const copy = new (response.constructor === builtIn ? builtIn : Response)(body, init);
-  if (stored === undefined) Reflect.get(copy, "body");
+  // Deno would lose the length of a body that is read here.
+  if (stored === undefined && !IS_DENO) Reflect.get(copy, "body");
   if (record === undefined) visit.writeHeaders(copy.headers);
+  if (typeof body?.getReader === "function") {
+    retain(copy, body, response);
+    // An outer middleware may move the body on to a response of its own.
+    retain(request, body, response);
+  }
   return copy;
+}
+
+/**
+ * Node cancels the unread body of a result of `fetch` or `clone` when it collects that response. So
+ * the response must live while its body can still be sent. The body alone must not retain it: an
+ * upstream connection refers to its body, and would stay open if that is never sent.
+ */
+function retain(owner: Request | Response, body: Body, original: Response): void {
+  const byBody = originals.get(owner) ?? new WeakMap<Body, Response>();
+  // With nested adapters, the first response is the one that Node watches.
+  if (!byBody.has(body)) originals.set(owner, byBody.set(body, original));
 }
 
 /**
@@ -49,7 +77,7 @@ function storedArguments(response: Response): Stored | undefined {
   if (!isKnown) return undefined;
   // Version 1.19 ignores a stored Blob's type. `watch` would lock the stream of another runtime.
   const body = found[1] as Partial<Body & Blob> | null;
-  const isUnusable = body?.getReader ? !(CLOSED in body) : Boolean(body?.type);
+  const isUnusable = body?.getReader ? IS_DENO || !(CLOSED in body) : Boolean(body?.type);
   return isUnusable ? undefined : (found as unknown as Stored);
 }
 
@@ -76,7 +104,7 @@ function watch(body: Body | null, onEnd?: () => void): Body | null {
     onEnd();
     return body;
   }
-  if (body[CLOSED]?.promise?.then(onEnd, onEnd) !== undefined) return body;
+  if (!IS_DENO && body[CLOSED]?.promise?.then(onEnd, onEnd) !== undefined) return body;
   const reader = body.getReader();
   reader.closed.then(onEnd, onEnd);
   return new ReadableStream<Uint8Array>({

@@ -12,6 +12,7 @@ import { onExit } from "../../kit/process/on-exit.js";
 import { print } from "../../kit/process/print.js";
 import { verdictOf } from "./cell.js";
 import { EMBEDDED_CELLS } from "./embedded-cells.js";
+import { FETCH_CELLS } from "./fetch-cells.js";
 import { INSTALL_CELLS } from "./install-cells.js";
 import { useLockedRegistry } from "./locked-registry.js";
 import { MANAGER_CELLS } from "./manager-cells.js";
@@ -40,6 +41,7 @@ const cells = [
   ...MANAGER_CELLS,
   ...EMBEDDED_CELLS,
   ...RUNTIME_CELLS,
+  ...FETCH_CELLS,
   ...RUNNER_CELLS,
   ...TYPESCRIPT_CELLS,
   NEXTJS_CELL,

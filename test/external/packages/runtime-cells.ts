@@ -11,8 +11,10 @@ export const JEST = "jest@30.5.2 @babel/plugin-transform-modules-commonjs@7.27.1
 const TS_JEST = "ts-jest@29.4.15 typescript@5.9.3 @types/jest@30.0.0";
 const TS_JEST_OPTIONS = { target: "es2022", module: "commonjs", strict: true, skipLibCheck: true };
 
-const DENO = "deno run --allow-net --allow-env --allow-read --allow-sys app.mjs";
-const BUN = "bun --no-install app.mjs";
+export const RUN_WITH = {
+  Deno: "deno run --allow-net --allow-env --allow-read --allow-sys app.mjs",
+  Bun: "bun --no-install app.mjs",
+} as const;
 const CLI_AND_HEALTH = `
 node "$CLI/coatcheck.js" --target "$TARGET" --ca "$CA" sessions list acme ada
 node "$CLI/health.js" liveness "$TARGET"`;
@@ -28,11 +30,11 @@ type Loader = keyof typeof EXTENSIONS;
 
 export const RUNTIME_CELLS: readonly Cell[] = [
   ...NODES.flatMap((node) => [onNode(node, "import"), onNode(node, "require")]),
-  onOther("Deno", DENO),
-  onOther("Bun", BUN),
+  onOther("Deno"),
+  onOther("Bun"),
   overTls("Node 26", `node app.mjs\n${CLI_AND_HEALTH}`),
-  overTls("Deno", DENO),
-  overTls("Bun", BUN),
+  overTls("Deno", RUN_WITH.Deno),
+  overTls("Bun", RUN_WITH.Bun),
   bundled("esbuild, cjs", ESBUILD, "esbuild app.mjs --bundle --platform=node --outfile=bundle.cjs"),
   { ...bundled("esbuild, esm", ESBUILD, documentedLines("esbuild")), isCore: true },
   {
@@ -71,11 +73,11 @@ function onNode(node: Node, loader: Loader): Cell {
   };
 }
 
-function onOther(name: "Deno" | "Bun", command: string): Cell {
+function onOther(name: keyof typeof RUN_WITH): Cell {
   return {
     name,
     run: async (sandbox) => {
-      await runProgram(command, await folderWithApp(sandbox), [await sandbox.runtime(name)]);
+      await runProgram(RUN_WITH[name], await folderWithApp(sandbox), [await sandbox.runtime(name)]);
     },
   };
 }
