@@ -1,7 +1,7 @@
 // A mapped type such as `Readonly` adds `undefined` to an optional member, which a member declared
 // with `Added` does not accept. `exactOptionalPropertyTypes` hides that, so these tests turn it off.
 
-import { cpSync, existsSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import ts from "typescript";
@@ -40,14 +40,15 @@ describe.each(CHECKED)("the mapped types of release $name", ({ name }) => {
     );
   });
 
-  const fixture = join(fixtureFolder(name), "types/mapped.ts");
-  if (!existsSync(fixture)) return;
+  const fixtures = join(fixtureFolder(name), "types");
+  if (!existsSync(fixtures)) return;
 
   it.each([release, CURRENT])("compile against $name", (build) => {
-    const path = join(build.root, `mapped-types-${name}.ts`);
-    cpSync(fixture, path);
+    const folder = join(build.root, `types-${name}`);
+    cpSync(fixtures, folder, { recursive: true });
+    const paths = readdirSync(fixtures).map((file) => join(folder, file));
 
-    expect(typeErrors(createProgram(build, [path], INEXACT))).toBe("");
+    expect(typeErrors(createProgram(build, paths, INEXACT))).toBe("");
   });
 });
 
