@@ -1,0 +1,74 @@
+// Runs the commands of docs/operations/upgrading.md on setups that an older `init` wrote.
+
+import { copyFileSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { docsCodeBlock } from "../kit/docs/code-blocks.js";
+import { ROOT, startProcess } from "../kit/process/child.js";
+import { freePort } from "../kit/process/free-port.js";
+import { testFolder } from "../kit/process/test-folder.js";
+import { REDIS_PROGRAM } from "../kit/redis/program.js";
+import { Build, outputOf } from "./support/build.js";
+
+const SETTING = "sentinel master-reboot-down-after-period main 1000";
+
+/** Writes a setup with 0.3.0, and starts its Sentinels alone. */
+async function startSentinels(addresses?: string) {
+  const directory = join(testFolder(), "production");
+  async function threePorts(): Promise<string> {
+    return [await freePort(), await freePort(), await freePort()].join();
+  }
+  const ports = await threePorts();
+  await outputOf(
+    new Build("89ad1710").start([
+      ...["init", directory, "--sentinel", "--tenant", "acme"],
+      ...["--sentinel-ports", ports, "--redis-ports", await threePorts()],
+      ...(addresses === undefined ? [] : ["--addresses", addresses]),
+    ]),
+  );
+  const hosts = [1, 2, 3].map((number) => {
+    const folder = addresses === undefined ? directory : join(directory, `host-${number}`);
+    return { folder, file: join(folder, `data/redis-${number}/sentinel.conf`) };
+  });
+  for (const { file } of hosts) {
+    expect(readFileSync(file, "utf8")).not.toContain(SETTING);
+    const sentinel = startProcess(REDIS_PROGRAM, [file, "--sentinel"]);
+    onTestFinished(async () => {
+      await sentinel.kill();
+    });
+    await sentinel.waitForLine(/\+monitor/);
+  }
+  return { directory, hosts, ports };
+}
+
+async function runIn(folder: string, block: string): Promise<string> {
+  return await outputOf(startProcess("sh", ["-ec", `cd "$0"\n${block}`, folder]));
+}
+
+describe("the Sentinels of 0.3.0 save the setting for a restarted primary", () => {
+  it("on one machine", async () => {
+    const { directory, hosts, ports } = await startSentinels();
+    const block = docsCodeBlock("upgrading.md", "SENTINEL SET");
+
+    const output = await runIn(
+      directory,
+      block.replace("26379 26380 26381", ports.replaceAll(",", " ")),
+    );
+
+    expect(output).toBe("OK\n".repeat(3));
+    for (const { file } of hosts) expect(readFileSync(file, "utf8")).toContain(SETTING);
+  });
+
+  it("on three hosts", async () => {
+    const { hosts } = await startSentinels("127.0.0.1,127.0.0.2,127.0.0.3");
+
+    for (const { folder, file } of hosts) {
+      copyFileSync(`${ROOT}server/host/host.sh`, join(folder, "host.sh"));
+
+      expect(await runIn(folder, docsCodeBlock("upgrading.md", "host.sh sentinel"))).toBe("OK\n");
+      expect(readFileSync(file, "utf8")).toContain(SETTING);
+    }
+  });
+});
