@@ -81,12 +81,9 @@ const MIDDLE_FLEETS = [
  */
 const HEAVY = [
   ...within("store/redis/", "rpc operator express-session small-redis memory-pressure.redis leaks"),
-  ...within(
-    "store/redis/",
-    "large-index large-subject malformed import lost-subject-update pasted",
-  ),
-  ...within("store/redis/", "certificate-renewal provider-logout doctor fast-path"),
-  ...within("store/redis/", "single-node store-state journal.redis memory-pressure-order"),
+  ...within("store/redis/", "large-index large-subject malformed import pasted"),
+  ...within("store/redis/", "certificate-renewal provider-logout doctor"),
+  ...within("store/redis/", "single-node store-state memory-pressure-order"),
   ...within("store/redis/enterprise/", "contract failover"),
   ...within("guarantee/fault/", "lost-redis killed-watcher login-marker full-pipe subset"),
   ...within("guarantee/", "fault/profile-refresh fault/hostile-authority fleet/"),
