@@ -18,7 +18,7 @@ const LENGTHY = [
     "store/redis/",
     "rpc fast-path reassertion witness forgotten batches history tls-login",
   ),
-  ...within("store/redis/", "races held-records votes/tally"),
+  ...within("store/redis/", "races held-records votes/tally subject-changes"),
   ...within("api/rpc/", "watch-resume propagation transfers stream- many-tenants unary"),
   ...within("api/sdk/", "stalls sdk-watch sdk-pause sdk-routing sdk-sync-stream sdk-write-streams"),
   ...within("api/", "sdk/client-metrics sdk/delegation edge/assertions edge/tls edge/large-bodies"),

@@ -1,4 +1,5 @@
-// The session lifecycle through gRPC, on Redis. rpc.redis.test.ts runs the other handlers' tests.
+// The session lifecycle through gRPC, on Redis. rpc.redis.test.ts and
+// subject-changes.redis.test.ts run the other handlers' tests.
 
 import { freshNamespace } from "../../kit/deployment/deployment.js";
 import { describeApiTests, useRedisStore } from "./use-store.js";

@@ -12,7 +12,8 @@ import { startHarness } from "./fixtures.js";
 import { describeApiTests, useRedisStore } from "./use-store.js";
 
 // The handlers' tests do not depend on the store, so they must also pass on Redis. All their
-// authorities share one namespace. lifecycle.redis.test.ts has the files that `npm test` runs.
+// authorities share one namespace. The gate runs the other files, in lifecycle.redis.test.ts and
+// subject-changes.redis.test.ts.
 const url = inject("redisUrl");
 useRedisStore({ namespace: freshNamespace() });
 
@@ -24,10 +25,6 @@ describeApiTests(
   "rpc/bind-subject",
   "rpc/session-terms",
   "rpc/private-attributes",
-  "rpc/update-subject",
-  "rpc/base-version",
-  "rpc/login-marker",
-  "rpc/successor",
 );
 
 describe("an authority whose Redis had a clock that was an hour ahead (R6)", () => {
