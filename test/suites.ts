@@ -77,7 +77,8 @@ const MIDDLE_FLEETS = [
 
 /**
  * The files of `SLOW` that `.ci/run` leaves to `.ci/run integration`, because each uses about ten
- * CPU seconds or more. The models and most failovers stay in `.ci/run` whatever they use.
+ * CPU seconds or more. The models and most failovers stay in `.ci/run` whatever they use. So do the
+ * tests of each mutant that can let a revoked session be accepted, as repo/mutants.test.ts checks.
  */
 const HEAVY = [
   ...within("store/redis/", "rpc operator express-session small-redis memory-pressure.redis leaks"),
@@ -135,7 +136,7 @@ const FIRST = [
 const SUITES: Readonly<Record<string, (path: string) => boolean>> = {
   quick: under(
     ...["unit/", "guarantee/protocol/", ...MODELS],
-    ...within("repo/", "constants documents layout links manifests"),
+    ...within("repo/", "constants documents layout links manifests mutants"),
   ),
   main: (path) => isIn(LENGTHY, path) || !isIn([...EXTERNAL, ...SLOW, ...TOPOLOGIES], path),
   slow: under(...SLOW),

@@ -15,6 +15,8 @@ export interface Mutant {
   readonly replace: string;
   /** Test files, from the repository's root. */
   readonly tests: readonly string[];
+  /** Why it cannot let a revoked session be accepted. Needed if `.ci/run` omits one of `tests`. */
+  readonly gateExemption?: string;
   /** Substrings of the names of faults under which the fault harness must also kill it. */
   readonly faults?: readonly string[];
 }
