@@ -152,6 +152,24 @@ describe("coatcheck init", () => {
     ]);
   });
 
+  it.each([
+    ["--host=LocalHost --host=[2001:DB8:0::3] --host=auth.test", "auth.test", /^$/],
+    ["--host=localhost", "localhost", /^Warning: .*localhost.*loss of that host.*--host/],
+  ])("with IPv4 and IPv6 hosts and %s points every caller to %s", async (flags, name, warning) => {
+    const other = join(folder, name);
+    // Unlike host names, these need a shared name without making init query DNS.
+    const addresses = "--addresses=192.0.2.1,192.0.2.2,2001:db8::3";
+
+    const result = await runCli(["init", other, "--json", addresses, ...flags.split(" ")]);
+
+    expect(result.code).toBe(0);
+    expect(result.stderr).toMatch(warning);
+    expect(JSON.parse(result.stdout)).toMatchObject({ directory: other });
+    for (const caller of ["login", "orders", "edge", "operator"]) {
+      expect(runInSetup("cat", join(other, `${caller}.env`))).toContain(`=dns:///${name}:7443\n`);
+    }
+  });
+
   it("lets instances evict unused sessions, and says which logins qualify", () => {
     expect(runInSetup("cat", "authority-1.env")).toMatch(
       /^#.*Logins without a subject.*\nCOATCHECK_EVICT_UNUSED_SESSIONS_AFTER=15m$/m,

@@ -3,10 +3,10 @@ import { resolve, sep } from "node:path";
 import { printable } from "../../base/sanitize.js";
 import { readLaunchVariables } from "../../configuration/environment/command-variables.js";
 import { CommandError, EXIT } from "../common/exit.js";
-import type { Printer } from "../common/print.js";
+import { type Printer, warn } from "../common/print.js";
 import { busyPortWarnings } from "../init/busy-ports.js";
 import { daysFromNow } from "../init/certificates.js";
-import { type LayoutFlags, planMembers } from "../init/layout.js";
+import { type LayoutFlags, planMembers, targetWarning } from "../init/layout.js";
 import {
   doctorCommand,
   edgeCommand,
@@ -73,6 +73,8 @@ export async function init(directory: string, flags: InitFlags, print: Printer):
     ...(loadTest === undefined ? [] : step("To run a light load test:", [loadTest])),
   ];
   for (const line of lines) print.note(line);
+  const singleHost = targetWarning(setup.members, setup.hosts);
+  if (singleHost !== undefined) warn(singleHost);
   for (const warning of await busyPortWarnings(setup)) process.stderr.write(`${warning}\n`);
 }
 

@@ -39,13 +39,17 @@ interface Listener {
   readonly option: string;
 }
 
+/** The names that RFC 6761 and the usual /etc/hosts files give to loopback, and 127.1 and the like. */
+const LOOPBACK_NAME =
+  /(^|\.)localhost$|^localhost[46]?(\.localdomain[46]?)?$|^ip6-(localhost|loopback)$|^127[.\d]+$/;
+
 /** Assigns the addresses and ports. If the flags do not fit together, returns the reason. */
 export async function planMembers(flags: LayoutFlags): Promise<readonly Member[] | string> {
   const { addresses, sentinel: hasSentinels = false } = flags;
   const hasSharedName = addresses !== undefined && listScheme(addresses) === undefined;
   const ports =
     hasSharedName && !flags.hasOwnPorts ? addresses.map(() => flags.ports[0] ?? 0) : flags.ports;
-  if (hasSharedName && (sharedName(flags.host) === undefined || new Set(ports).size > 1)) {
+  if (hasSharedName && (!flags.host.some(isPlainName) || new Set(ports).size > 1)) {
     return (
       "With host names, or with both IPv4 and IPv6, clients connect to one name and port. Add " +
       "--host with a name that resolves to all three hosts, and repeat the port in any --ports."
@@ -102,15 +106,51 @@ function listScheme(addresses: readonly string[]): string | undefined {
   return family === 0 || others.length > 0 ? undefined : `ipv${family}`;
 }
 
-function sharedName(hosts: readonly string[]): string | undefined {
-  return hosts.find((host) => isIP(host) === 0 && !host.startsWith("*"));
+function isPlainName(host: string): boolean {
+  return isIP(host) === 0 && !host.startsWith("*");
+}
+
+/** True for a member's name, with or without its domain. Several members can share a short name. */
+function isOwnName(name: string, members: readonly Member[]): boolean {
+  const owners = members.filter(
+    ({ address }) => address.startsWith(`${name}.`) || name.startsWith(`${address}.`),
+  );
+  return owners.length === 1 || members.some(({ address }) => address === name);
+}
+
+/** Chooses the name that callers connect to. Without a shared one, it prefers one that reaches a host. */
+function callersName(
+  members: readonly Member[],
+  hosts: readonly string[],
+): { readonly name: string; readonly isShared: boolean } {
+  const names = hosts.filter(isPlainName);
+  const isOneMachine = members.every(({ address, wildcard }) =>
+    isIP(address) === 0 ? wildcard === undefined : isLoopback(address),
+  );
+  const reachable = isOneMachine ? names : names.filter((name) => !LOOPBACK_NAME.test(name));
+  const shared = reachable.find((name) => isLoopback(name) || !isOwnName(name, members));
+  return { name: shared ?? reachable[0] ?? names[0] ?? "", isShared: shared !== undefined };
 }
 
 /** Returns the gRPC target of all instances. */
 export function targetOf(members: readonly Member[], hosts: readonly string[]): string {
   const scheme = listScheme(members.map(({ address }) => address));
   if (scheme !== undefined) return `${scheme}:${endpoints(members, "port")}`;
-  return `dns:///${sharedName(hosts) ?? ""}:${members[0]?.port ?? 0}`;
+  return `dns:///${callersName(members, hosts).name}:${members[0]?.port ?? 0}`;
+}
+
+/** Returns a warning if the callers' target cannot lead to all instances. */
+export function targetWarning(
+  members: readonly Member[],
+  hosts: readonly string[],
+): string | undefined {
+  const { name, isShared } = callersName(members, hosts);
+  if (isShared || listScheme(members.map(({ address }) => address)) !== undefined) return undefined;
+  return (
+    `Callers connect to ${name}, which leads to one host at most, so the loss of that host stops ` +
+    "them. Choose a name that resolves to all three hosts. Add it with " +
+    '"coatcheck certificates renew --host <name>", and put it in each caller\'s COATCHECK_TARGET.'
+  );
 }
 
 export function listenersOf(member: Member): Listener[] {
