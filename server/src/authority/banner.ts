@@ -3,6 +3,7 @@ import { styleText } from "node:util";
 import { isLoopback } from "../base/address.js";
 import type { Log } from "../base/log.js";
 import { quoteForShell, sanitizeLine } from "../base/sanitize.js";
+import { evictionNotice } from "../configuration/environment/eviction-notice.js";
 import type { EnvironmentSettings } from "../configuration/environment/read-environment.js";
 import { VARIABLES } from "../configuration/environment/variables.js";
 
@@ -69,6 +70,8 @@ export function logStartWarnings({ address, config, hasCallers }: BannerInfo, lo
       `no callers are configured, so every program ${reach} has full access; list callers in the COATCHECK_CONFIG file to require authentication`,
     );
   }
+  const eviction = evictionNotice(config);
+  if (eviction !== undefined) log.warn({ idleMs: config.evictIdleAfterMs }, eviction);
 }
 
 /** Callers need no check of their own, because they come from the configuration file. */

@@ -1,8 +1,9 @@
 import type { Chain } from "../../base/certificate-expiry.js";
 import { systemClock } from "../../base/clock.js";
+import { evictionNotice } from "../../configuration/environment/eviction-notice.js";
 import { ConfigurationFileError } from "../../configuration/read-file.js";
 import type { AuditLimits } from "../../store/audit-trail.js";
-import type { Finding } from "../../store/redis/doctor/finding.js";
+import { advise, type Finding } from "../../store/redis/doctor/finding.js";
 import { inspectRedis } from "../../store/redis/doctor/inspect-redis.js";
 import type { ConnectionOptions } from "../common/credentials.js";
 import { CommandError, EXIT } from "../common/exit.js";
@@ -51,7 +52,12 @@ async function inspect(settings: RedisSettings, caller: CallerFiles): Promise<re
       credentials: () => ({ ...credentials(), onHandshake: ({ chain }) => served.push(chain) }),
       clock: systemClock,
     });
-    return [...findings, ...checkCertificates(files, served, systemClock.wallMs())];
+    const eviction = evictionNotice(settings);
+    return [
+      ...findings,
+      ...checkCertificates(files, served, systemClock.wallMs()),
+      ...(eviction === undefined ? [] : [advise("idle-eviction", eviction)]),
+    ];
   } catch (error) {
     // An expired certificate may be the reason why Redis is unreachable.
     for (const { level, detail } of checkCertificates(files, served, systemClock.wallMs())) {

@@ -11,9 +11,17 @@ export function addRedisCommands(program: Command, printer: () => Printer): void
     .command("doctor")
     .option(
       "--strict",
-      "also exit with code 1 if there are warnings, except from certificates, sentinels and single-loss",
+      "also exit with code 1 if there are warnings, except from certificates, idle-eviction, sentinels and single-loss",
     )
-    .addHelpText("after", variableList([...REDIS_VARIABLES, "COATCHECK_CONFIG"]))
+    .addHelpText(
+      "after",
+      variableList([
+        ...REDIS_VARIABLES,
+        "COATCHECK_CONFIG",
+        "COATCHECK_EVICT_UNUSED_SESSIONS_AFTER",
+        "COATCHECK_EVICT_IDLE_SESSIONS_AFTER",
+      ]),
+    )
     .action(async (options: { readonly strict?: boolean }) => {
       const { examineRedis } = await import("../actions/doctor.js");
       await examineRedis(options.strict === true, program.opts(), printer());

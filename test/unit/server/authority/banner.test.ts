@@ -91,6 +91,24 @@ describe("the start-up output of a configured authority", () => {
     expect(warningsFor({ COATCHECK_REDIS_URL: "redis://h" }, { hasCallers: true })).toEqual([]);
   });
 
+  it.each([
+    [undefined, "90m", 1],
+    ["off", "90m", 1],
+    ["15m", "90m", 0],
+    ["15m", undefined, 0],
+    [undefined, "off", 0],
+  ])("with eviction of unused %s and idle %s has %d warnings", (unused, idle, count) => {
+    const environment = {
+      COATCHECK_REDIS_URL: "redis://h",
+      ...(unused !== undefined && { COATCHECK_EVICT_UNUSED_SESSIONS_AFTER: unused }),
+      ...(idle !== undefined && { COATCHECK_EVICT_IDLE_SESSIONS_AFTER: idle }),
+    };
+
+    expect(warningsFor(environment, { hasCallers: true })).toEqual(
+      Array(count).fill(expect.stringMatching(/carts.* 90m\..*IDLE_SESSIONS_AFTER=off/)),
+    );
+  });
+
   it("warns that the network has full access to a non-loopback address without callers", () => {
     const warnings = warningsFor({
       COATCHECK_LISTEN: "0.0.0.0:7443",

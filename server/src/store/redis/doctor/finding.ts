@@ -25,7 +25,7 @@ export function warn(check: string, detail: string): Finding {
   return { check, level: "warn", detail };
 }
 
-/** Creates a warning about availability alone, which `--strict` does not count. */
+/** Creates a warning about availability or a permitted choice, which `--strict` does not count. */
 export function advise(check: string, detail: string): Finding {
   return { ...warn(check, detail), isAdvice: true };
 }
