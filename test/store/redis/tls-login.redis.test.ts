@@ -149,6 +149,6 @@ it("does not suggest TLS if a server resets a connection after it has replied", 
   });
 
   await expect(runDoctor({ url: `redis://127.0.0.1:${await listen(server)}` })).rejects.toThrow(
-    /^Cannot reach Redis \(ECONNRESET\): the connection to Redis was reset$/,
+    /^Cannot reach Redis \(ECONNRESET\): the connection to Redis was reset\. If that repeats, check whether Redis is at maxclients$/,
   );
 });

@@ -98,6 +98,8 @@ export class AvailabilityLog {
 
   /** Returns the connection error behind a call's failure if one is known, otherwise `reason`. */
   causeOf(reason: string): string {
+    // Without a connection to a slot's node, the driver asks another node, which replies MOVED.
+    if (reason === "MOVED" && this.#cause === "MAXCLIENTS") return this.#cause;
     return SECONDARY_CODES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
   }
 

@@ -30,6 +30,10 @@ const CLIENT_CERTIFICATE_ADVICE =
   "If Redis requires a client certificate, check that COATCHECK_REDIS_CERT and " +
   "COATCHECK_REDIS_KEY are set, and that Redis trusts that certificate";
 
+/** Redis gives no reason on a TLS connection, and a reset can overtake its reply on any other. */
+const MAXCLIENTS_ADVICE =
+  "The server may also be at maxclients: check rejected_connections in INFO";
+
 const REFUSAL_ADVICE = "Check its log, and that the command is supported and not renamed";
 
 const CLUSTER_ADVICE = "If the server is no Redis Cluster, remove +cluster from the URL";
@@ -44,8 +48,10 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
     "this Redis node has an outdated revocation log, because another node replaced it as " +
     "primary. Shut it down, or make it a replica. If it is the right primary, restart this instance",
   ECONNREFUSED: "the connection was refused. Check that Redis is running at the configured address",
-  ECONNRESET: "the connection to Redis was reset",
+  ECONNRESET:
+    "the connection to Redis was reset. If that repeats, check whether Redis is at maxclients",
   ENOTFOUND: "the host name in the Redis URL cannot be resolved",
+  EPIPE: `the server closed the connection. Check the network and whether the port uses TLS. ${MAXCLIENTS_ADVICE}`,
   ERR: `Redis refused a command. ${REFUSAL_ADVICE}. ${CLUSTER_ADVICE}`,
   ERR_TLS_CERT_ALTNAME_INVALID:
     "the certificate of Redis is not valid for its address. Connect by a name in the " +
@@ -55,10 +61,14 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   FAILOVER: "the Sentinels named another primary, so the connection is moving there",
   LOADING: "Redis is still loading its data into memory",
   MASTERDOWN: "this Redis node is a replica that has lost the connection to its primary",
+  MAXCLIENTS:
+    "Redis refuses new connections, because it is at maxclients. Raise that setting, or close " +
+    "other clients' connections",
   MISCONF: "Redis rejects writes because it cannot save to disk. Check its free disk space",
   MOVED:
     "another node of the Redis cluster now serves the slot. This is normal during a failover or " +
-    "resharding. If it lasts, check CLUSTER NODES, and that the Redis URL has +cluster",
+    "resharding. If it lasts, check CLUSTER NODES, that the node is not at maxclients, and that " +
+    "the Redis URL has +cluster",
   NOAUTH: "Redis requires a password, but none is configured. Set COATCHECK_REDIS_PASSWORD_FILE",
   NOPERM: "the Redis user lacks a required ACL permission. Grant it with ACL SETUSER",
   NOREPLICAS:
@@ -81,8 +91,11 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   REFUSED_BY_SENTINEL: `a Sentinel replied with an error. ${REFUSAL_ADVICE}`,
   RESET_BEFORE_REPLY:
     "the server reset the connection before its first reply. If Redis requires TLS, use a " +
-    "rediss:// URL",
+    `rediss:// URL. ${MAXCLIENTS_ADVICE}`,
   SELECT_REFUSED: `Redis refuses to select the database in the URL. ${DATABASE_ADVICE}`,
+  SENTINEL_MAXCLIENTS:
+    "a Sentinel refuses new connections, because it is at maxclients. Raise that setting in its " +
+    "sentinel.conf, or close other clients' connections",
   SENTINEL_NOAUTH:
     "a Sentinel requires a password, but none is configured. Set " +
     "COATCHECK_REDIS_SENTINEL_PASSWORD_FILE",
@@ -91,12 +104,12 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
     "+sentinel|get-master-addr-by-name on the Sentinels",
   SENTINEL_TLS:
     "the TLS handshake with a Sentinel failed. Check its certificate, COATCHECK_REDIS_CA, " +
-    "COATCHECK_REDIS_SERVER_NAME and COATCHECK_REDIS_CERT",
+    `COATCHECK_REDIS_SERVER_NAME and COATCHECK_REDIS_CERT. ${MAXCLIENTS_ADVICE}`,
   SENTINEL_WRONGPASS:
     "a Sentinel rejected the user name or password. Check COATCHECK_REDIS_SENTINEL_USER and " +
     "COATCHECK_REDIS_SENTINEL_PASSWORD_FILE, which default to the login for Redis",
   TIMEOUT: "Redis did not reply in time. Check its load, the network and the CPU of this instance",
-  TLS_RESET: `the server reset the TLS connection before its first reply. ${CLIENT_CERTIFICATE_ADVICE}`,
+  TLS_RESET: `the server reset the TLS connection before its first reply. ${CLIENT_CERTIFICATE_ADVICE}. ${MAXCLIENTS_ADVICE}`,
   TRYAGAIN: "a slot of the Redis cluster is moving to another node",
   WRONGPASS: "Redis rejected the user name or password. Check the Redis URL and the password file",
 };

@@ -188,7 +188,7 @@ export function fieldOf(fields: readonly unknown[], name: string): string {
 
 function reasonOf(error: unknown): string {
   const reason = failureReason(error);
-  if (["NOAUTH", "NOPERM", "WRONGPASS"].includes(reason)) return `SENTINEL_${reason}`;
+  if (["MAXCLIENTS", "NOAUTH", "NOPERM", "WRONGPASS"].includes(reason)) return `SENTINEL_${reason}`;
   if (isTlsFailure(reason)) return "SENTINEL_TLS";
   if (String(error).includes("ERR unknown command")) return "NOT_SENTINEL";
   if (replyCode(error) !== undefined) return "REFUSED_BY_SENTINEL";

@@ -1,6 +1,7 @@
 import { systemClock, waitWithDeadline } from "../../../base/clock.js";
 import type { Attempt } from "./connector.js";
 import { gather, shareNext } from "./epochs.js";
+import { explainReason } from "./failure-reason.js";
 import { passwordsOf, type RedisCredentials } from "./login.js";
 import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.js";
 import type { Address, RedisTarget } from "./redis-url.js";
@@ -193,7 +194,7 @@ export class Sentinels {
   /** Returns the outcome of a poll in which no Sentinel has named a primary (P-137). */
   #withoutChoice(failure: SentinelError): Address | SentinelError {
     if (!this.#keepsPrimary || this.#primary === undefined) return failure;
-    this.#warn(`${UNCONFIRMED} (${failure.code})`);
+    this.#warn(`${UNCONFIRMED} (${failure.code}): ${explainReason(failure.code)}`);
     return this.#primary.address;
   }
 

@@ -19,6 +19,7 @@ export function socketOpener(target: RedisTarget, credentials: () => RedisCreden
     const socket = target.tls
       ? connectSecurely(target, { host, port }, credentials)
       : connect({ host, port });
+    reportMaxClients(socket, target.tls);
     // This listener is permanent. The driver handles only a socket's first error, but a TLS alert
     // can follow a rejected certificate, and would end the process.
     socket.on("error", (error: NodeJS.ErrnoException) => {
@@ -37,6 +38,26 @@ export function socketOpener(target: RedisTarget, credentials: () => RedisCreden
     });
     return socket;
   };
+}
+
+/**
+ * Fails a socket with MAXCLIENTS if Redis greets it with that error. The driver would drop the
+ * error, because Redis closes the connection before the other replies of the handshake.
+ */
+function reportMaxClients(socket: Socket, isTls: boolean): void {
+  socket.once(isTls ? "secureConnect" : "connect", () => {
+    socket.once("data", (reply: Buffer) => {
+      if (!reply.toString().startsWith("-ERR max number of clients")) return;
+      socket.destroy(Object.assign(new Error("Redis is at maxclients"), { code: "MAXCLIENTS" }));
+    });
+    if (isTls) return;
+    // Send the first commands in one write. A second write would fail, and Node would then close
+    // the socket without reading the reply.
+    socket.cork();
+    setImmediate(() => {
+      socket.uncork();
+    });
+  });
 }
 
 /** Connects with TLS. The certificate and its name are always verified, also with a custom CA. */

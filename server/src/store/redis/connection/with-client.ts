@@ -12,8 +12,8 @@ export class InspectionError extends Error {
   override readonly name = "InspectionError";
 }
 
-/** The reason codes for a Sentinel's error reply. */
-const SENTINEL_REPLY = /^SENTINEL_(?!TLS)|^(?:NOT|REFUSED_BY)_SENTINEL$/;
+/** The reason codes for a Sentinel's error reply to a request. */
+const SENTINEL_REPLY = /^SENTINEL_(?!TLS|MAXCLIENTS)|^(?:NOT|REFUSED_BY)_SENTINEL$/;
 
 /** The time that one request of the doctor may take, in ms. */
 export const INSPECTION_TIMEOUT_MS = 5_000;

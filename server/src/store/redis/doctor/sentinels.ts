@@ -1,3 +1,4 @@
+import { explainReason } from "../connection/failure-reason.js";
 import type { RedisCredentials } from "../connection/login.js";
 import type { RedisTarget } from "../connection/redis-url.js";
 import { fieldOf, SentinelConnection } from "../connection/sentinel-connection.js";
@@ -40,6 +41,9 @@ export async function inspectSentinels(
 async function readPromotion(sentinel: SentinelConnection): Promise<Promotion> {
   await sentinel.poll();
   const { failure } = sentinel;
+  if (failure === "SENTINEL_MAXCLIENTS" || failure === "SENTINEL_TLS") {
+    return { problem: `${explainReason(failure)} (${failure})` };
+  }
   if (failure?.startsWith("SENTINEL_") === true) return { problem: `login failed (${failure})` };
   if (failure === "NO_SENTINEL") return fails(`is unreachable (${failure})`);
   if (failure !== undefined) return fails(`names no primary (${failure})`);

@@ -57,6 +57,13 @@ describe("the reason for a Redis failure", () => {
     expect(explainReason(reason)).toMatch(/slot/);
   });
 
+  it.each(["ECONNRESET", "EPIPE", "MOVED", "RESET_BEFORE_REPLY"])(
+    "names maxclients among the causes of %s, which remains if Redis's reply is lost",
+    (reason) => {
+      expect(explainReason(reason)).toContain("maxclients");
+    },
+  );
+
   it("has an explanation, even if the code is unknown", () => {
     expect(explainReason("WRONGPASS")).toBe(
       "Redis rejected the user name or password. Check the Redis URL and the password file",
