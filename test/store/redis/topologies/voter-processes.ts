@@ -58,22 +58,11 @@ export async function startInstance(redisUrl: string, variables: Variables) {
       eventually(async () => (await fetch(`http://127.0.0.1:${healthPort}/readyz`)).ok, {
         intervalMs: 50,
       }),
-    /**
-     * Each partition has its own election, so one can serve before the others. Returns the time of
-     * the first login, or of a later one that needed a retry. The rest only show the machine's speed.
-     */
+    /** Each partition has its own election, so one can serve before the others. */
     async untilServing() {
-      let servingAtMs = 0;
       for (const subject of SUBJECTS) {
-        let attempts = 0;
-        function login() {
-          attempts += 1;
-          return running.api.create({ subject });
-        }
-        await eventually(login, { intervalMs: 50 });
-        if (attempts > 1 || servingAtMs === 0) servingAtMs = performance.now();
+        await eventually(() => running.api.create({ subject }), { intervalMs: 50 });
       }
-      return servingAtMs;
     },
     async restart(env = variables) {
       await running.child.kill("SIGTERM");
