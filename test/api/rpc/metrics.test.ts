@@ -30,6 +30,7 @@ import {
   scrape,
 } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { PacedClock } from "../../kit/time/paced-clock.js";
 import type { Certificate } from "../../kit/tls/certificates.js";
 import { TestWatch } from "./watch-client.js";
 
@@ -51,7 +52,8 @@ let authority: Authority;
 let api: SessionApi;
 
 async function start(options: Partial<AuthorityOptions> = {}): Promise<void> {
-  authority = await deployment.startAuthority({ metricsListen: METRICS_LISTEN, ...options });
+  const clock = deployment.use(new PacedClock());
+  authority = await deployment.startAuthority({ metricsListen: METRICS_LISTEN, clock, ...options });
   api = deployment.api(authority);
 }
 
@@ -179,6 +181,8 @@ describe("the authority's metrics", () => {
         createsPerCallerMax: 2,
         createsPerTenantMax: 1,
         missesPerSessionMax: 1,
+        // Rate limits use the real clock, and no window may end during the test.
+        rateWindowMs: 600_000,
         streamsPerPeerMax: 1,
       },
     });
@@ -332,10 +336,12 @@ describe("the authority's metrics", () => {
     const service = deployment.sdk(authority);
     await service.validate(token);
     await service.ready();
+    await eventually(
+      async () => metricValue(await read(), "coatcheck_watchers", { state: "live" }) === 1,
+    );
 
     const text = await read();
 
-    expect(metricValue(text, "coatcheck_watchers", { state: "live" })).toBe(1);
     expect(metricValue(text, "coatcheck_watchers", { state: "lagging" })).toBe(0);
     expect(metricValue(text, "coatcheck_watchers_opened_total")).toBe(1);
     expect(metricValue(text, "coatcheck_syncs_total")).toBeGreaterThan(0);

@@ -19,6 +19,7 @@ import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { PacedClock } from "../../kit/time/paced-clock.js";
 import { WatchAuthority } from "./watch-client.js";
 
 const ALL = 0xff_ff;
@@ -32,8 +33,10 @@ function allBut(partition: number): number {
 async function start(options: AuthorityOptions = {}, first: Partial<SyncRevocationsRequest> = {}) {
   const faults = { frozen: new Set<number>(), deploymentId: undefined as string | undefined };
   let store!: MemoryStore;
+  const clock = deployment.use(new PacedClock());
   const authority = await deployment.startAuthority({
     ...options,
+    clock,
     createStore: (defaults) => {
       store = createMemoryStore(defaults);
       return {
@@ -56,7 +59,8 @@ async function start(options: AuthorityOptions = {}, first: Partial<SyncRevocati
   const stream = new TestSyncStream(api);
   await eventually(() => stream.responses.length > 0);
   const response = await stream.send("sync", complete);
-  return { server: new WatchAuthority(authority, store), api, faults, stream, complete, response };
+  const server = new WatchAuthority(authority, store);
+  return { server, api, clock, faults, stream, complete, response };
 }
 
 function partitionsOf(revisions: readonly Revision[]): number[] {
@@ -283,26 +287,25 @@ describe("may_wait (P-40)", () => {
   // The poll is slow, but within a fifteenth of the bound.
   const SLOW_POLL = { maxStalenessMs: 60_000, watch: { pullIntervalMs: 2_000 } };
 
-  /** Returns the ms until the result of a renewal that is sent directly after a poll. */
-  async function msAfterPoll(stream: TestSyncStream, mayWait: boolean, timeoutMs = 0) {
-    const startMs = performance.now();
-    await stream.send("renewal", { mayWait }, timeoutMs);
-    return performance.now() - startMs;
-  }
-
   it("waits for the poll, unless the timeout is short or an incident lowers the bound", async () => {
-    const { api, stream } = await start(SLOW_POLL);
+    const { api, clock, stream } = await start(SLOW_POLL);
+    /** Returns the ms until the result of a renewal that is sent directly after a poll. */
+    async function msAfterPoll(mayWait: boolean, timeoutMs = 0): Promise<number> {
+      const startMs = clock.monotonicMs();
+      await stream.send("renewal", { mayWait }, timeoutMs);
+      return clock.monotonicMs() - startMs;
+    }
     await stream.send("renewal", { mayWait: true });
 
-    expect(await msAfterPoll(stream, true, 15_000)).toBeGreaterThan(1_000);
-    expect(await msAfterPoll(stream, false)).toBeLessThan(1_000);
-    expect(await msAfterPoll(stream, true, 5_000)).toBeLessThan(1_000);
+    expect(await msAfterPoll(true, 15_000)).toBeGreaterThan(1_000);
+    expect(await msAfterPoll(false)).toBeLessThan(1_000);
+    expect(await msAfterPoll(true, 5_000)).toBeLessThan(1_000);
     const incident = { maxStaleness: { seconds: 20n }, lasts: { seconds: 60n } };
     await invoke(
       api.admin.setIncidentMode.bind(api.admin),
       SetIncidentModeRequest.create(incident),
     );
     await eventually(async () => (await api.sync()).maxStaleness?.seconds === 20n);
-    expect(await msAfterPoll(stream, true)).toBeLessThan(1_000);
+    expect(await msAfterPoll(true)).toBeLessThan(1_000);
   });
 });

@@ -6,7 +6,7 @@ import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { describe, expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { SteppedSdk } from "../../kit/clients/stepped-sdk.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { readMetricTable } from "../../kit/docs/metric-table.js";
 import { freePort } from "../../kit/process/free-port.js";
@@ -60,16 +60,16 @@ describe("a client's metrics", () => {
 
   it("count hits and misses, and report the age of the revocation feed", async () => {
     const { provider, read } = createMeters();
-    const timed = await deployment.startAuthority(PRODUCTION_TIMING.authority);
-    const service = deployment.sdk(timed, { meterProvider: provider });
+    const sdk = deployment.use(new SteppedSdk(authority.address, { meterProvider: provider }));
+    const { client: service, clock } = await sdk.start();
     const { token } = await service.create({ anonymous: true });
-    await service.ready();
     await warmCache(service, token.reveal());
     const before = metricValue(await read(), "coatcheck_client_validations_total", {
       answer: "hit",
     });
 
     await service.validate(token);
+    clock.advance(500);
 
     const text = await read();
     function validationCount(answer: string): number | undefined {
@@ -79,9 +79,9 @@ describe("a client's metrics", () => {
     expect(validationCount("miss")).toBeGreaterThan(0);
     expect(metricValue(text, "coatcheck_client_state", { state: "fresh" })).toBe(1);
     expect(metricValue(text, "coatcheck_client_fresh_partitions")).toBe(16);
-    expect(metricValue(text, "coatcheck_client_feed_age_seconds")).toBeLessThan(3);
-    expect(metricValue(text, "coatcheck_client_lease_age_seconds")).toBeLessThan(3);
-    expect(metricValue(text, "coatcheck_client_staleness_bound_seconds")).toBe(3);
+    expect(metricValue(text, "coatcheck_client_feed_age_seconds")).toBe(0.5);
+    expect(metricValue(text, "coatcheck_client_lease_age_seconds")).toBe(0.5);
+    expect(metricValue(text, "coatcheck_client_staleness_bound_seconds")).toBe(30);
     expect(metricValue(text, "coatcheck_client_entries")).toBe(1);
     expect(metricValue(text, "coatcheck_client_streams")).toBe(1);
   });
@@ -153,7 +153,7 @@ it("reports the lag of a stuck watch, also for events that wait in the log", asy
     await Promise.all(Array.from({ length: 50 }, () => service.revokeSubject("ada")));
   }
   const loggedAtMs = Date.now();
-  expect(await lagMs()).toBeGreaterThan(0);
+  await eventually(async () => (await lagMs()) > 0);
 
   let revocations = 0;
   for await (const { kind } of watch) {

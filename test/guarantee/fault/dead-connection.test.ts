@@ -2,30 +2,40 @@ import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { PacedClock } from "../../kit/time/paced-clock.js";
 
 /*
  * F-05, J-10, J-11: a connection whose peer has silently vanished. TCP takes minutes to notice, and
  * keepalive half a minute. A client that kept using the connection would be down for as long,
  * although the authority would accept a new one.
+ *
+ * Deadlines and leases run on a paced clock, so only the proxy makes a call time out. The SDK times
+ * its dials by the real clock, so the tests wait for those.
  */
 
 const L_MS = 1_000;
 /** The recovery time that F-05 requires, and the duration of the outage. */
 const RECOVERY_MS = 4_000;
 const BLACKHOLE_MS = 5_000;
+/** The longest wait for the next dial in such an outage (P-31), which the tests of `Peer` check. */
+const PROBE_INTERVAL_MS = 2_000;
 
+let clock: PacedClock;
 let proxy: TcpProxy;
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
-  const authority = await deployment.startAuthority({ maxStalenessMs: L_MS });
+  // The wall clock is ahead, because grpc-js compares deadlines with the real one.
+  clock = deployment.use(new PacedClock(Date.now() + 600_000));
+  const authority = await deployment.startAuthority({ maxStalenessMs: L_MS, clock });
   proxy = await deployment.startProxy(authority);
   issuer = deployment.sdk(authority);
-  service = deployment.sdk(proxy);
+  service = connect(proxy);
   // Started without `ready`, so that the connection for calls is the last to be opened.
   service.peek(undefined);
   await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
@@ -67,7 +77,9 @@ describe("a network that heals and resets nothing", () => {
     const { token } = await issuer.create({ subject: "ada" });
     await warmCache(service, token.reveal());
 
-    expect(await recoverFromBlackhole(token.reveal())).toBeLessThan(RECOVERY_MS);
+    const afterDialMs = await recoverFromBlackhole(token.reveal());
+
+    expect(PROBE_INTERVAL_MS + afterDialMs).toBeLessThan(RECOVERY_MS);
   });
 });
 
@@ -78,7 +90,7 @@ describe("an address that has refused connections", () => {
     async (timeouts) => {
       const counts = Array.from({ length: 8 }, async () => {
         const path = await deployment.startProxy(proxy);
-        const client = deployment.sdk(path);
+        const client = connect(path);
         await client.ready();
         await eventually(() => client.create());
         const { syncFailures } = client.status().counters;
@@ -130,22 +142,32 @@ describe("a dead connection with few calls", () => {
   });
 });
 
+function connect(path: TcpProxy): SessionClient {
+  return deployment.sdk(path, { ...PRODUCTION_TIMING.client, clock });
+}
+
 /** Waits until the client has received and processed a Sync response. */
 async function nextSyncs(): Promise<void> {
   const { syncs } = service.status().counters;
   await eventually(() => service.status().counters.syncs >= syncs + 3);
 }
 
-/** Blackholes the network for a while, and returns the ms from healing until recovery. */
+/** Blackholes the network for a while, and returns the ms from the next dial until recovery. */
 async function recoverFromBlackhole(token: string): Promise<number> {
-  const endsAtMs = performance.now() + BLACKHOLE_MS;
+  const endsAtMs = clock.monotonicMs() + BLACKHOLE_MS;
   proxy.blackhole();
-  while (performance.now() < endsAtMs) await validationOutcome(service, token);
+  await eventually(async () => {
+    await validationOutcome(service, token);
+    return clock.monotonicMs() >= endsAtMs;
+  });
   expect(await validationOutcome(service, token)).toBe("unavailable");
 
   proxy.healWithoutReset();
-  const healedAtMs = performance.now();
+  const [healedAtMs, { acceptedCount }] = [clock.monotonicMs(), proxy];
+  clock.isPaused = true;
+  await eventually(() => proxy.acceptedCount > acceptedCount);
+  clock.isPaused = false;
   await eventually(async () => (await validationOutcome(service, token)) === "valid");
   await eventually(() => service.status().state === "fresh");
-  return performance.now() - healedAtMs;
+  return clock.monotonicMs() - healedAtMs;
 }
