@@ -1,9 +1,13 @@
 // Delegation tokens while an instance of a release runs beside a current one.
 
+import type { SessionClientOptions } from "@coatcheck/client";
 import type * as ForHttp from "@coatcheck/client/http";
+import { DelegateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
+import { invoke, type SessionApi } from "../kit/clients/session-api.js";
 import {
+  countCalls,
   delegated,
   delegatingConfiguration,
   gateOf,
@@ -11,11 +15,14 @@ import {
 } from "../kit/deployment/delegation.js";
 import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
+import { freePort } from "../kit/process/free-port.js";
 import { eventually } from "../kit/time/eventually.js";
+import { ShiftedClock } from "../kit/time/shifted-clock.js";
 import { Build, CURRENT, PATIENT } from "./support/build.js";
 import { fleetOf, fleetsBefore, fleetsSince } from "./support/fleets.js";
 import { isSince } from "./support/releases.js";
 
+const { VALID, ROTATED } = ValidationOutcome;
 const ACCEPT = { acceptDelegation: true };
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -26,16 +33,49 @@ async function startBoth(release: string) {
     limits: PATIENT,
     policies: { default: { rotation_grace: "0s" } },
   };
-  const env = isSince(release, "89ad1710")
-    ? { COATCHECK_CONFIG: deployment.configurationFile(configuration).path }
-    : {};
+  const metricsAddress = `127.0.0.1:${await freePort()}`;
+  const env = {
+    COATCHECK_METRICS_LISTEN: metricsAddress,
+    ...(isSince(release, "89ad1710") && {
+      COATCHECK_CONFIG: deployment.configurationFile(configuration).path,
+    }),
+  };
   const instances = {
-    older: await new Build(release).serveRedis(deployment, url, env),
-    current: await deployment.startAuthority({ redis: { url }, configuration }),
+    older: { ...(await new Build(release).serveRedis(deployment, url, env)), metricsAddress },
+    current: await deployment.startAuthority({
+      redis: { url },
+      configuration,
+      metricsListen: { host: "127.0.0.1", port: 0 },
+    }),
   };
   const [older, current] = [deployment.sdk(instances.older), deployment.sdk(instances.current)];
   await eventually(() => Promise.all([older.list("ada"), current.list("ada")]));
   return { older, current, instances };
+}
+
+/** Connects the SDK of each build to the instance of each. */
+async function connectAll(release: string, more: Partial<SessionClientOptions> = {}) {
+  const { instances } = await startBoth(release);
+  const ends = [];
+  for (const [sdk, build] of Object.entries({ older: new Build(release), current: CURRENT })) {
+    const { createSessionClient } = await build.loadSdk();
+    const http = await build.loadAdapter<typeof ForHttp>("http");
+    for (const [instance, { address: target }] of Object.entries(instances)) {
+      const options = { target, tenantId: "acme", clientName: "test", ...LONG_TIMING.client };
+      const client = deployment.use(
+        createSessionClient({ ...options, credentials: "plaintext", ...more }),
+      );
+      await client.ready();
+      const admit = gateOf(client, ACCEPT, http.SessionGate);
+      ends.push({ isCurrent: sdk === "current" && instance === "current", client, http, admit });
+    }
+  }
+  return { instances, ends };
+}
+
+function exchange({ client }: SessionApi, request: Partial<DelegateSessionRequest>) {
+  const defaults = DelegateSessionRequest.create({ tenantId: "acme", audience: ["orders"] });
+  return invoke(client.delegateSession.bind(client), { ...defaults, forHeader: true, ...request });
 }
 
 it.each(fleetsBefore("89ad1710"))(
@@ -83,21 +123,7 @@ it.each(fleetsSince("89ad1710"))(
 it.each(fleetsSince("89ad1710"))(
   "gateways, services and instances of release $name and current ones work in every combination",
   async ({ name }) => {
-    const { instances } = await startBoth(name);
-    const ends = [];
-    for (const [sdk, build] of Object.entries({ older: new Build(name), current: CURRENT })) {
-      const { createSessionClient } = await build.loadSdk();
-      const http = await build.loadAdapter<typeof ForHttp>("http");
-      for (const [instance, { address: target }] of Object.entries(instances)) {
-        const options = { target, tenantId: "acme", clientName: "test", ...LONG_TIMING.client };
-        const client = deployment.use(
-          createSessionClient({ ...options, credentials: "plaintext" }),
-        );
-        await client.ready();
-        const admit = gateOf(client, ACCEPT, http.SessionGate);
-        ends.push({ isCurrent: sdk === "current" && instance === "current", client, http, admit });
-      }
-    }
+    const { ends } = await connectAll(name);
 
     for (const { isCurrent, client, http, admit } of ends) {
       const { token } = await client.create({ subject: "ada" });
@@ -110,13 +136,67 @@ it.each(fleetsSince("89ad1710"))(
 
       const next = await rotated(client, token.reveal(), "periodic");
       const later = http.delegationHeaders(connection, { audience: ["orders"] });
-      if (isCurrent) expect(await later).toEqual(headers);
+      if (isCurrent || isSince(name, "e32ebbd9")) expect(await later).toEqual(headers);
       else await expect(later).rejects.toMatchObject({ status: 401, code: "rotated" });
 
       await client.revoke({ token: next });
       for (const service of ends)
         await eventually(async () => (await service.admit(headers)).session === undefined);
     }
+  },
+);
+
+it.each(fleetsSince("e32ebbd9"))(
+  "an instance of release $name and a current one agree on header tokens, key names and proofs",
+  async ({ name }) => {
+    const { older, instances } = await startBoth(name);
+
+    for (const [{ api: first }, { api: second }] of [
+      [instances.older, instances.current],
+      [instances.current, instances.older],
+    ] as const) {
+      const { token } = await first.create();
+      const { tokenProof } = await first.validate(token, { wantsProof: true });
+      const { delegationToken, delegationKey } = await exchange(first, { token });
+      expect(await exchange(second, { token })).toMatchObject({ delegationToken, delegationKey });
+      expect((await second.sync()).delegationKeys).toEqual([delegationKey]);
+      expect(await second.validate("", { delegationToken })).toMatchObject({ delegationKey });
+
+      const next = await rotated(older, token, "periodic");
+      expect((await exchange(second, { token })).outcome).toBe(ROTATED);
+      expect((await second.validate(token, { tokenProof })).outcome).toBe(VALID);
+      expect(await exchange(second, { token, tokenProof })).toMatchObject({ delegationToken });
+
+      await rotated(older, next, "privilege-change");
+      expect((await exchange(second, { token, tokenProof })).outcome).toBe(ROTATED);
+    }
+  },
+);
+
+it.each(fleetsSince("e32ebbd9"))(
+  "SDKs of release $name and current ones reuse a header token while either's Syncs list its key",
+  async ({ name }) => {
+    const clock = new ShiftedClock();
+    const { instances, ends } = await connectAll(name, { clock });
+    const { token } = await instances.older.api.create();
+    async function callAllServices(): Promise<number[]> {
+      for (const { http, admit } of ends) {
+        const request = await admit({ authorization: `Bearer ${token}` });
+        const headers = await http.delegationHeaders(request, { audience: ["orders"] });
+        for (const service of ends)
+          expect((await service.admit(headers)).session?.subject).toBe("alice");
+      }
+      return await Promise.all([instances.older, instances.current].map(countCalls));
+    }
+    const counts = await callAllServices();
+    expect(counts).not.toContain(0);
+
+    // Without the list, a key's confirmation lasts 60 s.
+    clock.shiftMs = 61_000;
+    for (const { client } of ends)
+      await eventually(() => (client.status().syncAgeMs ?? Infinity) < clock.shiftMs);
+
+    expect(await callAllServices()).toEqual(counts);
   },
 );
 

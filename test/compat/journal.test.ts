@@ -194,17 +194,19 @@ describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }
   );
 });
 
-it.each(
-  [
-    { writer: "current", restorer: "current", count: 200, kind: "valid" },
-    { writer: "current", restorer: "89ad1710", count: 2, kind: "valid" },
-    { writer: "89ad1710", restorer: "current", count: 2, kind: "valid" },
-    { writer: "current", restorer: "483b531e", count: 2, kind: "invalid" },
-    { writer: "483b531e", restorer: "current", count: 2, kind: "invalid" },
-  ].filter(({ writer, restorer }) =>
-    runsPart([writer, restorer].includes("483b531e") ? "middle" : "ends"),
-  ),
-)(
+it.each([
+  ...(runsPart("ends")
+    ? [{ writer: "current", restorer: "current", count: 200, kind: "valid" }]
+    : []),
+  ...fleetsSince("483b531e").flatMap(({ name }) => {
+    // Only an update's proof shows that the restored session has the role already.
+    const kind = isSince(name, "89ad1710") ? "valid" : "invalid";
+    return [
+      { writer: "current", restorer: name, count: 2, kind },
+      { writer: name, restorer: "current", count: 2, kind },
+    ];
+  }),
+])(
   "leaves sessions $kind if $writer journals an unchanged role and $restorer restores",
   async ({ writer, restorer, count, kind }) => {
     const server = await deployment.startRedis();

@@ -21,7 +21,7 @@ export const fixture: Fixture = {
   write: async (instance) => await writeWith(instance, writeMore),
 };
 
-async function writeMore(instance: Instance): Promise<Steps> {
+export async function writeMore(instance: Instance): Promise<Steps> {
   return {
     ...(await writeEarlier(instance)),
     ...(await writeAdditions(instance)),
