@@ -16,7 +16,7 @@ import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { CURRENT, outputOf, type Build } from "./build.js";
 import type { Fixture } from "./fixture.js";
-import { fixtureFolder } from "./releases.js";
+import { fixtureFolder, isSince, releasesSince } from "./releases.js";
 import { connect, type Call } from "./wire.js";
 
 /** Whether the authority writes the data, or reads it before or after the upgrade. */
@@ -51,7 +51,10 @@ export async function deploy(owner: Deployment, release: Build, fixture: Fixture
   const { cert, key, certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1,DNS:localhost" });
   const serviceKey = newServiceKey();
   const password = randomBytes(16).toString("hex");
-  writeFiles([fixture.filesOf ?? release.name, release.name], folder, { serviceKey, password });
+  const sources = releasesSince(fixture.filesOf ?? release.name)
+    .map(({ name }) => name)
+    .filter((name) => isSince(release.name, name));
+  writeFiles(sources, folder, { serviceKey, password });
 
   const tlsPort = await freePort();
   const server = await owner.startRedis({
@@ -137,7 +140,8 @@ export async function deploy(owner: Deployment, release: Build, fixture: Fixture
 
 /** Copies a configuration file, and lets Redis take longer than the default on a busy machine. */
 function withLongRedisTimeout(path: string): string {
-  const file = parseDocument(readFileSync(path, "utf8"));
+  // The section `policies` may be repeated.
+  const file = parseDocument(readFileSync(path, "utf8"), { uniqueKeys: false });
   file.setIn(["limits", "store_wait_max"], "10s");
   writeFileSync(`${path}.patient`, file.toString());
   return `${path}.patient`;

@@ -11,7 +11,7 @@ import { fixtureFolder } from "./releases.js";
 export interface Fixture {
   /** The variables that the release added to those that deployment.ts sets. */
   readonly environment: (folder: string, phase: Phase) => Readonly<Record<string, string>>;
-  /** The earlier release whose `files/` apply, except those that this one replaces. */
+  /** The earliest release whose `files/` apply. Each later one, up to this, adds or replaces files. */
   readonly filesOf?: string;
   /** The permissions of the authority's Redis user, as the release documented them. */
   readonly redisCommands: string;
