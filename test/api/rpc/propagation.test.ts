@@ -1,14 +1,16 @@
 // Tests the propagation level that a revocation has reached when the call returns (I13).
 
 import type { Authority, AuthorityOptions } from "#server/authority/authority.js";
+import { PropagationWaiter } from "#server/rpc/common/propagation.js";
 import type { Store } from "#server/store/store.js";
 import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 async function start(
   overrides: Partial<Store> = {},
@@ -190,20 +192,42 @@ describe("REPLICATED", () => {
 });
 
 describe("a revocation that waits", () => {
-  it("returns before its caller's deadline, with the remaining wait", async () => {
-    const { api } = await start(SLOW, { maxStalenessMs: 10_000 });
+  it("limits its wait by its caller's deadline, and returns the remaining wait", async () => {
+    const replicate = vi.fn<Store["replicate"]>().mockResolvedValue("pending");
+    const { api } = await start({ replicate }, { maxStalenessMs: 10_000 });
     const { token } = await api.create();
-    const request = { target: { $case: "token", value: token } as const };
 
+    // Without a deadline, the wait for replicas would be 10 s.
     const revoked = await api.revoke(
-      { ...request, propagation: Propagation.EVERYWHERE },
-      { deadline: Date.now() + 3_000 },
+      { target: { $case: "token", value: token }, propagation: Propagation.REPLICATED },
+      { deadline: Date.now() + 9_000 },
     );
 
+    expect(replicate.mock.lastCall?.[1]).toBeLessThan(9_000);
     expect(revoked.achieved).toBe(Propagation.COMMITTED);
-    const leftMs = Number(revoked.effectiveWithin?.seconds ?? 0n) * 1_000;
-    expect(leftMs).toBeGreaterThan(0);
-    expect(leftMs).toBeLessThan(10_000);
+    expect(revoked.effectiveWithin?.seconds).toBeGreaterThan(0n);
+  });
+
+  // An instance times this wait by the real clock, and leaves the response only 100 ms.
+  it("returns before its caller's deadline, with the remaining wait", async () => {
+    const clock = new ManualClock();
+    const waiter = new PropagationWaiter({
+      store: { replicate: () => new Promise(() => undefined), stalePrimaryWindowMs: () => 0 },
+      clock,
+      waitingMax: 1,
+    });
+
+    const waiting = waiter.waitFor(
+      Propagation.EVERYWHERE,
+      { revisions: [], leaseMaxMs: 10_000 },
+      { leave: () => undefined, leftMs: () => 3_000 },
+    );
+    await clock.advanceAsync(2_950);
+
+    expect(await Promise.race([waiting, Promise.resolve("waiting")])).toMatchObject({
+      achieved: Propagation.COMMITTED,
+      effectiveWithin: { seconds: 7n },
+    });
   });
 
   it("does not count towards the concurrency limit", async () => {

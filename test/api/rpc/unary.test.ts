@@ -286,13 +286,17 @@ describe("an abandoned call", () => {
     const device = { id: "lost", name: "", ipAddress: "", userAgent: "" };
     const policies = { default: { maxSessionsPerSubject: 0 } };
     let batches = 0;
+    let release: () => void = () => undefined;
+    const firstBatch = new Promise<void>((resolve) => {
+      release = resolve;
+    });
     const { api: slowApi } = await deployment.startAuthority({
       policies,
       createStore: wrappedStore({
         after: async (method) => {
           if (method !== "revokeDevice") return;
           batches += 1;
-          if (batches === 1) await new Promise((resolve) => setTimeout(resolve, 60));
+          if (batches === 1) await firstBatch;
         },
       }),
     });
@@ -300,8 +304,13 @@ describe("an abandoned call", () => {
     const scope = { $case: "deviceId", value: "lost" } as const;
     const request = { scope, requestId: "r" };
 
-    const timedOut = await failure(slowApi.revokeSubject(request, { deadline: Date.now() + 30 }));
-    await eventually(() => batches === 1);
+    const deadline = Date.now() + 3_000;
+    const timedOut = await failure(slowApi.revokeSubject(request, { deadline }));
+    // The cancellation reaches the server before a later call on the same connection.
+    await slowApi.stats();
+    release();
+    await slowApi.stats();
+    expect(batches).toBe(1);
     const retry = await slowApi.revokeSubject(request);
 
     expect(timedOut.code).toBe("DEADLINE_EXCEEDED");

@@ -161,11 +161,12 @@ it("names each file, node and Sentinel in the doctor and in an instance's log", 
   expect(found.toSorted()).toEqual(
     [...inBoth, served(replica.announcedPort, 12)].map((each) => `warn ${each}`).sort(),
   );
-  await expect
-    .poll(() =>
+  await eventually(() => {
+    expect(
       inBoth.map((each) => child.stderr.split(JSON.stringify(each).slice(1, -1)).length - 1),
-    )
-    .toEqual([1, 1, 1, 1]);
+    ).toEqual([1, 1, 1, 1]);
+    return true;
+  });
 });
 
 it("checks the files of the authority and of a caller, and never fails the doctor", async () => {
