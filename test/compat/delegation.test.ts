@@ -186,7 +186,9 @@ it.each(fleetsSince("e32ebbd9"))(
         for (const service of ends)
           expect((await service.admit(headers)).session?.subject).toBe("alice");
       }
-      return await Promise.all([instances.older, instances.current].map(countCalls));
+      return await Promise.all(
+        Object.values(instances).map(({ metricsAddress = "" }) => countCalls({ metricsAddress })),
+      );
     }
     const counts = await callAllServices();
     expect(counts).not.toContain(0);

@@ -236,7 +236,14 @@ function sessionSteps(tokens: Tokens): Steps {
         const stored = await call("getSession", { sessionId: idOf(token), includeHistory: true });
         const validation = await validate(call, token, stored.session?.tenantId);
         expect(validation.outcome).toBe(outcome);
-        const volatile = ["asOf", "age", "validFor", "authenticationAge", "recoverableFor"];
+        const volatile = [
+          "asOf",
+          "age",
+          "validFor",
+          "touchDueIn",
+          "authenticationAge",
+          "recoverableFor",
+        ];
         return without(volatile, { stored, validation });
       },
     ]),
