@@ -72,7 +72,7 @@ const MIDDLE_FLEETS = [
   // These concern a release between the oldest and the newest.
   ...within("compat/", "attributes express-session history idle-labels sdk-session-data"),
   // These use much CPU.
-  ...within("compat/", "failback large-sessions"),
+  ...within("compat/", "failback large-sessions enterprise idle-eviction"),
 ];
 
 /**
@@ -119,7 +119,10 @@ const RUNTIME = [
 const FIRST = [
   // The two files of voters use much CPU and allow no request to fail, so they start apart.
   "store/redis/topologies/vote-rollout",
-  ...within("compat/", "eviction stored-data consumers mapped-types journal failback votes"),
+  ...within(
+    "compat/",
+    "idle-eviction eviction stored-data consumers mapped-types journal failback votes",
+  ),
   "store/redis/topologies/voters",
   ...TOPOLOGIES,
   ...within("store/redis/", "sentinel-majority votes/ rpc operator express-session lifecycle"),
