@@ -42,7 +42,6 @@ type DeepPartial<T> = T extends bigint
 /** Encodes, decodes and creates one message type. `encode` treats a missing field as its default, at any depth. */
 export interface MessageFns<Message> {
   encode(message: Input<Message>, writer?: BinaryWriter): BinaryWriter;
-  // eslint-disable-next-line @typescript-eslint/unified-signatures -- `Input` explains the overload
   encode(message: Message, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): Message;
   create(base?: DeepPartial<Message>): Message;

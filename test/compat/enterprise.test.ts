@@ -79,14 +79,14 @@ describe.each(PAIRS)("build $reader.name beside $writer.name", ({ writer, reader
       await service.replicate();
       await logOut(first, lost);
       const { heads: position, deploymentId } = await first.api.sync();
-      if (journal) await first.child.kill("SIGTERM");
+      if (journal !== false) await first.child.kill("SIGTERM");
       const resumeFirst = await first.endpoint.hold();
       await service.failOver("the same process");
       resumeSecond();
       await logOut(second, others);
       expect(await countValid(second, lost)).toBe(1);
       resumeFirst();
-      if (journal) await serve(reader, service, journal);
+      if (journal !== false) await serve(reader, service, journal);
 
       await eventually(async () => (await countValid(second, tokens)) === 0);
       expect(await countValid(second, staying)).toBe(1);

@@ -22,7 +22,9 @@ describe("a mutant", () => {
   const mutants = loadMutants();
 
   it("lists only tests of the gate, unless gateExemption says why it accepts no revoked session", () => {
-    const unguarded = mutants.filter((mutant) => !isInGate(mutant) && !mutant.gateExemption);
+    const unguarded = mutants.filter(
+      (mutant) => !isInGate(mutant) && (mutant.gateExemption ?? "") === "",
+    );
 
     expect(unguarded.map(({ name, tests }) => `${name}: ${tests.join(", ")}`)).toEqual([]);
   });

@@ -46,7 +46,7 @@ export class FetchRequest implements GateRequest<Request> {
       this.native.headers.has("upgrade") && response.status === 200 && response.body === null;
     const mayFollow = visit.coatcheck.session !== undefined || this.#ending.hasListeners;
     const onEnd = mayFollow && !isUpgraded ? this.end : undefined;
-    const copy = copyResponse(this.native, response, visit, onEnd);
+    const copy = copyResponse(response, { request: this.native, visit, onEnd });
     // The body of a HEAD response may never be read, so end the request now.
     if (this.method === "HEAD") this.end();
     return copy;

@@ -12,6 +12,13 @@ type Body = ReadableStream<Uint8Array> & { readonly [CLOSED]?: { promise?: Promi
 /** The status, body and headers that a response of `@hono/node-server` has stored. */
 type Stored = readonly [number, Response["body"], unknown];
 
+interface Delivery {
+  readonly request: Request;
+  readonly visit: Visit;
+  /** Is called when the body is complete, has failed or is no longer wanted. */
+  readonly onEnd: (() => void) | undefined;
+}
+
 /** The headers that Hono's class gives a string that has none. */
 const TEXT_HEADERS = { "content-type": "text/plain; charset=UTF-8" };
 
@@ -23,14 +30,8 @@ const originals = new WeakMap<Request | Response, WeakMap<Body, Response>>();
 /**
  * Returns a copy of a response with the visit's headers. The original's may be immutable, or shared
  * with other requests. The copy has the same body, so a server frames it as it would the original.
- * `onEnd` is called when the body is complete, has failed or is no longer wanted.
  */
-export function copyResponse(
-  request: Request,
-  response: Response,
-  visit: Visit,
-  onEnd?: () => void,
-): Response {
+export function copyResponse(response: Response, { request, visit, onEnd }: Delivery): Response {
   const stored = storedArguments(response);
   const body = watch(stored === undefined ? response.body : stored[1], onEnd);
   const given = stored && (stored[2] ?? (typeof body === "string" ? TEXT_HEADERS : undefined));

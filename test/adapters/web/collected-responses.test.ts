@@ -42,14 +42,12 @@ async function listen(server: Server): Promise<string> {
 /** The ways to put the adapter between a handler and an outer middleware that then waits. */
 function applications(
   auth: ReturnType<typeof coatcheck>,
-  handler: Handler,
-  outer: Outer,
-  wait: () => Promise<void>,
+  { handler, outer, wait }: { handler: Handler; outer: Outer; wait?: () => Promise<void> },
 ): Record<string, Handler> {
   function around(inner: Handler): Handler {
     return async (request) => {
       const response = await Promise.resolve(inner(request)).then(outer);
-      await wait();
+      await wait?.();
       return response;
     };
   }
@@ -92,7 +90,7 @@ describe.for([true, false])("with overrideGlobalObjects: %s", (overrideGlobalObj
     const routes = new Map<string, Handler>();
     for (const [source, handler] of Object.entries(handlers)) {
       for (const [action, outer] of Object.entries(outers)) {
-        for (const [style, app] of Object.entries(applications(auth, handler, outer, wait))) {
+        for (const [style, app] of Object.entries(applications(auth, { handler, outer, wait }))) {
           // This application itself drops both the request and the response of the adapter.
           if (action === "moves" && style === "wrap of a derived request") continue;
           routes.set(`${source}, ${style}, ${action}`, app);
@@ -128,12 +126,10 @@ describe.for([true, false])("with overrideGlobalObjects: %s", (overrideGlobalObj
       opened += 1;
       response.on("close", () => (closed += 1)).write(PAGE);
     });
-    const apps = applications(
-      auth,
-      () => fetch(upstream),
-      () => new Response("replaced"),
-      () => Promise.resolve(),
-    );
+    const apps = applications(auth, {
+      handler: () => fetch(upstream),
+      outer: () => new Response("replaced"),
+    });
     for (const app of Object.values(apps)) {
       const url = await listen(
         createAdaptorServer({ fetch: app, overrideGlobalObjects }) as Server,
