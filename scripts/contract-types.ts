@@ -142,13 +142,9 @@ function renderCalls(method: DescMethod): string {
     : ["", "metadata: grpc.Metadata, ", `metadata: grpc.Metadata, options: ${options}, `].map(
         (rest) => `${rest}${callback}): grpc.ClientUnaryCall`,
       );
-  const input = nameOf(method.input);
-  // The plain message must come last: see `Input` in contract-support.ts.
-  const requests = isDuplex(method) ? [""] : [`request: Input<${input}>, `, `request: ${input}, `];
-  const overloads = requests.flatMap((request) =>
-    endings.map((ending) => `  ${method.localName}(${request}${ending};\n`),
-  );
-  return commentOf(method, "  ") + overloads.join("");
+  const request = isDuplex(method) ? "" : `request: Input<${nameOf(method.input)}>, `;
+  const start = `  ${method.localName}(${request}`;
+  return commentOf(method, "  ") + endings.map((ending) => `${start}${ending};\n`).join("");
 }
 
 function isStream({ methodKind, name }: DescMethod): boolean {

@@ -17,8 +17,8 @@ export type Added<Members> = Partial<Members> extends OrUndefined<infer Read> ? 
 
 /**
  * A message as an argument. It may have a mapped type, in which added members can be `undefined`.
- * Each method that takes one ends with overloads for the plain message, because TypeScript infers
- * from the last overload.
+ * Overloads for the plain message would break programs that pass one to a function from `promisify`,
+ * or call `encode` on a union of messages.
  *
  * @public
  */
@@ -42,7 +42,6 @@ type DeepPartial<T> = T extends bigint
 /** Encodes, decodes and creates one message type. `encode` treats a missing field as its default, at any depth. */
 export interface MessageFns<Message> {
   encode(message: Input<Message>, writer?: BinaryWriter): BinaryWriter;
-  encode(message: Message, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): Message;
   create(base?: DeepPartial<Message>): Message;
   fromPartial(object: DeepPartial<Message>): Message;

@@ -2056,30 +2056,18 @@ export interface SessionServiceClient extends grpc.Client {
   beginLogin(request: Input<BeginLoginRequest>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
   beginLogin(request: Input<BeginLoginRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
   beginLogin(request: Input<BeginLoginRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
-  beginLogin(request: BeginLoginRequest, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
-  beginLogin(request: BeginLoginRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
-  beginLogin(request: BeginLoginRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
   /** Creates a session and returns its token, which cannot be read back later. */
   createSession(request: Input<CreateSessionRequest>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   createSession(request: Input<CreateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   createSession(request: Input<CreateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
-  createSession(request: CreateSessionRequest, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
-  createSession(request: CreateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
-  createSession(request: CreateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   /** Checks a token and, by default, records activity on its session in the same atomic step. */
   validateSession(request: Input<ValidateSessionRequest>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   validateSession(request: Input<ValidateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   validateSession(request: Input<ValidateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
-  validateSession(request: ValidateSessionRequest, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
-  validateSession(request: ValidateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
-  validateSession(request: ValidateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   /** Validates up to 256 tokens, each independently of the others. */
   batchValidateSessions(request: Input<BatchValidateSessionsRequest>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   batchValidateSessions(request: Input<BatchValidateSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   batchValidateSessions(request: Input<BatchValidateSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchValidateSessions(request: BatchValidateSessionsRequest, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchValidateSessions(request: BatchValidateSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchValidateSessions(request: BatchValidateSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Validates tokens over one open stream, at a fraction of the CPU cost of unary calls. Each item
    * is authorized, limited and processed like a ValidateSession call, and gets exactly one result.
@@ -2117,9 +2105,6 @@ export interface SessionServiceClient extends grpc.Client {
   touchSessions(request: Input<TouchSessionsRequest>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   touchSessions(request: Input<TouchSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   touchSessions(request: Input<TouchSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
-  touchSessions(request: TouchSessionsRequest, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
-  touchSessions(request: TouchSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
-  touchSessions(request: TouchSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Reports tokens that a client rejected from its cache, for the audit trail and metrics. It does
    * not count as session activity.
@@ -2127,23 +2112,14 @@ export interface SessionServiceClient extends grpc.Client {
   reportRefusals(request: Input<ReportRefusalsRequest>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
   reportRefusals(request: Input<ReportRefusalsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
   reportRefusals(request: Input<ReportRefusalsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
-  reportRefusals(request: ReportRefusalsRequest, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
-  reportRefusals(request: ReportRefusalsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
-  reportRefusals(request: ReportRefusalsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
   /** Returns an active or ended session. Fails with NOT_FOUND once its record is deleted. */
   getSession(request: Input<GetSessionRequest>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
   getSession(request: Input<GetSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
   getSession(request: Input<GetSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
-  getSession(request: GetSessionRequest, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
-  getSession(request: GetSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
-  getSession(request: GetSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
   /** Lists a subject's active sessions, oldest first. */
   listSessions(request: Input<ListSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   listSessions(request: Input<ListSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   listSessions(request: Input<ListSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
-  listSessions(request: ListSessionsRequest, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
-  listSessions(request: ListSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
-  listSessions(request: ListSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Returns the active and ended sessions that have a label. The call is read-only, and fails with
    * UNAVAILABLE unless it can read every partition.
@@ -2151,16 +2127,10 @@ export interface SessionServiceClient extends grpc.Client {
   lookupSessions(request: Input<LookupSessionsRequest>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
   lookupSessions(request: Input<LookupSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
   lookupSessions(request: Input<LookupSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
-  lookupSessions(request: LookupSessionsRequest, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
-  lookupSessions(request: LookupSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
-  lookupSessions(request: LookupSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Changes the attributes or the idle timeout of an active session. */
   updateSession(request: Input<UpdateSessionRequest>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: Input<UpdateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   updateSession(request: Input<UpdateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
-  updateSession(request: UpdateSessionRequest, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
-  updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
-  updateSession(request: UpdateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
@@ -2171,9 +2141,6 @@ export interface SessionServiceClient extends grpc.Client {
   updateSubjectSessions(request: Input<UpdateSubjectSessionsRequest>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   updateSubjectSessions(request: Input<UpdateSubjectSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   updateSubjectSessions(request: Input<UpdateSubjectSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  updateSubjectSessions(request: UpdateSubjectSessionsRequest, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  updateSubjectSessions(request: UpdateSubjectSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  updateSubjectSessions(request: UpdateSubjectSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Replaces a session's token. The session keeps its id and absolute deadline, unless
    * `bind_subject` replaces an anonymous session with a new one.
@@ -2181,9 +2148,6 @@ export interface SessionServiceClient extends grpc.Client {
   rotateSession(request: Input<RotateSessionRequest>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   rotateSession(request: Input<RotateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   rotateSession(request: Input<RotateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
-  rotateSession(request: RotateSessionRequest, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
-  rotateSession(request: RotateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
-  rotateSession(request: RotateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Exchanges a session token for a delegation token, with which the named callers can validate the
    * session but not change it. That token survives periodic rotations, and ends at its own expiry, at
@@ -2193,30 +2157,18 @@ export interface SessionServiceClient extends grpc.Client {
   delegateSession(request: Input<DelegateSessionRequest>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
   delegateSession(request: Input<DelegateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
   delegateSession(request: Input<DelegateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
-  delegateSession(request: DelegateSessionRequest, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
-  delegateSession(request: DelegateSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
-  delegateSession(request: DelegateSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
   /** Revokes one session permanently. */
   revokeSession(request: Input<RevokeSessionRequest>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
   revokeSession(request: Input<RevokeSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
   revokeSession(request: Input<RevokeSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeSession(request: RevokeSessionRequest, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeSession(request: RevokeSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeSession(request: RevokeSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
   /** Revokes a user's sessions: all, all but one, or those on one device. */
   revokeSubjectSessions(request: Input<RevokeSubjectSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeSubjectSessions(request: Input<RevokeSubjectSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeSubjectSessions(request: Input<RevokeSubjectSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeSubjectSessions(request: RevokeSubjectSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeSubjectSessions(request: RevokeSubjectSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeSubjectSessions(request: RevokeSubjectSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Revokes all or some of a tenant's sessions. */
   revokeTenantSessions(request: Input<RevokeTenantSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeTenantSessions(request: Input<RevokeTenantSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeTenantSessions(request: Input<RevokeTenantSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeTenantSessions(request: RevokeTenantSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeTenantSessions(request: RevokeTenantSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Applies a logout at an OpenID Connect provider. It revokes each matching session with an event
    * of its own, and refuses matching logins that are still in progress. The call is idempotent.
@@ -2224,9 +2176,6 @@ export interface SessionServiceClient extends grpc.Client {
   revokeProviderSessions(request: Input<RevokeProviderSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeProviderSessions(request: Input<RevokeProviderSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeProviderSessions(request: Input<RevokeProviderSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeProviderSessions(request: RevokeProviderSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeProviderSessions(request: RevokeProviderSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeProviderSessions(request: RevokeProviderSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Continues an idle-expired session as a new session. A session can be recovered only once, and
    * only within its policy's recovery window.
@@ -2234,9 +2183,6 @@ export interface SessionServiceClient extends grpc.Client {
   recoverSession(request: Input<RecoverSessionRequest>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   recoverSession(request: Input<RecoverSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   recoverSession(request: Input<RecoverSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
-  recoverSession(request: RecoverSessionRequest, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
-  recoverSession(request: RecoverSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
-  recoverSession(request: RecoverSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Imports up to 64 sessions from another session store. The call is idempotent. An imported
    * session has no token until ExchangeSession issues one.
@@ -2244,9 +2190,6 @@ export interface SessionServiceClient extends grpc.Client {
   importSessions(request: Input<ImportSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   importSessions(request: Input<ImportSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   importSessions(request: Input<ImportSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
-  importSessions(request: ImportSessionsRequest, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
-  importSessions(request: ImportSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
-  importSessions(request: ImportSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Returns the first Coatcheck token of an imported session, in exchange for the id that the
    * session had in the source store. The call behaves like a PERIODIC token rotation, with the
@@ -2255,9 +2198,6 @@ export interface SessionServiceClient extends grpc.Client {
   exchangeSession(request: Input<ExchangeSessionRequest>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   exchangeSession(request: Input<ExchangeSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   exchangeSession(request: Input<ExchangeSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
-  exchangeSession(request: ExchangeSessionRequest, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
-  exchangeSession(request: ExchangeSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
-  exchangeSession(request: ExchangeSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Applies a logout that happened in the source store during a migration. It revokes the imported
    * session with the given source id, even if that session has no Coatcheck token yet. If the
@@ -2266,9 +2206,6 @@ export interface SessionServiceClient extends grpc.Client {
   revokeImportedSession(request: Input<RevokeImportedSessionRequest>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
   revokeImportedSession(request: Input<RevokeImportedSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
   revokeImportedSession(request: Input<RevokeImportedSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeImportedSession(request: RevokeImportedSessionRequest, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeImportedSession(request: RevokeImportedSessionRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeImportedSession(request: RevokeImportedSessionRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
 }
 export const SessionServiceClient = coatcheck_v1_session_service.SessionServiceClient as ClientClass<SessionServiceClient, SessionServiceService>;
 
@@ -2900,16 +2837,10 @@ export interface AdminServiceClient extends grpc.Client {
   getStats(request: Input<GetStatsRequest>, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
   getStats(request: Input<GetStatsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
   getStats(request: Input<GetStatsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
-  getStats(request: GetStatsRequest, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
-  getStats(request: GetStatsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
-  getStats(request: GetStatsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
   /** Reads the audit trail. */
   listAuditEvents(request: Input<ListAuditEventsRequest>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
   listAuditEvents(request: Input<ListAuditEventsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
   listAuditEvents(request: Input<ListAuditEventsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
-  listAuditEvents(request: ListAuditEventsRequest, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
-  listAuditEvents(request: ListAuditEventsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
-  listAuditEvents(request: ListAuditEventsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Lists the caching clients of this authority instance, and how far each lags behind the
    * revocation log.
@@ -2917,44 +2848,26 @@ export interface AdminServiceClient extends grpc.Client {
   listWatchers(request: Input<ListWatchersRequest>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
   listWatchers(request: Input<ListWatchersRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
   listWatchers(request: Input<ListWatchersRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
-  listWatchers(request: ListWatchersRequest, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
-  listWatchers(request: ListWatchersRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
-  listWatchers(request: ListWatchersRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
   /** Searches for sessions by tenant, device, IP address or other fields. */
   findSessions(request: Input<FindSessionsRequest>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
   findSessions(request: Input<FindSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
   findSessions(request: Input<FindSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
-  findSessions(request: FindSessionsRequest, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
-  findSessions(request: FindSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
-  findSessions(request: FindSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Revokes exactly the listed sessions, such as the results of FindSessions. */
   batchRevokeSessions(request: Input<BatchRevokeSessionsRequest>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
   batchRevokeSessions(request: Input<BatchRevokeSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
   batchRevokeSessions(request: Input<BatchRevokeSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchRevokeSessions(request: BatchRevokeSessionsRequest, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchRevokeSessions(request: BatchRevokeSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchRevokeSessions(request: BatchRevokeSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Re-encrypts stored attributes with the current key, page by page. */
   reencryptSessions(request: Input<ReencryptSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
   reencryptSessions(request: Input<ReencryptSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
   reencryptSessions(request: Input<ReencryptSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
-  reencryptSessions(request: ReencryptSessionsRequest, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
-  reencryptSessions(request: ReencryptSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
-  reencryptSessions(request: ReencryptSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Revokes every session of every tenant, for emergencies. */
   revokeAllSessions(request: Input<RevokeAllSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeAllSessions(request: Input<RevokeAllSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
   revokeAllSessions(request: Input<RevokeAllSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeAllSessions(request: RevokeAllSessionsRequest, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeAllSessions(request: RevokeAllSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeAllSessions(request: RevokeAllSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Temporarily lowers the staleness bound, disables caching or blocks new sessions. */
   setIncidentMode(request: Input<SetIncidentModeRequest>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
   setIncidentMode(request: Input<SetIncidentModeRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
   setIncidentMode(request: Input<SetIncidentModeRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
-  setIncidentMode(request: SetIncidentModeRequest, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
-  setIncidentMode(request: SetIncidentModeRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
-  setIncidentMode(request: SetIncidentModeRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
   /**
    * Runs one round of the reaper, which records expiries and deletes old records. Each authority
    * instance also does this every second.
@@ -2962,16 +2875,10 @@ export interface AdminServiceClient extends grpc.Client {
   reapSessions(request: Input<ReapSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   reapSessions(request: Input<ReapSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   reapSessions(request: Input<ReapSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
-  reapSessions(request: ReapSessionsRequest, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
-  reapSessions(request: ReapSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
-  reapSessions(request: ReapSessionsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Returns the sessions and audit events that are stored about one subject, page by page. */
   exportSubject(request: Input<ExportSubjectRequest>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
   exportSubject(request: Input<ExportSubjectRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
   exportSubject(request: Input<ExportSubjectRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
-  exportSubject(request: ExportSubjectRequest, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
-  exportSubject(request: ExportSubjectRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
-  exportSubject(request: ExportSubjectRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
   /**
    * Revokes all sessions of one subject and deletes their records. The revocation log and the audit
    * trail name the subject until their retention ends.
@@ -2979,9 +2886,6 @@ export interface AdminServiceClient extends grpc.Client {
   eraseSubject(request: Input<EraseSubjectRequest>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
   eraseSubject(request: Input<EraseSubjectRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
   eraseSubject(request: Input<EraseSubjectRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
-  eraseSubject(request: EraseSubjectRequest, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
-  eraseSubject(request: EraseSubjectRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
-  eraseSubject(request: EraseSubjectRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
 }
 export const AdminServiceClient = coatcheck_v1_admin_service.AdminServiceClient as ClientClass<AdminServiceClient, AdminServiceService>;
 
@@ -3414,8 +3318,6 @@ export interface RevocationServiceClient extends grpc.Client {
    */
   watchRevocations(request: Input<WatchRevocationsRequest>, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   watchRevocations(request: Input<WatchRevocationsRequest>, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
-  watchRevocations(request: WatchRevocationsRequest, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
-  watchRevocations(request: WatchRevocationsRequest, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   /**
    * Returns the events that the client has not applied yet, and the newest revision of each
    * partition. The response renews the client's lease (its permission to use its cache) for the
@@ -3425,9 +3327,6 @@ export interface RevocationServiceClient extends grpc.Client {
   syncRevocations(request: Input<SyncRevocationsRequest>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   syncRevocations(request: Input<SyncRevocationsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   syncRevocations(request: Input<SyncRevocationsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
-  syncRevocations(request: SyncRevocationsRequest, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
-  syncRevocations(request: SyncRevocationsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
-  syncRevocations(request: SyncRevocationsRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Carries one client's SyncRevocations calls as items, in a short form if little has changed.
    * It follows the rules of StreamValidations. Only the result of an item renews a lease.
@@ -3442,9 +3341,6 @@ export interface RevocationServiceClient extends grpc.Client {
   listExpiries(request: Input<ListExpiriesRequest>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
   listExpiries(request: Input<ListExpiriesRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
   listExpiries(request: Input<ListExpiriesRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
-  listExpiries(request: ListExpiriesRequest, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
-  listExpiries(request: ListExpiriesRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
-  listExpiries(request: ListExpiriesRequest, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
 }
 export const RevocationServiceClient = coatcheck_v1_revocation_service.RevocationServiceClient as ClientClass<RevocationServiceClient, RevocationServiceService>;
 
