@@ -110,12 +110,12 @@ function isPlainName(host: string): boolean {
   return isIP(host) === 0 && !host.startsWith("*");
 }
 
-/** True for a member's name, with or without its domain. Several members can share a short name. */
+/** True for a member's name, also in another domain or none. All members can share a first label. */
 function isOwnName(name: string, members: readonly Member[]): boolean {
-  const owners = members.filter(
-    ({ address }) => address.startsWith(`${name}.`) || name.startsWith(`${address}.`),
-  );
-  return owners.length === 1 || members.some(({ address }) => address === name);
+  const [label] = name.split(".");
+  const owners = members.filter(({ address }) => address.split(".")[0] === label);
+  if (owners.length < members.length) return owners.length > 0;
+  return members.some(({ address }) => address === name);
 }
 
 /** Chooses the name that callers connect to. Without a shared one, it prefers one that reaches a host. */
@@ -148,8 +148,8 @@ export function targetWarning(
   if (isShared || listScheme(members.map(({ address }) => address)) !== undefined) return undefined;
   return (
     `Callers connect to ${name}, which leads to one host at most, so the loss of that host stops ` +
-    "them. Choose a name that resolves to all three hosts. Add it with " +
-    '"coatcheck certificates renew --host <name>", and put it in each caller\'s COATCHECK_TARGET.'
+    "them. Choose a name that resolves to all three hosts. In the setup's directory, run " +
+    '"coatcheck certificates renew --host <name>", and put the name in each caller\'s COATCHECK_TARGET.'
   );
 }
 

@@ -25,6 +25,8 @@ describe("the callers' target", () => {
     ["auth-1.test,auth-2.test,auth-3.test", "auth-2 auth", "auth"],
     ["auth.eu.test,auth.us.test,auth.ap.test", "auth other", "auth"],
     ["auth.eu.test,auth.us.test,auth.ap.test", "auth.eu.test auth.test", "auth.test"],
+    ["auth-1.int.test,auth-2.int.test,auth-3.int.test", "auth-1.ext.test auth.test", "auth.test"],
+    ["auth.eu.test,auth.us.test,other.test", "auth all.test", "all.test"],
     ["10.0.0.1,10.0.0.2,fd00::3", "localhost auth", "auth"],
     ["127.0.0.1,127.0.0.2,::1", "localhost auth", "localhost"],
     ["127.0.0.2,127.0.0.3,localhost", "localhost auth", "localhost"],
