@@ -79,7 +79,8 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
     "may be down. coatcheck doctor names the missing ones",
   NOT_SENTINEL: "an address in the Redis URL is not a Sentinel. Check its port",
   NO_PRIMARY: "the Sentinels do not know the primary that the Redis URL names. Check that name",
-  NO_SENTINEL: "none of the Sentinels in the Redis URL can be reached",
+  NO_SENTINEL:
+    "none of the Sentinels in the Redis URL can be reached. If they are running, check the network and their maxclients",
   OOM:
     "Redis is at or near its memory limit and rejects new data. History is evicted first, so if " +
     "this lasts, sessions or other keys fill it. See coatcheck doctor, and raise maxmemory. " +
