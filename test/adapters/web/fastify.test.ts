@@ -120,6 +120,8 @@ describe("a public route", () => {
     const { sessions, send, ada } = await start("scopes.ts");
 
     expect((await send("GET /")).is).toBe("200 Hello, guest");
+    const { token } = await sessions.create({ anonymous: true });
+    expect((await send("GET /", `__Host-session=${token.reveal()}`)).is).toBe("200 Hello, guest");
     expect((await send("GET /", ada)).is).toBe("200 Hello, ada");
     expect((await send("GET /me")).is).toBe("401 no-token");
     expect((await send("GET /me", ada)).is).toBe("200 ada");
