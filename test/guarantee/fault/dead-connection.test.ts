@@ -21,7 +21,7 @@ const L_MS = 1_000;
 /** The recovery time that F-05 requires, and the duration of the outage. */
 const RECOVERY_MS = 4_000;
 const BLACKHOLE_MS = 5_000;
-/** The longest wait for the next dial in such an outage (P-31), which the tests of `Peer` check. */
+/** The interval of the dials in such an outage (P-31), which the tests of `Peer` check. */
 const PROBE_INTERVAL_MS = 2_000;
 
 let clock: PacedClock;
@@ -73,7 +73,7 @@ describe("a connection whose peer has silently vanished", () => {
 });
 
 describe("a network that heals and resets nothing", () => {
-  it("is used again within four seconds, by calls and by Sync", async () => {
+  it("is used again within two seconds of the next dial, by calls and by Sync", async () => {
     const { token } = await issuer.create({ subject: "ada" });
     await warmCache(service, token.reveal());
 
