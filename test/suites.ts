@@ -126,6 +126,7 @@ const FIRST = [
   "store/redis/topologies/voters",
   ...TOPOLOGIES,
   ...within("store/redis/", "sentinel-majority votes/ rpc operator express-session lifecycle"),
+  ...within("store/redis/", "subject-changes lost-subject-update"),
   ...within("guarantee/", "fault/lost-redis fault/full-pipe fleet/"),
   ...within(
     "store/",
