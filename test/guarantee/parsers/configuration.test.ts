@@ -48,8 +48,10 @@ const files = filesUnder("test/compat/releases", ".yaml")
   }))
   .concat({ isEdge: false, text: ANCHORS })
   .flatMap(({ isEdge, text }) => {
-    const value: unknown = parse(text, { schema: "failsafe", merge: true });
-    const styles = text === ANCHORS ? [text] : [text, stringify(value), JSON.stringify(value)];
+    const value: unknown = parse(text, { schema: "failsafe", merge: true, uniqueKeys: false });
+    // Another style would lose the anchors, or all but the last of several `policies` sections.
+    const hasOneStyle = text === ANCHORS || text.split(/^policies:/m).length > 2;
+    const styles = hasOneStyle ? [text] : [text, stringify(value), JSON.stringify(value)];
     return styles.map((valid) => ({ isEdge, valid, expected: read(text, isEdge) }));
   });
 
