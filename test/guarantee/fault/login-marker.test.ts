@@ -139,7 +139,7 @@ describe("a login in progress of a subject without sessions", () => {
     const redis = await deployment.startRedis({ topology: "replicated" });
     const { sessions } = await startInstance(redis.url);
     const loginMarker = await sessions.beginLogin();
-    await redis.admin.wait(2, 10_000);
+    for (const replica of redis.replicas) await replica.untilReplicaOf(redis.primary);
 
     await redis.failOverLosingWrites(async () => {
       await sessions.revokeSubject("ada");

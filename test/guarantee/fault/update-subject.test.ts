@@ -42,8 +42,6 @@ describe("updateSubject", () => {
     await sessions.create({ subject: "bob" });
     await sessions.updateSubject("bob", DEMOTE);
     const old = await redis.primary();
-    await old.admin.set("marker", "replicated");
-    await old.admin.wait(1, 0);
 
     const resumeReplicas = await redis.isolate(old);
     await sessions.updateSubject("ada", DEMOTE);

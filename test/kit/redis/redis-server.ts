@@ -137,11 +137,16 @@ export class RedisServer implements RedisTopology {
     }
   }
 
-  /** Waits until this replica has the data of `primary`, and `primary` reports it as online. */
+  /** Waits until this replica is online and has every write that `primary` has accepted so far. */
   async untilReplicaOf(primary: RedisServer): Promise<void> {
     const online = `port=${this.announcedPort},state=online`;
     await eventually(async () => (await this.admin.info("replication")).includes("link_status:up"));
     await eventually(async () => (await primary.admin.info("replication")).includes(online));
+    // Redis may report a new replica as online, and send it nothing for another second. A WAIT that
+    // cannot succeed adds to the stream without writing a key. Some tests' primaries reject it.
+    await primary.admin.wait(99, 1).catch(() => undefined);
+    const offset = await primary.#replicationOffset();
+    await eventually(async () => (await this.#replicationOffset()) >= offset);
   }
 
   /** Makes Redis reject writes, as with a full disk: a directory blocks the snapshot's path. */
@@ -178,6 +183,10 @@ export class RedisServer implements RedisTopology {
     await this.kill();
     this.#forgetFolder();
     this.#removeFolder();
+  }
+
+  async #replicationOffset(): Promise<number> {
+    return Number(/^master_repl_offset:(\d+)/m.exec(await this.admin.info("replication"))?.[1]);
   }
 
   #removeFolder(): void {

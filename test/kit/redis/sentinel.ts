@@ -99,9 +99,13 @@ export class SentinelRedis implements RedisTopology {
     });
   }
 
-  /** Stops replication from `primary` by freezing its replicas. Returns a function to resume them. */
+  /**
+   * Freezes the replicas of `primary` once they have every write so far. Returns a function to
+   * resume them.
+   */
   async isolate(primary: RedisServer): Promise<() => void> {
     const replicas = this.servers.filter((server) => server !== primary);
+    for (const replica of replicas) await replica.untilReplicaOf(primary);
     for (const replica of replicas) replica.pause();
     // Otherwise a resumed replica would read the writes that wait in its socket.
     await primary.admin.call("CLIENT", "KILL", "TYPE", "replica");

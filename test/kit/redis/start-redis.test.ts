@@ -1,4 +1,5 @@
 import { existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
@@ -41,6 +42,22 @@ describe("startRedis", () => {
     const replica = await deployment.startRedis({ replicaOf: primary, via });
 
     expect([await replica.admin.get("key"), via.connectionCount]).toEqual(["value", 1]);
+  });
+
+  it("waits until a replica that is online has the writes of every connection", async () => {
+    const primary = await deployment.startRedis();
+    const via = await deployment.startProxy(primary);
+    const replica = await deployment.startRedis({ replicaOf: primary, via });
+    const writer = new Redis(primary.url);
+    deployment.defer(writer.disconnect.bind(writer));
+    via.stall("server-to-client");
+    await writer.set("key", "value");
+
+    const reading = replica.untilReplicaOf(primary).then(() => replica.admin.get("key"));
+    await sleep(200);
+    via.heal();
+
+    expect(await reading).toBe("value");
   });
 
   it("routes the endpoint of a replicated Redis to a primary with two online replicas", async () => {

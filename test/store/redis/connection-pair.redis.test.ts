@@ -33,9 +33,7 @@ async function startReplicated(options: Partial<RedisStoreOptions> = {}) {
   const successor = await deployment.startRedis({ replicaOf: primary });
   const started = await start(options, primary);
   async function promote(): Promise<void> {
-    await eventually(
-      async () => (await successor.admin.dbsize()) === (await primary.admin.dbsize()),
-    );
+    await successor.untilReplicaOf(primary);
     await successor.admin.replicaof("NO", "ONE");
   }
   return { ...started, primary, successor, promote, session: await started.world.create() };

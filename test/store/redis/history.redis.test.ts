@@ -108,11 +108,7 @@ describe("a primary that was replaced and does not know it, J-07", () => {
       // Backdate the generation, because the test's clock is ahead of Redis's.
       await harness.redis.hset(harness.keys.head(PARTITION), "opened", Date.now() - 7_200_000);
       const newer = promoted.admin;
-      await eventually(async () => (await newer.dbsize()) === (await harness.redis.dbsize()));
-      await eventually(async () => {
-        const head = harness.keys.head(PARTITION);
-        return (await newer.hget(head, "seq")) === "1";
-      });
+      await promoted.untilReplicaOf(old);
       await newer.replicaof("NO", "ONE");
       // After a restart, only the log shows which primary this one replaced.
       await newer.call("DEBUG", "CHANGE-REPL-ID");

@@ -21,7 +21,7 @@ const LONG = { timeout: 240_000 };
 const REFUSAL_MS = 10_000;
 
 /** Starts three voters, and returns sessions that are on the first primary and its replica. */
-async function start(url: string, old: RedisServer) {
+async function start(url: string, old: RedisServer, next: RedisServer) {
   const voters = [0, 1, 2].map((voter) => new Member({ url, voter })) as [Member, Member, Member];
   await Promise.all(voters.map((voter) => voter.start()));
   for (const voter of voters) await voter.untilReady();
@@ -34,8 +34,7 @@ async function start(url: string, old: RedisServer) {
     });
   }
   const [live, ended] = [await login(), await login()];
-  await old.admin.publish("marker", "replicated");
-  await old.admin.wait(1, 0);
+  await next.untilReplicaOf(old);
   return { voters, live, ended, login };
 }
 
@@ -44,7 +43,7 @@ async function failOverWithSentinel(beforeFailover?: (third: Member) => Promise<
   const topology = { replicas: 1, downAfterMs: [3_000, 60_000, 60_000], config: DURABLE };
   const redis = await deployment.startRedis({ topology: "sentinel", ...topology });
   const [old, next] = redis.servers as [RedisServer, RedisServer];
-  const fleet = await start(redis.url, old);
+  const fleet = await start(redis.url, old, next);
   await next.admin.config("SET", "repl-diskless-sync-delay", "600");
   await beforeFailover?.(fleet.voters[2]);
   await old.kill();
@@ -114,7 +113,7 @@ it("serves again once the cluster has promoted the old primary", LONG, async () 
   const cluster = await deployment.startRedis({ topology: "cluster", config });
   const next = await cluster.addReplica({ "repl-diskless-sync-delay": "600" });
   const [old] = cluster.servers;
-  const { voters, live, ended } = await start(cluster.url, old);
+  const { voters, live, ended } = await start(cluster.url, old, next);
   await old.kill();
   await next.admin.call("CLUSTER", "FAILOVER", "TAKEOVER");
   await eventually(() => voters[0].revoke(ended.sessionId), { intervalMs: 100 });

@@ -54,6 +54,7 @@ it("only instances that require votes redial without Sentinels (P-137)", LONG, a
   const other = await startInstance(urlOf(sentinels), {});
   await other.untilServing();
   const { token } = await deployment.sdk(voters[0]).create({ subject: "ada" });
+  await next.untilReplicaOf(old);
   await Promise.all(sentinels.map((each) => each.kill()));
   await sleep(RECONNECT_MS);
 

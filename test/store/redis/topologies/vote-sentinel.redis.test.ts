@@ -35,7 +35,6 @@ it("serves again after a failover that leaves no replica, and keeps earlier revo
   const lost = await sessions.create({ subject: "eve" });
   await sessions.revoke({ sessionId: replicated.session.sessionId });
   await old.admin.set("marker", "replicated");
-  expect(await old.admin.wait(1, 0)).toBe(1);
 
   const resumeReplica = await redis.isolate(old);
   await old.admin.set("marker", "lost");

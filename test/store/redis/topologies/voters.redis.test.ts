@@ -45,6 +45,7 @@ it("serves cached pages through a failover of 20 s that also loses a voter", asy
   const { old, next, voters } = fleet;
   const traffic = await startTraffic(fleet, 60_000);
   await sleep(3_000);
+  await next.untilReplicaOf(old);
 
   await Promise.all([old.kill(), voters[0].kill()]);
   await sleep(20_000);

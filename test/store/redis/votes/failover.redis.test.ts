@@ -221,7 +221,7 @@ describe("instances that rely on votes", () => {
     }
     const [first, last] = [await loginIn((p) => p <= 4), await loginIn((p) => p >= 12)];
     await b.until(last, "VALID");
-    await cluster.servers[0].admin.wait(1, 0);
+    await replica.untilReplicaOf(cluster.servers[0]);
 
     await cluster.servers[0].kill();
     expect(await a.outcome(first)).toBe("UNAVAILABLE");
