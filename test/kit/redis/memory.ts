@@ -2,9 +2,19 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis } from "ioredis";
 
+import { eventually } from "../time/eventually.js";
+
 /** Returns Redis's `used_memory`. */
 export async function usedBytes(redis: Redis): Promise<number> {
   return Number(/used_memory:(\d+)/.exec(await redis.info("memory"))?.[1]);
+}
+
+/**
+ * Waits until eviction has brought Redis below 78 % of `limitBytes`, so that a few more sessions fit.
+ * On a small Redis, a test's logins can outrun eviction, which may rest for five seconds.
+ */
+export async function untilEvictionCatchesUp(redis: Redis, limitBytes: number): Promise<void> {
+  await eventually(async () => (await usedBytes(redis)) < 0.78 * limitBytes, { timeoutMs: 30_000 });
 }
 
 /** Returns the memory of the keys that match any of the patterns, as Redis counts it. */

@@ -8,7 +8,7 @@ import { expect, it } from "vitest";
 import { startApplication } from "../../../adapters/express-session/application.js";
 import { Visitor } from "../../../adapters/express-session/visitor.js";
 import { deployment } from "../../../kit/deployment/vitest.js";
-import { steadyLuaMemory, usedBytes } from "../../../kit/redis/memory.js";
+import { steadyLuaMemory, untilEvictionCatchesUp, usedBytes } from "../../../kit/redis/memory.js";
 
 const LIMIT = 12 * 2 ** 20;
 const BOUND_MS = 3_000;
@@ -61,7 +61,9 @@ it("lets visitors log in within two minutes of the idle time, and keeps an activ
 
   await sleep(BOUND_MS);
   expect(await peek()).toBe("invalid");
+  // These logins need more than eviction leaves free, so it must resume before a form is refused.
   for (let id = 2; id <= 101; id += 1) {
+    await untilEvictionCatchesUp(admin, LIMIT);
     const visitor = new Visitor([application]);
     expect(await openForm(visitor)).toBe(true);
     expect((await visitor.logIn(id)).user).toEqual({ id });

@@ -8,13 +8,14 @@ import { expect, it } from "vitest";
 import { startApplication } from "../../../adapters/express-session/application.js";
 import { Visitor } from "../../../adapters/express-session/visitor.js";
 import { deployment } from "../../../kit/deployment/vitest.js";
-import { steadyLuaMemory } from "../../../kit/redis/memory.js";
+import { steadyLuaMemory, untilEvictionCatchesUp } from "../../../kit/redis/memory.js";
 
+const LIMIT = 12 * 2 ** 20;
 const BOUND_MS = 3_000;
 
 it("lets visitors log in again, and keeps a returning visitor's session", async () => {
   const { url: redisUrl, admin } = await deployment.startRedis({
-    config: { maxmemory: "12mb", "slowlog-max-len": "0" },
+    config: { maxmemory: String(LIMIT), "slowlog-max-len": "0" },
   });
   await steadyLuaMemory(admin);
   const sessions = deployment.sdk(await deployment.startAuthorityProcess({ redisUrl }));
@@ -60,7 +61,7 @@ it("lets visitors log in again, and keeps a returning visitor's session", async 
   expect((await returning.open()).cart).toBe("csrf");
   // These logins take 3 % of the memory, which is all that one round of eviction leaves free.
   for (let id = 1; id <= 100; id += 1) {
-    await sleep(50);
+    await untilEvictionCatchesUp(admin, LIMIT);
     const visitor = new Visitor([application]);
     expect(await openForm(visitor)).toBe(true);
     expect((await visitor.logIn(id)).user).toEqual({ id });
