@@ -27,6 +27,9 @@ const TRANSIENT_CODES = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY", "R
 /** Call failures that may only be symptoms of a connection error, which is then logged instead. */
 const SECONDARY_CODES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);
 
+/** The connection errors of a node that is running but refuses connections. */
+const REFUSAL_CODES = new Set(["MAXCLIENTS", "TLS_RESET"]);
+
 /** Unspecific connection errors, which never replace a more specific reason. */
 const UNSPECIFIC_CODES = new Set(["CLOSED", "UNKNOWN"]);
 
@@ -99,7 +102,7 @@ export class AvailabilityLog {
   /** Returns the connection error behind a call's failure if one is known, otherwise `reason`. */
   causeOf(reason: string): string {
     // Without a connection to a slot's node, the driver asks another node, which replies MOVED.
-    if (reason === "MOVED" && this.#cause === "MAXCLIENTS") return this.#cause;
+    if (reason === "MOVED" && REFUSAL_CODES.has(this.#cause)) return this.#cause;
     return SECONDARY_CODES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
   }
 

@@ -127,6 +127,14 @@ describe("the logging of Redis availability", () => {
     expect(logged()).toEqual(["READONLY"]);
   });
 
+  it.each(["MAXCLIENTS", "TLS_RESET"])("reports a node's %s instead of another's MOVED", (code) => {
+    state.up();
+    state.connectionFailed(code);
+    state.recordFailure(PULL, 0, "MOVED");
+
+    expect(logged()).toEqual([code]);
+  });
+
   it("reports a refused script until it runs again, even while pulls succeed", () => {
     recover();
     state.recordFailure("create_session", 0, "OOM");
