@@ -11,7 +11,7 @@ export async function usedBytes(redis: Redis): Promise<number> {
 
 /**
  * Waits until eviction has brought Redis below 78 % of `limitBytes`, so that a few more sessions fit.
- * On a small Redis, a test's logins can outrun eviction, which may rest for five seconds.
+ * On a small Redis, a test's logins can outrun eviction, which pauses for 5 s or more.
  */
 export async function untilEvictionCatchesUp(redis: Redis, limitBytes: number): Promise<void> {
   await eventually(async () => (await usedBytes(redis)) < 0.78 * limitBytes, { timeoutMs: 30_000 });

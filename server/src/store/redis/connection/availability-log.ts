@@ -27,8 +27,11 @@ const TRANSIENT_CODES = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY", "R
 /** Call failures that may only be symptoms of a connection error, which is then logged instead. */
 const SECONDARY_CODES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);
 
-/** The connection errors of a node that is running but refuses connections. */
-const REFUSAL_CODES = new Set(["MAXCLIENTS", "TLS_RESET"]);
+/** The connection errors of a node that may be running, but closes new connections. */
+const REJECTED_CONNECTION_CODES = new Set(["MAXCLIENTS", "TLS_RESET"]);
+
+/** How long such an error explains MOVED. Each redirect to the node repeats it while it lasts. */
+const REJECTED_CONNECTION_MS = 10_000;
 
 /** Unspecific connection errors, which never replace a more specific reason. */
 const UNSPECIFIC_CODES = new Set(["CLOSED", "UNKNOWN"]);
@@ -48,6 +51,7 @@ export class AvailabilityLog {
   #downReason: string | undefined = "CLOSED";
   /** The last error reason that any connection reported. */
   #cause = "CLOSED";
+  #causeAtMs = 0;
   readonly #clock: Clock;
 
   constructor(clock: Clock, log: Log, partitions: number) {
@@ -76,6 +80,7 @@ export class AvailabilityLog {
       return;
     }
     this.#cause = reason;
+    this.#causeAtMs = this.#clock.monotonicMs();
     if (this.#downReason !== undefined) {
       this.#downReason = reason;
       this.report();
@@ -102,7 +107,10 @@ export class AvailabilityLog {
   /** Returns the connection error behind a call's failure if one is known, otherwise `reason`. */
   causeOf(reason: string): string {
     // Without a connection to a slot's node, the driver asks another node, which replies MOVED.
-    if (reason === "MOVED" && REFUSAL_CODES.has(this.#cause)) return this.#cause;
+    if (reason === "MOVED" && REJECTED_CONNECTION_CODES.has(this.#cause)) {
+      const ageMs = this.#clock.monotonicMs() - this.#causeAtMs;
+      return ageMs < REJECTED_CONNECTION_MS ? this.#cause : reason;
+    }
     return SECONDARY_CODES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
   }
 

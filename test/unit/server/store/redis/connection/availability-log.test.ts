@@ -135,6 +135,15 @@ describe("the logging of Redis availability", () => {
     expect(logged()).toEqual([code]);
   });
 
+  it.each(["MAXCLIENTS", "TLS_RESET"])("reports MOVED if %s has not recurred", (code) => {
+    recover();
+    state.connectionFailed(code);
+    clock.advance(10_000);
+    state.recordFailure(PULL, 0, "MOVED");
+
+    expect(logged()).toEqual(["healthy", "MOVED"]);
+  });
+
   it("reports a refused script until it runs again, even while pulls succeed", () => {
     recover();
     state.recordFailure("create_session", 0, "OOM");
