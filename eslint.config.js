@@ -25,7 +25,7 @@ const PACKAGE_DIRS = {
 };
 
 const GRPC = "^@grpc/|^grpc-health-check$";
-const WIRE = "^@bufbuild/|^@coatcheck/proto(/(?!internal/ip-address$)|$)";
+const WIRE = "^@bufbuild/|^@coatcheck/proto(/(?!internal/(ip-address|signed-session)$)|$)";
 const REDIS = "^ioredis(/|$)";
 const CLIENT = "^@coatcheck/client(/|$)|^#client/";
 const SERVER = "^@coatcheck/server(/|$)|^#server/";
@@ -52,8 +52,8 @@ const FORBIDDEN_PACKAGES = {
   "server/src/base/user-agent.ts": [["^(?!node:|\\.|bowser$)", "base/ imports nothing else"]],
   "server/src/session/**/*.ts": [
     [
-      "^(?!node:(crypto|zlib)$|@coatcheck/proto/internal/ip-address$|\\.)",
-      "session/ is pure: digests, checksums, IP addresses and base/ are all it may use",
+      "^(?!node:(crypto|zlib)$|@coatcheck/proto/internal/(ip-address|signed-session)$|\\.)",
+      "session/ is pure: cryptography, checksums, IP addresses and base/ are all it may use",
     ],
   ],
   "server/src/store/**/*.ts": [

@@ -110,6 +110,10 @@ export class ClientCore {
         this.#expiryTracker.onResponse(request, reply);
         this.watchers.onResponse(reply);
       },
+      onSignedEntry: (entry, reply) => {
+        this.#expiryTracker.onEntry(entry);
+        this.watchers.onResponse(reply);
+      },
     });
     this.delegator = new Delegator({ ...context, options, validator: this.validator });
     this.followers = this.#createFollowers();

@@ -1,5 +1,6 @@
 import type { Revision, RevisionRange } from "./revision.js";
 import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./session.js";
+import type { Token } from "./token.js";
 
 /**
  * The sessions that a {@link RevocationEvent} applies to: one session, a subject's sessions, a
@@ -165,4 +166,23 @@ export interface SyncReply {
   readonly nextSyncMs?: number;
   /** The delegation keys that the authority accepts from this client. */
   readonly delegationKeys?: readonly string[] | undefined;
+  /** Replaces the client's keys for signed sessions. It is set only if they have changed. */
+  readonly signedSessionKeys?: SignedSessionKeys | undefined;
+  /** The latest time of any partition when `heads` were read, in ms since the Unix epoch. */
+  readonly storeTimeMs?: number | undefined;
+}
+
+/** The keys with which a client opens signed sessions. */
+export interface SignedSessionKeys {
+  /** Identifies this set of keys. It is empty if there are none. */
+  readonly id: string;
+  readonly keys: readonly SignedSessionKey[];
+}
+
+/** The keys that follow from one delegation key, in base64. */
+export interface SignedSessionKey {
+  /** The delegation key's name in `delegationKeys`. */
+  readonly name: string;
+  readonly publicKey: string;
+  readonly decryptionKey: Token;
 }

@@ -160,7 +160,7 @@ function scopesCovering(session: Session, partition: number): readonly string[] 
     scopeKey(partition, "client", tenantId, clientId),
   ];
   // Anonymous sessions have no subject, so no subject cutoff applies to them.
-  return subject === "" ? scopes : [...scopes, scopeKey(partition, "subject", tenantId, subject)];
+  return subject === "" ? scopes : [...scopes, subjectKey(partition, tenantId, subject)];
 }
 
 function scopeOf(event: RevocationEvent): string | undefined {
@@ -168,7 +168,7 @@ function scopeOf(event: RevocationEvent): string | undefined {
   const { partition } = event.revision;
   switch (target.kind) {
     case "subject":
-      return scopeKey(partition, "subject", tenantId, target.subject);
+      return subjectKey(partition, tenantId, target.subject);
     case "tenant":
       return target.clientId === ""
         ? scopeKey(partition, "tenant", tenantId)
@@ -178,6 +178,11 @@ function scopeOf(event: RevocationEvent): string | undefined {
     case "session":
       return undefined;
   }
+}
+
+/** Returns the key of a subject's sessions in one partition. It cannot equal a session id. */
+export function subjectKey(partition: number, tenantId: string, subject: string): string {
+  return scopeKey(partition, "subject", tenantId, subject);
 }
 
 /**

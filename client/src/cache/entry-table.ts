@@ -26,11 +26,11 @@ export interface CacheEntry {
    */
   readonly digest: string | undefined;
   readonly snapshot: SessionSnapshot;
-  /** When the request was sent. The response's age counts from this time. */
+  /** When the request was sent, or the earliest time of the signing. Ages count from this time. */
   readonly sentAt: Instant;
   /** The request's order relative to this client's own mutations. See `MutationOrder`. */
   readonly sendSequence: number;
-  /** The staleness bound that came with the response, in ms. */
+  /** The staleness bound that came with the response, in ms. A signed session has none. */
   readonly leaseDurationMs: number;
   /** Set if a failed call may have changed the session. Only an adapter's stale result uses it. */
   readonly isInDoubt?: true;

@@ -1,8 +1,9 @@
 import type { RevocationEvent } from "../base/event.js";
 import { compareRevisions, type Revision } from "../base/revision.js";
-import { sessionEndOf } from "./cutoffs.js";
+import { sessionEndOf, subjectKey } from "./cutoffs.js";
 import type { CacheEntry, EntryTable } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
+import type { PartitionState } from "./partition-state.js";
 
 /** The sessions that the cache accepted after their revocation, before the event arrived (S-14). */
 export interface LateAccepts {
@@ -18,17 +19,17 @@ export interface LateAccepts {
 export class EventApplier {
   readonly #entries: EntryTable;
   readonly #revocations: KnownRevocations;
-  readonly #raiseMinCacheableRevision: (revision: Revision) => void;
+  readonly #partition: (index: number) => PartitionState;
   #lateAccepts: LateAccepts = { count: 0, maxMsAfterRevocation: 0 };
 
   constructor(
     entries: EntryTable,
     revocations: KnownRevocations,
-    raiseMinCacheableRevision: (revision: Revision) => void,
+    partition: (index: number) => PartitionState,
   ) {
     this.#entries = entries;
     this.#revocations = revocations;
-    this.#raiseMinCacheableRevision = raiseMinCacheableRevision;
+    this.#partition = partition;
   }
 
   get lateAccepts(): LateAccepts {
@@ -57,6 +58,15 @@ export class EventApplier {
     return isNew;
   }
 
+  /**
+   * Records a change of a subject's sessions (P-38). Raising the floor instead would make every
+   * signed session of the partition useless.
+   */
+  markSubject(tenantId: string, subject: string, revision: Revision): void {
+    this.#revocations.recordChange(subjectKey(revision.partition, tenantId, subject), revision);
+    this.#partition(revision.partition).recordSubjectChange(revision);
+  }
+
   #applyChangeEvent(event: RevocationEvent): boolean {
     if (event.target.kind === "session") {
       const { sessionId } = event.target;
@@ -68,7 +78,9 @@ export class EventApplier {
       }
       return true;
     }
-    this.#raiseMinCacheableRevision(event.revision);
+    const { target, tenantId, revision } = event;
+    if (target.kind === "subject") this.markSubject(tenantId, target.subject, revision);
+    else this.#partition(revision.partition).raiseMinCacheableRevision(revision);
     for (const { snapshot } of this.#candidateEntries(event))
       this.#entries.drop(snapshot.session.sessionId);
     return true;

@@ -1,11 +1,12 @@
 import { BoundedMap } from "../base/bounded-map.js";
+import type { Instant } from "../base/instant.js";
 import { compareRevisions, type Revision } from "../base/revision.js";
-import type { ValidationReply } from "../base/session.js";
+import type { Session, ValidationReply } from "../base/session.js";
 import type { EntryTable, SessionSnapshot } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
-import type { MutationOrder } from "./mutation-order.js";
+import { isSentAfter, type MutationOrder, type SendOrder } from "./mutation-order.js";
 import type { PartitionState } from "./partition-state.js";
-import { isOlderThan, type FillRefusal, type PendingValidation } from "./verdict.js";
+import { isOlderThan, type FillRefusal } from "./verdict.js";
 
 /** The number of tokens whose latest rejection is remembered. */
 const DENIALS_MAX = 1_000;
@@ -15,7 +16,7 @@ const DENIALS_MAX = 1_000;
  */
 interface ResponseOrder {
   readonly asOf: Revision;
-  readonly sendSequence: number;
+  readonly request: SendOrder;
 }
 
 /**
@@ -24,15 +25,24 @@ interface ResponseOrder {
  * stays cached only until the revocation event arrives.
  */
 export class Denials {
-  readonly #denials = new BoundedMap<string, ResponseOrder>(DENIALS_MAX, () => undefined);
+  readonly #denials = new BoundedMap<string, ResponseOrder | "unordered">(
+    DENIALS_MAX,
+    () => undefined,
+  );
 
   get(digest: string): ResponseOrder | undefined {
-    return this.#denials.get(digest);
+    const denial = this.#denials.get(digest);
+    return denial === "unordered" ? undefined : denial;
   }
 
-  /** Records a rejection. A MALFORMED response has no revision and is ignored. */
-  record(digest: string, asOf: Revision | undefined, sendSequence: number): void {
-    if (asOf !== undefined) this.#denials.set(digest, { asOf, sendSequence });
+  has(digest: string): boolean {
+    return this.#denials.get(digest) !== undefined;
+  }
+
+  /** Records a rejection. One without a revision stops only the token's signed sessions. */
+  record(digest: string, asOf: Revision | undefined, request: SendOrder): void {
+    if (asOf !== undefined) this.#denials.set(digest, { asOf, request });
+    else if (!this.has(digest)) this.#denials.set(digest, "unordered");
   }
 
   clear(): void {
@@ -40,9 +50,9 @@ export class Denials {
   }
 }
 
-/** A valid response that was accepted for the callers that were waiting for it. */
-interface AcceptedResponse {
-  readonly request: PendingValidation;
+/** A valid response that was accepted for the callers that were waiting for it, or a signed session. */
+export interface AcceptedResponse {
+  readonly request: SendOrder & { readonly sentAt: Instant };
   readonly snapshot: SessionSnapshot;
   readonly reply: ValidationReply;
 }
@@ -69,24 +79,32 @@ export function findFillRefusal(
   if (!reply.cacheable) return "not-cacheable";
   if (state.appliedRevision === undefined) return "no-position";
   if (asOf.generation !== state.appliedRevision.generation) return "other-generation";
-  if (isOlderThan(asOf, state.minCacheableRevision)) return "below-floor";
-  if (isOlderThan(asOf, revocations.lastChangeRevisionOf(session.sessionId))) return "marked";
-  if (isOlderThan(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
-    return "below-cutoff";
-  if (!order.isAfterMutations(request.sessionId, request.sendSequence)) return "own-mutation";
+  const laterEvent = findLaterEvent(session, asOf, { state, revocations });
+  if (laterEvent !== undefined) return laterEvent;
+  if (!order.isAfterMutations(request, session.sessionId, session)) return "own-mutation";
   const entry = entries.get(session.sessionId);
-  const cached = entry && { asOf: entry.snapshot.asOf, sendSequence: entry.sendSequence };
+  const cached = entry && { asOf: entry.snapshot.asOf, request: entry };
   const isOld = isNewer(cached, asOf, request) || isNewer(denial, asOf, request);
   return isOld ? "newer-answer" : undefined;
 }
 
-/** True if another response has a later revision, or the same revision and a later request. */
-function isNewer(
-  other: ResponseOrder | undefined,
+/** Returns the record that shows that a session may have changed after `asOf` (P-63, P-64). */
+export function findLaterEvent(
+  session: Session,
   asOf: Revision,
-  { sendSequence }: PendingValidation,
-): boolean {
+  { state, revocations }: Pick<CacheState, "state" | "revocations">,
+): FillRefusal | undefined {
+  if (isOlderThan(asOf, state.minCacheableRevision)) return "below-floor";
+  if (isOlderThan(asOf, revocations.lastChangeRevisionOf(session.sessionId))) return "marked";
+  if (isOlderThan(asOf, revocations.lastSubjectChangeOf(session, asOf.partition))) return "marked";
+  if (isOlderThan(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
+    return "below-cutoff";
+  return undefined;
+}
+
+/** True if another response has a later revision, or the same revision and a later request. */
+function isNewer(other: ResponseOrder | undefined, asOf: Revision, request: SendOrder): boolean {
   if (other === undefined) return false;
   const order = compareRevisions(other.asOf, asOf);
-  return order > 0 || (order === 0 && other.sendSequence > sendSequence);
+  return order > 0 || (order === 0 && isSentAfter(other.request, request));
 }

@@ -2,7 +2,7 @@ import { BoundedMap } from "../base/bounded-map.js";
 import type { RevocationEvent } from "../base/event.js";
 import { laterRevision, type Revision } from "../base/revision.js";
 import type { Session, SessionEnd } from "../base/session.js";
-import { type CutoffEffect, Cutoffs } from "./cutoffs.js";
+import { type CutoffEffect, Cutoffs, subjectKey } from "./cutoffs.js";
 
 /**
  * The record that a session has ended. The cache rejects the session without calling the authority.
@@ -26,9 +26,9 @@ interface KnownRevocationLimits {
  *
  * Dropping a cache entry is not enough, because a validation that was in flight when the event
  * arrived would put it back. Each event is therefore recorded as a tombstone (one session ended), a
- * change (responses before its revision are out of date) or a cutoff (a group of sessions ended).
- * When a record is evicted, its revision is passed to `onEvict`, which must prevent any response
- * computed before that revision from being cached.
+ * change (earlier responses for a session or a subject are out of date) or a cutoff (a group of
+ * sessions ended). When a record is evicted, its revision is passed to `onEvict`, which must prevent
+ * any response computed before that revision from being cached.
  */
 export class KnownRevocations {
   readonly #tombstones: BoundedMap<string, Tombstone>;
@@ -65,17 +65,19 @@ export class KnownRevocations {
     return existing === undefined;
   }
 
-  /** Records that responses for a session computed before `revision` are out of date. */
-  recordChange(sessionId: string, revision: Revision): void {
-    this.#lastChangeRevisions.set(
-      sessionId,
-      laterRevision(this.#lastChangeRevisions.get(sessionId), revision),
-    );
+  /** Records that responses before `revision` are out of date, for a session id or a subject key. */
+  recordChange(key: string, revision: Revision): void {
+    this.#lastChangeRevisions.set(key, laterRevision(this.#lastChangeRevisions.get(key), revision));
   }
 
   /** Returns the revision before which responses for a session are out of date. */
   lastChangeRevisionOf(sessionId: string): Revision | undefined {
     return this.#lastChangeRevisions.get(sessionId);
+  }
+
+  /** Returns the revision before which responses for all of a subject's sessions are out of date. */
+  lastSubjectChangeOf({ tenantId, subject }: Session, partition: number): Revision | undefined {
+    return this.#lastChangeRevisions.get(subjectKey(partition, tenantId, subject));
   }
 
   addCutoff(event: RevocationEvent): CutoffEffect {

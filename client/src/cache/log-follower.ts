@@ -6,7 +6,7 @@ import {
   type Revision,
   type RevisionRange,
 } from "../base/revision.js";
-import { leaseHolds, PartitionState } from "./partition-state.js";
+import { type Lease, leaseHolds, PartitionState } from "./partition-state.js";
 
 type ResetCause = "first" | "gap" | "new-generation" | "too-old" | "history-forked";
 
@@ -118,6 +118,7 @@ export class LogFollower {
    */
   applySync(request: PendingSync, reply: SyncReply, grant: LeaseGrant): SyncResult {
     const { leaseDurationMs, now } = grant;
+    const lease = { sentAt: request.sentAt, leaseDurationMs, storeTimeMs: reply.storeTimeMs };
     const changes = noChanges();
     for (const reset of reply.resets) this.#applyReset(reset, changes);
     this.#applyRanges(reply.ranges, reply.events, changes);
@@ -129,8 +130,8 @@ export class LogFollower {
       const isCurrentHead =
         partitionState.recordHead(head) && isAtOrAfterPosition(head, request.position);
       if (isCurrentHead && partitionState.hasReached(head)) {
-        this.#renewLease(partitionState, { sentAt: request.sentAt, leaseDurationMs });
-        if (leaseHolds({ sentAt: request.sentAt, leaseDurationMs }, now)) renewedLeaseCount += 1;
+        this.#renewLease(partitionState, lease);
+        if (leaseHolds(lease, now)) renewedLeaseCount += 1;
       } else if (isCurrentHead) {
         hasMoreEvents = true;
       }
@@ -145,10 +146,7 @@ export class LogFollower {
     });
   }
 
-  #renewLease(
-    partitionState: PartitionState,
-    lease: { sentAt: Instant; leaseDurationMs: number },
-  ): void {
+  #renewLease(partitionState: PartitionState, lease: Lease): void {
     if (
       partitionState.lease === undefined ||
       lease.sentAt.monotonicMs >= partitionState.lease.sentAt.monotonicMs

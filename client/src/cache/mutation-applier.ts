@@ -1,4 +1,5 @@
 import type { RevocationEvent } from "../base/event.js";
+import type { Instant } from "../base/instant.js";
 import type { Revision } from "../base/revision.js";
 import type { SessionEnd } from "../base/session.js";
 import type { EntryTable } from "./entry-table.js";
@@ -29,31 +30,34 @@ export class MutationApplier {
    * Applies one mutation. Returns its revocation event, unless it has none or the event was already
    * known.
    */
-  apply(mutation: OwnMutation): RevocationEvent | undefined {
+  apply(mutation: OwnMutation, now: Instant): RevocationEvent | undefined {
     const { entries, revocations, order } = this.#context;
     switch (mutation.kind) {
       case "revoked":
-        order.recordCompletion(mutation.sessionId);
+        order.recordCompletion(mutation.sessionId, now);
         return this.#applyEvent(toEvent(mutation));
       case "changed":
-        order.recordCompletion(mutation.sessionId);
+        order.recordCompletion(mutation.sessionId, now);
         revocations.recordChange(mutation.sessionId, mutation.revision);
         if (entries.get(mutation.sessionId)?.sendSequence !== mutation.validatedBy)
           entries.drop(mutation.sessionId);
         return undefined;
       case "uncertain":
-        order.recordCompletion(mutation.sessionId);
+        order.recordCompletion(mutation.sessionId, now);
         entries.drop(mutation.sessionId);
         return undefined;
-      case "cutoff":
-        order.recordCompletionForAll();
+      case "cutoff": {
+        const { target, tenantId } = mutation.event;
+        if (target.kind !== "subject") order.recordCompletionForAll(now);
+        else order.recordCompletionForSubject({ tenantId, subject: target.subject }, now);
         return this.#applyEvent(mutation.event);
+      }
       case "subject-uncertain":
-        order.recordCompletionForAll();
+        order.recordCompletionForSubject(mutation, now);
         this.#dropSubject(mutation);
         return undefined;
       case "tenant-uncertain":
-        order.recordCompletionForAll();
+        order.recordCompletionForAll(now);
         this.#dropTenant(mutation);
         return undefined;
     }
@@ -64,9 +68,9 @@ export class MutationApplier {
   }
 
   #dropSubject(mutation: Extract<OwnMutation, { kind: "subject-uncertain" }>): void {
-    const { entries, raiseMinCacheableRevision } = this.#context;
+    const { entries, events } = this.#context;
     const { tenantId, subject, revision } = mutation;
-    if (revision !== undefined) raiseMinCacheableRevision(revision);
+    if (revision !== undefined) events.markSubject(tenantId, subject, revision);
     for (const { snapshot } of entries.entriesOfSubject(tenantId, subject)) {
       entries.drop(snapshot.session.sessionId);
     }

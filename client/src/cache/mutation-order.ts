@@ -1,4 +1,24 @@
 import { BoundedMap } from "../base/bounded-map.js";
+import type { Instant } from "../base/instant.js";
+import type { Session } from "../base/session.js";
+
+type Owner = Pick<Session, "tenantId" | "subject">;
+
+/** The `sendSequence` of a signed session, for which this client has sent no request (P-165). */
+export const SIGNED_SEQUENCE = 0;
+
+/** When a request was sent, or a mutation completed. */
+export interface SendOrder {
+  readonly sendSequence: number;
+  readonly sentAt: Pick<Instant, "monotonicMs">;
+}
+
+/** True if `one` is certainly later. Only a signed session needs the clock for this. */
+export function isSentAfter(one: SendOrder, other: SendOrder): boolean {
+  return one.sendSequence === SIGNED_SEQUENCE || other.sendSequence === SIGNED_SEQUENCE
+    ? one.sentAt.monotonicMs > other.sentAt.monotonicMs
+    : one.sendSequence > other.sendSequence;
+}
 
 /**
  * Orders this client's validation requests relative to its own completed mutations, using a counter
@@ -9,15 +29,17 @@ import { BoundedMap } from "../base/bounded-map.js";
  * is not cached, and later callers do not join the request.
  */
 export class MutationOrder {
-  #lastSequence = 0;
-  #lastGlobalMutationSequence = 0;
-  readonly #completedAt: BoundedMap<string, number>;
+  #lastSequence = SIGNED_SEQUENCE;
+  #lastForAll: SendOrder = { sendSequence: SIGNED_SEQUENCE, sentAt: { monotonicMs: -Infinity } };
+  #lastForAnySubject = this.#lastForAll;
+  /** By session id or `keyOf` a subject. */
+  readonly #completions: BoundedMap<string, SendOrder>;
 
-  /** Remembers the last completion for `capacity` sessions. */
+  /** Remembers the last completion for `capacity` sessions and subjects. */
   constructor(capacity: number) {
-    this.#completedAt = new BoundedMap(capacity, (sequence) => {
+    this.#completions = new BoundedMap(capacity, (completion) => {
       // After a completion is evicted, conservatively assume that it applied to every session.
-      this.#lastGlobalMutationSequence = Math.max(this.#lastGlobalMutationSequence, sequence);
+      if (completion.sendSequence > this.#lastForAll.sendSequence) this.#lastForAll = completion;
     });
   }
 
@@ -27,20 +49,34 @@ export class MutationOrder {
     return this.#lastSequence;
   }
 
-  recordCompletion(sessionId: string): void {
-    this.#completedAt.set(sessionId, this.nextSequence());
+  recordCompletion(sessionId: string, now: Instant): void {
+    this.#completions.set(sessionId, { sendSequence: this.nextSequence(), sentAt: now });
+  }
+
+  /** Records a completed mutation that may affect any session of one subject. */
+  recordCompletionForSubject(owner: Owner, now: Instant): void {
+    this.#lastForAnySubject = { sendSequence: this.nextSequence(), sentAt: now };
+    this.#completions.set(keyOf(owner), this.#lastForAnySubject);
   }
 
   /** Records a completed mutation that may affect any session. */
-  recordCompletionForAll(): void {
-    this.#lastGlobalMutationSequence = this.nextSequence();
+  recordCompletionForAll(now: SendOrder["sentAt"] = this.#lastForAll.sentAt): void {
+    this.#lastForAll = { sendSequence: this.nextSequence(), sentAt: now };
   }
 
-  /** True if a request was sent after every mutation of the session completed. */
-  isAfterMutations(sessionId: string, sendSequence: number): boolean {
-    return (
-      sendSequence > this.#lastGlobalMutationSequence &&
-      sendSequence > (this.#completedAt.get(sessionId) ?? 0)
+  /**
+   * True if a request was sent after every mutation of the session completed. While its subject is
+   * unknown, a mutation of any subject counts.
+   */
+  isAfterMutations(request: SendOrder, sessionId: string, owner?: Owner): boolean {
+    const ofSubject =
+      owner === undefined ? this.#lastForAnySubject : this.#completions.get(keyOf(owner));
+    return [this.#lastForAll, ofSubject, this.#completions.get(sessionId)].every(
+      (completion) => completion === undefined || isSentAfter(request, completion),
     );
   }
+}
+
+function keyOf({ tenantId, subject }: Owner): string {
+  return JSON.stringify([tenantId, subject]);
 }

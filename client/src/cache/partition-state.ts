@@ -8,6 +8,8 @@ export interface Lease {
   readonly sentAt: Instant;
   /** The authority's staleness bound L, or this client's own bound if that is smaller, in ms. */
   readonly leaseDurationMs: number;
+  /** The store's time in the Sync response that granted the lease, in ms (P-162). */
+  readonly storeTimeMs?: number | undefined;
 }
 
 /** True if a lease is valid at `now`. A lease of 0 ms is never valid. */
@@ -34,17 +36,20 @@ type Position =
     };
 
 /**
- * The cache's state for one partition: its log position, and two bounds that apply even without a
+ * The cache's state for one partition: its log position, and three bounds that apply even without a
  * position.
  *
  * - `minCacheableRevision` (the protocol's floor): an older response is not cached. It is at least
  *   the revision of the last reset, and rises when a tombstone, change or cutoff is evicted.
+ * - `minShareableRevision`: the later of that and the last change of any subject. A request cannot
+ *   be shared once this has risen, because its session's subject is not known yet.
  * - `highestHead`: the newest head seen. An older head comes from an authority instance that is
  *   behind, and cannot renew the lease.
  */
 export class PartitionState {
   #position: Position = { state: "none" };
   #minCacheableRevision: Revision | undefined;
+  #lastSubjectChange: Revision | undefined;
   #highestHead: Revision | undefined;
 
   get appliedRevision(): Revision | undefined {
@@ -61,6 +66,17 @@ export class PartitionState {
 
   get minCacheableRevision(): Revision | undefined {
     return this.#minCacheableRevision;
+  }
+
+  get minShareableRevision(): Revision | undefined {
+    const floor = this.#minCacheableRevision;
+    return floor === undefined
+      ? this.#lastSubjectChange
+      : laterRevision(this.#lastSubjectChange, floor);
+  }
+
+  recordSubjectChange(at: Revision): void {
+    this.#lastSubjectChange = laterRevision(this.#lastSubjectChange, at);
   }
 
   /**

@@ -25,21 +25,25 @@
  * changes (the protocol's marks) and cutoffs keep such a response out of the cache. Their number is
  * bounded, and evicting one raises the partition's `minCacheableRevision`: an older response is
  * returned to its caller but not cached.
+ *
+ * A signed session is treated like a response that took arbitrarily long. It has no lease of its
+ * own, and the same records keep it out of the cache (`docs/protocol/signed-sessions.md`).
  */
 import { BoundedMap } from "../base/bounded-map.js";
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import { ageMs, type Instant } from "../base/instant.js";
 import { compareRevisions, isSameRevision, partitionOf, type Revision } from "../base/revision.js";
-import type { ValidationReply } from "../base/session.js";
+import type { Session, ValidationReply } from "../base/session.js";
 import { type CacheEntry, EntryTable } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
-import { Denials, findFillRefusal } from "./fill-check.js";
+import { type AcceptedResponse, Denials, findFillRefusal, findLaterEvent } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
 import { LeaseHistory } from "./lease-history.js";
 import { LogFollower, type LogChanges, type PendingSync, type SyncResult } from "./log-follower.js";
 import { MutationApplier, type OwnMutation } from "./mutation-applier.js";
-import { MutationOrder } from "./mutation-order.js";
+import { MutationOrder, SIGNED_SEQUENCE } from "./mutation-order.js";
 import { type Lease, leaseHolds, type PartitionState } from "./partition-state.js";
+import { earliestSigningTime, type OpenedSession, type SignedRefusal } from "./signed-entry.js";
 import {
   type FillRefusal,
   isReplyOutdated,
@@ -56,6 +60,12 @@ import { ListedKeys, type Verification } from "./verification.js";
  * The maximum age of a response that grants no lease, in ms. It equals the default staleness bound.
  */
 const UNCACHED_RESPONSE_AGE_MAX_MS = 3_000;
+
+/** Stands for the lease that an entry from a signed session lacks. It is infinitely old. */
+const NO_LEASE: Lease = {
+  sentAt: { monotonicMs: -Infinity, wallMs: -Infinity },
+  leaseDurationMs: 0,
+};
 
 /** The cache's limits. Each `…Max` field but `bytesMax` is a number of records. */
 export interface CacheLimits {
@@ -99,10 +109,8 @@ export class ValidationCache {
       this.#logFollower.partition(revision.partition).raiseMinCacheableRevision(revision);
     };
     this.#revocations = new KnownRevocations(limits, raiseMinCacheableRevision);
-    this.#eventApplier = new EventApplier(
-      this.#entries,
-      this.#revocations,
-      raiseMinCacheableRevision,
+    this.#eventApplier = new EventApplier(this.#entries, this.#revocations, (partition) =>
+      this.#logFollower.partition(partition),
     );
     this.#mutationOrder = new MutationOrder(limits.ownMutationsMax);
     this.#mutationApplier = new MutationApplier({
@@ -230,6 +238,25 @@ export class ValidationCache {
     return { entry, ageMs: leaseAgeMs };
   }
 
+  /** Returns a token's entry if it lacks at most a lease, which a signed session cannot give it. */
+  coveredEntry(
+    token: TokenLookup & { readonly staleMaxMs: number },
+    now: Instant,
+  ): CacheEntry | undefined {
+    const entry = this.#entryOf(token.sessionId, now);
+    if (entry === undefined || entry.isInDoubt) return undefined;
+    const { asOf } = entry.snapshot;
+    const isCovered = this.#logFollower.partition(asOf.partition).covers(asOf);
+    const matchesForMs = this.#matchesForMs(entry, token.digest, { ...token, now });
+    return isCovered && matchesForMs > 0 ? entry : undefined;
+  }
+
+  /** True if the log shows that a session may have changed after `asOf`. */
+  isOutdated(session: Session, asOf: Revision): boolean {
+    const state = this.#logFollower.partition(asOf.partition);
+    return findLaterEvent(session, asOf, { state, revocations: this.#revocations }) !== undefined;
+  }
+
   /** Returns the tenant in a session's tombstone; an empty string if there is none. */
   tombstoneTenant(sessionId: string): string {
     return this.#revocations.tombstoneOf(sessionId)?.tenantId ?? "";
@@ -237,7 +264,7 @@ export class ValidationCache {
 
   /** Starts a validation that is sent at `now`. */
   beginValidation(sessionId: string, now: Instant): PendingValidation {
-    const { appliedRevision, minCacheableRevision } = this.#logFollower.partition(
+    const { appliedRevision, minShareableRevision } = this.#logFollower.partition(
       partitionOf(sessionId),
     );
     return {
@@ -245,32 +272,27 @@ export class ValidationCache {
       sentAt: now,
       sendSequence: this.#mutationOrder.nextSequence(),
       appliedRevisionAtSend: appliedRevision,
-      minCacheableRevisionAtSend: minCacheableRevision,
+      minShareableRevisionAtSend: minShareableRevision,
       cacheClearCount: this.#cacheClearCount,
     };
   }
 
   /** True if a new caller may share the response to this request in flight. */
   canShareResponse(request: PendingValidation): boolean {
-    const {
-      sessionId,
-      sendSequence,
-      cacheClearCount,
-      appliedRevisionAtSend,
-      minCacheableRevisionAtSend,
-    } = request;
+    const { sessionId, cacheClearCount, appliedRevisionAtSend, minShareableRevisionAtSend } =
+      request;
     if (
       cacheClearCount !== this.#cacheClearCount ||
-      !this.#mutationOrder.isAfterMutations(sessionId, sendSequence)
+      !this.#mutationOrder.isAfterMutations(request, sessionId)
     )
       return false;
     // The response may miss a change that arrived after the request was sent (I10). A change to a
     // group of sessions raises the minimum, and a change to one session is recorded for it.
-    const { minCacheableRevision } = this.#logFollower.partition(partitionOf(sessionId));
+    const { minShareableRevision } = this.#logFollower.partition(partitionOf(sessionId));
     if (
-      minCacheableRevision !== undefined &&
-      (minCacheableRevisionAtSend === undefined ||
-        isOlderThan(minCacheableRevisionAtSend, minCacheableRevision))
+      minShareableRevision !== undefined &&
+      (minShareableRevisionAtSend === undefined ||
+        isOlderThan(minShareableRevisionAtSend, minShareableRevision))
     ) {
       return false;
     }
@@ -334,43 +356,47 @@ export class ValidationCache {
     if (isRejection && this.#leaseHistory && isAboutEntry) entry.isContradicted = true;
     if (verdict.kind === "deny") {
       if (isAboutEntry) this.drop(request.sessionId);
-      this.#deniedTokens.record(digest, reply.asOf, request.sendSequence);
-    }
+      this.#deniedTokens.record(digest, reply.asOf, request);
+    } else if (isRejection) this.#deniedTokens.record(digest, undefined, request);
     if (verdict.kind !== "accept") return undefined;
-    const { snapshot } = verdict;
-    const notCachedReason = findFillRefusal(
-      { request, snapshot, reply },
-      {
-        state: this.#logFollower.partition(snapshot.asOf.partition),
-        entries: this.#entries,
-        revocations: this.#revocations,
-        order: this.#mutationOrder,
-        denial: this.#deniedTokens.get(digest),
-      },
-    );
+    const accepted = { request, snapshot: verdict.snapshot, reply };
+    const notCachedReason = this.#findFillRefusal(digest, accepted);
     if (notCachedReason !== undefined) return notCachedReason;
-    const { tokenFamily, delegationValidForMs: validForMs } = reply;
-    if (validForMs !== undefined && tokenFamily !== undefined) {
-      const { sessionId } = snapshot.session;
-      this.#verifications.set(digest, {
-        sessionId,
-        tokenFamily,
-        sentAt: request.sentAt,
-        validForMs,
-        key: reply.delegationKey,
-      });
-    }
-    this.#entries.put({
-      digest: validForMs === undefined ? digest : this.#currentDigestAt(entry, snapshot.asOf),
-      snapshot,
-      sentAt: request.sentAt,
-      sendSequence: request.sendSequence,
-      leaseDurationMs: verdict.leaseDurationMs,
-      touchDueAtAgeMs: reply.touchDueInMs ?? 0,
-      lastHitWallMs: Number.NEGATIVE_INFINITY,
-      lastLruPromotion: 0,
-    });
+    this.#recordVerification(digest, accepted);
+    this.#put(digest, accepted, verdict.leaseDurationMs);
     return undefined;
+  }
+
+  /**
+   * Fills an entry from a delegation token's signed session if that is safe (P-163 to P-166), and
+   * returns the entry or the reason. Only `lookup` and `lookupStale` decide whether it may be used.
+   */
+  cacheSigned(
+    { sessionId, digest }: TokenLookup,
+    { reply, storeTimeMs }: OpenedSession,
+    now: Instant,
+  ): CacheEntry | SignedRefusal {
+    const snapshot = reply.outcome === "valid" ? snapshotOf(reply) : undefined;
+    const { delegationValidForMs } = reply;
+    if (snapshot?.session.sessionId !== sessionId || delegationValidForMs === undefined)
+      return "malformed";
+    const { session, issued, validForMs } = snapshot;
+    const { lease } = this.#logFollower.partition(partitionOf(sessionId));
+    const sentAt = earliestSigningTime(storeTimeMs, lease, now);
+    if (sentAt === undefined || this.#stoppedAtMs !== undefined) return "no-lease";
+    if (ageMs(sentAt, now) >= Math.min(validForMs, delegationValidForMs)) return "expired";
+    if (this.#revocations.tombstoneOf(sessionId) !== undefined) return "revoked";
+    if (this.#revocations.cutoffEndOf(session, issued) !== undefined) return "revoked";
+    const entry = this.#entries.get(sessionId);
+    if (this.#deniedTokens.has(digest) || entry?.isContradicted) return "rejected";
+    const signed = { request: { sentAt, sendSequence: SIGNED_SEQUENCE }, snapshot, reply };
+    const hasHigherVersion =
+      entry !== undefined && entry.snapshot.session.version > session.version;
+    const refusal =
+      this.#findFillRefusal(digest, signed) ?? (hasHigherVersion ? "newer-answer" : undefined);
+    if (refusal === undefined || refusal === "newer-answer")
+      this.#recordVerification(digest, signed);
+    return refusal ?? this.#put(digest, signed, 0);
   }
 
   /** Applies a message of the stream, which arrived at `now`. It renews no lease. */
@@ -394,15 +420,15 @@ export class ValidationCache {
     if (reply.maxStalenessMs <= 0) this.#stoppedAtMs = now.monotonicMs;
     else if (request.sentAt.monotonicMs > (this.#stoppedAtMs ?? 0)) this.#stoppedAtMs = undefined;
     this.#leaseHistory?.record(this.partitions);
-    this.listedKeys.record(request.sentAt, reply.delegationKeys);
+    this.listedKeys.record(request.sentAt, reply);
     return result;
   }
 
   /** Applies the effect of one of this client's own calls, before its promise resolves. */
-  applyOwnMutation(mutation: OwnMutation): LogChanges {
+  applyOwnMutation(mutation: OwnMutation, now: Instant): LogChanges {
     const keepsAccess = mutation.kind === "uncertain" && mutation.keepsAccess === true;
     const entry = keepsAccess ? this.#entries.get(mutation.sessionId) : undefined;
-    const event = this.#mutationApplier.apply(mutation);
+    const event = this.#mutationApplier.apply(mutation, now);
     // An outage begins with such failures, and their users must not lose their stale results.
     if (entry && this.#leaseHistory) this.#entries.put({ ...entry, isInDoubt: true });
     return { events: event === undefined ? [] : [event], resets: [] };
@@ -423,6 +449,7 @@ export class ValidationCache {
     this.#revocations.clear();
     this.#deniedTokens.clear();
     this.#verifications.clear();
+    this.listedKeys.forgetSignedSessionKeys();
     this.#leaseHistory &&= new LeaseHistory();
     this.#mutationOrder.recordCompletionForAll();
     this.#logFollower = this.#createLogFollower();
@@ -430,6 +457,47 @@ export class ValidationCache {
 
   #createLogFollower(): LogFollower {
     return new LogFollower((event) => this.#eventApplier.apply(event));
+  }
+
+  #findFillRefusal(digest: string, accepted: AcceptedResponse): FillRefusal | undefined {
+    return findFillRefusal(accepted, {
+      state: this.#logFollower.partition(accepted.snapshot.asOf.partition),
+      entries: this.#entries,
+      revocations: this.#revocations,
+      order: this.#mutationOrder,
+      denial: this.#deniedTokens.get(digest),
+    });
+  }
+
+  #recordVerification(digest: string, { request, snapshot, reply }: AcceptedResponse): void {
+    const { tokenFamily, delegationValidForMs: validForMs } = reply;
+    if (validForMs === undefined || tokenFamily === undefined) return;
+    this.#verifications.set(digest, {
+      sessionId: snapshot.session.sessionId,
+      tokenFamily,
+      sentAt: request.sentAt,
+      validForMs,
+      key: reply.delegationKey,
+      isSigned: request.sendSequence === SIGNED_SEQUENCE,
+    });
+  }
+
+  #put(digest: string, accepted: AcceptedResponse, leaseDurationMs: number): CacheEntry {
+    const { request, snapshot, reply } = accepted;
+    const replaced = this.#entries.get(snapshot.session.sessionId);
+    const isOwnToken = reply.delegationValidForMs === undefined;
+    const entry = {
+      digest: isOwnToken ? digest : this.#currentDigestAt(replaced, snapshot.asOf),
+      snapshot,
+      sentAt: request.sentAt,
+      sendSequence: request.sendSequence,
+      leaseDurationMs,
+      touchDueAtAgeMs: reply.touchDueInMs ?? 0,
+      lastHitWallMs: Number.NEGATIVE_INFINITY,
+      lastLruPromotion: 0,
+    };
+    this.#entries.put(entry);
+    return entry;
   }
 
   #tombstoneDenialOf(sessionId: string): Extract<LookupResult, { kind: "denied" }> | undefined {
@@ -502,10 +570,10 @@ export class ValidationCache {
  * entry.
  */
 function leaseOf(entry: CacheEntry, partitionState: PartitionState, now: Instant): Lease {
-  const entryLease: Lease = entry;
+  const entryLease: Lease = entry.sendSequence === SIGNED_SEQUENCE ? NO_LEASE : entry;
   const { lease } = partitionState;
   if (lease === undefined || !partitionState.covers(entry.snapshot.asOf)) return entryLease;
-  return ageMs(lease.sentAt, now) < ageMs(entry.sentAt, now) ? lease : entryLease;
+  return ageMs(lease.sentAt, now) < ageMs(entryLease.sentAt, now) ? lease : entryLease;
 }
 
 /** True if both the entry and the client's log position are at or after `minRevision`. */

@@ -25,10 +25,10 @@ export interface PendingValidation {
    */
   readonly appliedRevisionAtSend: Revision | undefined;
   /**
-   * The partition's `minCacheableRevision` when the request was sent. If it has risen, the response
+   * The partition's `minShareableRevision` when the request was sent. If it has risen, the response
    * may miss a change.
    */
-  readonly minCacheableRevisionAtSend: Revision | undefined;
+  readonly minShareableRevisionAtSend: Revision | undefined;
   /** The response is discarded if the cache has been cleared since. */
   readonly cacheClearCount: number;
 }

@@ -1,3 +1,4 @@
+import type { SignedSessionKeys, SyncReply } from "../base/event.js";
 import { ageMs, type Instant } from "../base/instant.js";
 import type { Revision } from "../base/revision.js";
 
@@ -11,6 +12,8 @@ export interface KeyUse {
   readonly validForMs: number;
   /** The key's name in Sync responses; undefined if the authority is too old to list its keys. */
   readonly key?: string | undefined;
+  /** True for a signed session, which anyone with a leaked key can make. It confirms no key. */
+  readonly isSigned?: boolean;
 }
 
 /**
@@ -22,21 +25,35 @@ export interface Verification extends KeyUse {
   readonly tokenFamily: Revision;
 }
 
-/** The delegation keys that the latest Sync has listed. */
+const NO_KEYS: SignedSessionKeys = { id: "", keys: [] };
+
+/** The delegation keys that the latest Sync has listed, and the keys for signed sessions (P-162). */
 export class ListedKeys {
+  signedSessionKeys = NO_KEYS;
   #keys: readonly string[] = [];
   #sentAt: Instant | undefined;
 
-  record(sentAt: Instant, keys: readonly string[] = []): void {
-    this.#keys = keys;
+  record(sentAt: Instant, { delegationKeys = [], signedSessionKeys }: SyncReply): void {
+    this.#keys = delegationKeys;
     this.#sentAt = sentAt;
+    this.signedSessionKeys = signedSessionKeys ?? this.signedSessionKeys;
+  }
+
+  includes(key: string): boolean {
+    return this.#keys.includes(key);
+  }
+
+  forgetSignedSessionKeys(): void {
+    this.signedSessionKeys = NO_KEYS;
   }
 
   /** Returns how much longer a token is unexpired and its key may be relied on, in ms. */
-  trustedForMs({ sentAt, validForMs, key }: KeyUse, now: Instant, staleMaxMs = 0): number {
+  trustedForMs(use: KeyUse, now: Instant, staleMaxMs = 0): number {
+    const { sentAt, validForMs, key } = use;
     const spentMs = ageMs(sentAt, now);
     const listedAt = key !== undefined && this.#keys.includes(key) ? this.#sentAt : undefined;
-    const keyAgeMs = listedAt === undefined ? spentMs : Math.min(spentMs, ageMs(listedAt, now));
+    const usedMs = use.isSigned === true ? Infinity : spentMs;
+    const keyAgeMs = listedAt === undefined ? usedMs : Math.min(usedMs, ageMs(listedAt, now));
     return Math.min(validForMs - spentMs, KEY_TRUST_MS + staleMaxMs - keyAgeMs);
   }
 }

@@ -8,7 +8,7 @@ import { Cutoffs, sessionEndOf } from "../cache/cutoffs.js";
 import { EntryTable, type SessionSnapshot } from "../cache/entry-table.js";
 import type { LogChanges } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { isOlderThan, type PendingValidation, type ResponseVerdict } from "../cache/verdict.js";
+import type { PendingValidation, ResponseVerdict } from "../cache/verdict.js";
 import type { FollowTarget } from "../validation/validation-input.js";
 import type { SourceEntry } from "../validation/validation.js";
 import { mayAffect } from "./followers.js";
@@ -109,6 +109,11 @@ export class ExpiryTracker {
       this.#track({ snapshot: verdict.snapshot, sentAt: request.sentAt });
   }
 
+  /** Starts tracking a session that entered the cache without a response. */
+  onEntry(entry: SourceEntry): void {
+    if (this.#isStarted) this.#track(entry);
+  }
+
   /**
    * Reports the sessions that events have ended, and polls those whose event may have been missed.
    */
@@ -181,16 +186,12 @@ export class ExpiryTracker {
 
   #onLive(tracked: TrackedSession, { snapshot, sentAt }: SourceEntry): void {
     const { cache, clock } = this.#options;
-    // A response from before the floor may predate an event that this client missed, so poll
-    // immediately.
-    const isBelowFloor = isOlderThan(
-      snapshot.asOf,
-      cache.partitions[snapshot.asOf.partition]?.minCacheableRevision,
-    );
+    // An event may have overtaken the response, or have been missed, so poll immediately.
+    const isOutdated = cache.isOutdated(snapshot.session, snapshot.asOf);
     tracked.retryMs = RETRY_MIN_MS;
     this.#schedulePoll(
       tracked,
-      isBelowFloor ? 0 : snapshot.validForMs - ageMs(sentAt, instantOf(clock)),
+      isOutdated ? 0 : snapshot.validForMs - ageMs(sentAt, instantOf(clock)),
     );
   }
 

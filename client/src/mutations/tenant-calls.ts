@@ -1,4 +1,5 @@
 import { toSessionAuthorityError } from "../base/errors.js";
+import { instantOf } from "../base/instant.js";
 import type { LogChanges } from "../cache/log-follower.js";
 import type { OwnMutation } from "../cache/mutation-applier.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
@@ -59,10 +60,10 @@ export class TenantCalls {
 
   /** Applies a call's effects to the cache, and notifies followers and listeners. */
   apply(mutations: readonly OwnMutation[]): void {
-    const { tenantId } = this.options;
+    const { tenantId, clock } = this.options;
     for (const mutation of mutations) {
       const withTenant = mutation.kind === "revoked" ? { ...mutation, tenantId } : mutation;
-      this.#onChanges(this.#cache.applyOwnMutation(withTenant));
+      this.#onChanges(this.#cache.applyOwnMutation(withTenant, instantOf(clock)));
     }
   }
 

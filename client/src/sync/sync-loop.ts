@@ -110,6 +110,7 @@ export class SyncLoop {
       staleAllowed: staleReport.allowsStaleResults,
       staleAccepts: staleReport.staleAcceptCount,
       mayWait: this.#isRoutine,
+      signedSessionKeysId: this.#context.cache.listedKeys.signedSessionKeys.id,
     };
     try {
       return await this.#context.transport.sync(call, { deadlineMs: this.#deadlineMs() });

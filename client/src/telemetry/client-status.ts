@@ -112,11 +112,17 @@ type AddedCounters = Readonly<
   Pick<ValidationCounters, "refusalsReported" | "refusalsDropped" | "withheldCookies">
 >;
 
+type OptionalCounter =
+  | "unsavedSessions"
+  | "touchesSkipped"
+  | "signedSessionsUsed"
+  | "signedSessionsIgnored";
+
 /** A client's totals since it was created. */
 export interface StatusCounters<Form extends Partial<Model> = Partial<Model>>
   extends
-    Readonly<Omit<ValidationCounters, keyof AddedCounters | "unsavedSessions" | "touchesSkipped">>,
-    Added<Readonly<Pick<ValidationCounters, "unsavedSessions" | "touchesSkipped">>>,
+    Readonly<Omit<ValidationCounters, keyof AddedCounters | OptionalCounter>>,
+    Added<Readonly<Pick<ValidationCounters, OptionalCounter>>>,
     OptionalAsIn<Form, keyof AddedCounters, AddedCounters> {
   /** The number of Sync requests (polls for missed revocations) sent, including failed ones. */
   readonly syncs: number;
@@ -182,6 +188,7 @@ export function readStatus(context: StatusContext, now: Instant): ClientStatus {
       ...counters,
       fillsRefused: { ...counters.fillsRefused },
       discarded: { ...counters.discarded },
+      signedSessionsIgnored: { ...counters.signedSessionsIgnored },
       ...synchronizer.counters,
       resets: { ...synchronizer.counters.resets },
       lateAccepts: lateAccepts.count,

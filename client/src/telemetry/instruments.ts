@@ -150,6 +150,18 @@ export const INSTRUMENTS: readonly Instrument[] = [
     read: ({ counters }) => each(counters.discarded),
   },
   {
+    name: "coatcheck_client_signed_sessions_total",
+    kind: "counter",
+    unit: "{session}",
+    label: "result",
+    meaning:
+      "Signed sessions that came with a cache miss. `used` means that one filled a cache entry. Any other result is the cause for which one was ignored, as the runbook explains",
+    read: ({ counters }) => [
+      [counters.signedSessionsUsed, "used"],
+      ...each(counters.signedSessionsIgnored),
+    ],
+  },
+  {
     name: "coatcheck_client_resets_total",
     kind: "counter",
     unit: "{partition}",

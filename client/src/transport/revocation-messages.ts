@@ -7,10 +7,12 @@ import type {
   Reset,
   ResetReason,
   RevocationEvent,
+  SignedSessionKeys,
   SyncReply,
   Tenants,
   WatchMessage,
 } from "../base/event.js";
+import { Token } from "../base/token.js";
 import type { ExpiryPage, SyncCall, WatchCall } from "./transport.js";
 import { fromEntity, fromReason, fromTrigger } from "./wire-enums.js";
 import {
@@ -40,12 +42,13 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
     staleAllowed: call.staleAllowed,
     staleAccepts: BigInt(call.staleAccepts),
     mayWait: call.mayWait ?? false,
+    signedSessionKeysId: call.signedSessionKeysId,
   };
 }
 
 /** Decodes a Sync response. A response without a staleness bound grants no lease. */
 export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncReply {
-  const { nextSyncMs, delegationKeys } = response;
+  const { nextSyncMs, delegationKeys, signedSessionKeys, storeTime } = response;
   return {
     ranges: response.ranges.map(fromRange),
     events: response.events.map(fromEvent),
@@ -56,6 +59,19 @@ export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncRe
     coverage: fromCoverage(response.coverage),
     ...(nextSyncMs > 0 && { nextSyncMs }),
     delegationKeys,
+    ...(signedSessionKeys && { signedSessionKeys: fromSignedSessionKeys(signedSessionKeys) }),
+    ...(storeTime && { storeTimeMs: fromTimestamp(storeTime) }),
+  };
+}
+
+function fromSignedSessionKeys({ id, keys }: wire.SignedSessionKeys): SignedSessionKeys {
+  return {
+    id,
+    keys: keys.map(({ name, publicKey, decryptionKey }) => ({
+      name,
+      publicKey: Buffer.from(publicKey).toString("base64"),
+      decryptionKey: new Token(Buffer.from(decryptionKey).toString("base64")),
+    })),
   };
 }
 

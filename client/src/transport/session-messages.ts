@@ -1,8 +1,10 @@
 import * as wire from "@coatcheck/proto";
+import { hasSignedSessionShape } from "@coatcheck/proto/internal/signed-session";
 
 import { unusableReply } from "../base/errors.js";
 import { isSameRevision } from "../base/revision.js";
 import type { ImportOutcome, ValidationReply } from "../base/session.js";
+import { Token } from "../base/token.js";
 import type { SessionIdField } from "./owned-session.js";
 import { fromItemStatus } from "./service-error.js";
 import type {
@@ -21,6 +23,7 @@ import type {
   RotateReply,
   SessionDataCall,
   SessionUse,
+  SignedSessionReply,
   UpdateCall,
   UpdateReply,
   UpdateSubjectCall,
@@ -134,7 +137,8 @@ function toValidationReply(
 export function toDelegateRequest(call: DelegateCall): wire.DelegateSessionRequest {
   const { tenantId, token, audience, lifetimeMs, forHeader, tokenProof } = call;
   const lifetime = lifetimeMs === undefined ? undefined : toDuration(lifetimeMs);
-  return { tenantId, token, audience: [...audience], lifetime, forHeader, tokenProof };
+  const request = { tenantId, token, audience: [...audience], lifetime, forHeader, tokenProof };
+  return forHeader === true ? { ...request, wantsSignedSession: true } : request;
 }
 
 export function fromDelegateResponse(response: wire.DelegateSessionResponse): DelegateReply {
@@ -145,7 +149,15 @@ export function fromDelegateResponse(response: wire.DelegateSessionResponse): De
     renewInMs: response.renewIn && fromDuration(response.renewIn, 0),
     validForMs: fromDuration(response.validFor, 0),
     ended: fromSessionEnd(response.ended),
+    signedSession: response.signedSession && fromSignedSession(response.signedSession),
   };
+}
+
+function fromSignedSession(signed: wire.SignedSession): SignedSessionReply | undefined {
+  const asOf = fromOptionalRevision(signed.asOf);
+  if (asOf === undefined || !hasSignedSessionShape(signed.value)) return undefined;
+  const validForMs = fromDuration(signed.validFor, 0);
+  return { value: new Token(signed.value), asOf, version: Number(signed.version), validForMs };
 }
 
 export function toTouchRequest(touches: readonly SessionUse[]): wire.TouchSessionsRequest {

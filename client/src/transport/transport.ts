@@ -18,6 +18,7 @@ import type {
   ValidationOutcome,
   ValidationReply,
 } from "../base/session.js";
+import type { Token } from "../base/token.js";
 
 /** The deadline of a call, and the signal that may end it sooner. */
 export interface CallOptions {
@@ -389,6 +390,8 @@ export interface SyncCall extends WatchCall {
   readonly staleAccepts: number;
   /** True for a routine renewal, which may wait briefly to share a read of the log with others. */
   readonly mayWait?: boolean;
+  /** The id of the client's keys for signed sessions, or an empty string if it has none. */
+  readonly signedSessionKeysId?: string;
 }
 
 /** A request for the expiries after the cursors. */
@@ -547,6 +550,14 @@ export interface DelegateCall extends Pick<ValidateCall, "tokenProof"> {
   readonly forHeader?: boolean | undefined;
 }
 
+/** A signed session, and what its issuer needs to tell whether it is out of date. */
+export interface SignedSessionReply {
+  readonly value: Token;
+  readonly asOf: Revision;
+  readonly version: number;
+  readonly validForMs: number;
+}
+
 export interface DelegateReply extends Pick<
   ValidationReply,
   "outcome" | "ended" | "validForMs" | "delegationKey"
@@ -555,6 +566,7 @@ export interface DelegateReply extends Pick<
   readonly renewInMs?: number | undefined;
   /** The delegation token, if `outcome` is `valid`. */
   readonly token: string;
+  readonly signedSession?: SignedSessionReply | undefined;
 }
 
 /** A cache miss to send to the authority. */

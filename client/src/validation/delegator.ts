@@ -16,6 +16,7 @@ import { inBackground } from "../tracing/background.js";
 import { unsupported } from "../transport/custom-transport.js";
 import type { DelegateCall, Transport } from "../transport/transport.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
+import { SignedSessionCopy } from "./signed-session-copy.js";
 import { TOKEN_PROOFS } from "./token-proofs.js";
 import {
   type AdapterValidateOptions,
@@ -66,12 +67,14 @@ export const DELEGATE: Schema<DelegateOptions> = {
 /** The key under which a web adapter passes its request to `delegate`. A fake ignores it. */
 export const ADAPTER_REQUEST = Symbol("an adapter's request");
 
-interface AdapterRequest {
+export interface AdapterRequest {
   readonly isHeader: boolean;
   readonly staleMaxMs: number;
   /** True if the request has already waited for the authority in vain. */
   readonly isStale: boolean;
   admitted: Admission | undefined;
+  /** Set by `delegate` if a signed session should travel with the token. */
+  signedSession?: Token | undefined;
 }
 
 /** A request's token, and the session with which it was last found valid. */
@@ -101,11 +104,13 @@ interface IssuedToken extends KeyUse {
   readonly reuseForMs: number;
   /** The age from which a request starts an exchange without waiting for it, in ms. */
   renewInMs: number;
+  readonly signed: SignedSessionCopy | undefined;
 }
 
+type Delegated = Extract<Delegation, { kind: "delegated" }>;
 type Credential = Pick<DelegateCall, "token" | "tokenProof">;
 
-/** Exchanges session tokens for delegation tokens, and reuses them (P-153). */
+/** Exchanges session tokens for delegation tokens, and reuses them (P-153, P-167). */
 export class Delegator {
   readonly #context: DelegatorContext;
   readonly #issued: BoundedMap<string, IssuedToken>;
@@ -131,7 +136,8 @@ export class Delegator {
     const [{ validation, sourceEntry }, credential] = await this.#validate(token, given, request);
     if (validation.kind === "invalid") return validation;
     if (validation.kind === "unavailable") throw cannotDelegate(validation);
-    const { sessionId } = validation.session;
+    const { session } = validation;
+    const { sessionId } = session;
     const family = sourceEntry?.snapshot.tokenFamily;
     const isForImmediateUse = lifetimeMs === undefined;
     const forHeader = isForImmediateUse && request?.isHeader === true;
@@ -139,15 +145,13 @@ export class Delegator {
     const call = { tenantId, audience, lifetimeMs, forHeader, ...credential };
     const isStale = validation.kind === "stale";
     const reused = this.#reuse(key, isForImmediateUse && isStale, isStale ? undefined : call);
-    if (reused !== undefined) return reused;
-    try {
-      return await this.#joinOrStart(key, call);
-    } catch (thrown) {
-      const error = toSessionAuthorityError(thrown);
-      const older = this.#reuse(key, isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason));
-      if (older === undefined) throw error;
-      return older;
-    }
+    let result = reused ?? (await this.#exchangeOrReuse(key, call));
+    if (!forHeader || result.kind !== "delegated") return result;
+    request.signedSession = this.#signedSessionOf(key, result, session);
+    if (request.signedSession !== undefined || reused === undefined || isStale) return result;
+    result = (await this.#renewSignedSession(key, call, session)) ?? result;
+    request.signedSession = this.#signedSessionOf(key, result, session);
+    return result;
   }
 
   clear(): void {
@@ -190,7 +194,7 @@ export class Delegator {
   }
 
   /** Returns an earlier token if it may be reused, and renews it with `call` if that is due. */
-  #reuse(key: string, isOutage: boolean, call?: DelegateCall): Delegation | undefined {
+  #reuse(key: string, isOutage: boolean, call?: DelegateCall): Delegated | undefined {
     const issued = this.#issued.get(key);
     if (issued === undefined) return undefined;
     const { token, validForMs, sentAt, reuseForMs } = issued;
@@ -207,6 +211,49 @@ export class Delegator {
       inBackground(() => this.#joinOrStart(key, call)).catch(() => undefined);
     }
     return { kind: "delegated", token, validForMs: validForMs - spentMs };
+  }
+
+  /** Exchanges the user's token. During an outage, it falls back to an older delegation token. */
+  async #exchangeOrReuse(key: string, call: DelegateCall): Promise<Delegation> {
+    try {
+      return await this.#joinOrStart(key, call);
+    } catch (thrown) {
+      const error = toSessionAuthorityError(thrown);
+      const isOutage = call.lifetimeMs === undefined && STALE_ALLOWED_REASONS.has(error.reason);
+      const older = this.#reuse(key, isOutage);
+      if (older === undefined) throw error;
+      return older;
+    }
+  }
+
+  /** Returns the signed session that names this token, unless it is known to be out of date. */
+  #signedSessionOf(key: string, { token }: Delegated, session: Session): Token | undefined {
+    const { cache, options } = this.#context;
+    const issued = this.#issued.get(key);
+    if (issued?.token !== token) return undefined;
+    return issued.signed?.valueFor(session, cache, instantOf(options.clock));
+  }
+
+  /**
+   * Exchanges again for a newer signed session, if the last exchange returned one. It never rejects,
+   * because the reused token also works alone.
+   */
+  async #renewSignedSession(
+    key: string,
+    call: DelegateCall,
+    session: Session,
+  ): Promise<Delegated | undefined> {
+    const { clock, inFlightMax } = this.#context.options;
+    if (this.#issued.get(key)?.signed?.mayRenew(instantOf(clock)) !== true) return undefined;
+    const isShared = this.#inFlight.has(key);
+    // After a failover, every copy is out of date. Leave room for the sessions that have no token.
+    if (!isShared && this.#inFlight.size >= inFlightMax / 2) return undefined;
+    const result = await this.#joinOrStart(key, call).catch(() => undefined);
+    const renewed = result?.kind === "delegated" ? result : undefined;
+    // A shared exchange that succeeded may only have been sent before the change.
+    const isInVain = renewed ? !isShared && !this.#signedSessionOf(key, renewed, session) : true;
+    if (isInVain) this.#issued.get(key)?.signed?.backOff(instantOf(clock));
+    return renewed;
   }
 
   async #joinOrStart(key: string, call: DelegateCall): Promise<Delegation> {
@@ -239,7 +286,14 @@ export class Delegator {
       renewInMs === Infinity
         ? Math.min(validForMs / 2, KEY_TRUST_MS)
         : validForMs - Math.min(HEADER_RESERVE_MS, 0.75 * (validForMs - renewInMs));
-    this.#issued.set(key, { token, validForMs, sentAt, reuseForMs, renewInMs, key: delegationKey });
+    const { signedSession } = reply;
+    const signed =
+      signedSession && new SignedSessionCopy(signedSession, sentAt, this.#issued.get(key)?.signed);
+    this.#issued.set(key, {
+      ...{ token, validForMs, sentAt, reuseForMs, key: delegationKey, signed },
+      // A signed session that is about to expire would not last through an outage.
+      renewInMs: Math.min(renewInMs, (signedSession?.validForMs ?? Infinity) / 2),
+    });
     return { kind: "delegated", token, validForMs };
   }
 }

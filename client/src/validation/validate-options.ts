@@ -70,6 +70,7 @@ export const VALIDATE: Schema<ValidateOptions> = {
   requirements: nested(REQUIREMENTS),
   touch: flag,
   acceptDelegation: flag,
+  signedSession: untrustedString,
   minRevision: nested(REVISION),
   versionHint: integer(0, Number.MAX_SAFE_INTEGER),
   maxStaleOnErrorMs: numberInRange(0, STALE_MAX_MS, "ms"),
@@ -150,6 +151,12 @@ export interface ValidateOptions extends Conditions {
    * should be wherever users can reach the service.
    */
   readonly acceptDelegation?: boolean;
+  /**
+   * The value of the request's `coatcheck-signed-session` header, which may be untrusted. It lets the
+   * client cache a delegation token's session without calling the authority. A value that is not
+   * usable is ignored, and so is this option for a user's own token and in `peek`.
+   */
+  readonly signedSession?: string | readonly string[] | null | undefined;
   /**
    * A revision that another call returned for this session. The result then includes all changes up
    * to that revision, so a service can see an update that another service has just made.

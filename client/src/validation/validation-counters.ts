@@ -18,6 +18,10 @@ export interface ValidationCounters {
   fillsRefused: Partial<Record<FillRefusal, number>>;
   /** The number of responses that were discarded as out of date or malformed, by cause. */
   discarded: Partial<Record<"too-old" | "behind" | "unusable", number>>;
+  /** The number of signed sessions that filled a cache entry. */
+  signedSessionsUsed: number;
+  /** The number of signed sessions that a cache miss could not use, by cause. */
+  signedSessionsIgnored: Partial<Record<string, number>>;
   /** The number of session activity records that were sent to the authority. */
   touchesReported: number;
   /** The number of validations that needed no report, because no touch was due yet. */
@@ -71,6 +75,8 @@ export function createValidationCounters(): ValidationCounters {
     staleAccepts: 0,
     fillsRefused: {},
     discarded: {},
+    signedSessionsUsed: 0,
+    signedSessionsIgnored: {},
     touchesReported: 0,
     touchesSkipped: 0,
     touchesDropped: 0,

@@ -51,6 +51,8 @@ export interface ValidationInput {
   /** True if `token` is a delegation token that the caller accepts, or has a proof. */
   readonly isDelegated: boolean;
   readonly tokenProof?: string;
+  /** The untrusted signed session that came with a delegation token. */
+  readonly signedSession: string | undefined;
   readonly touch: boolean;
   readonly conditions: ResolvedConditions | undefined;
   readonly minRevision: Revision | undefined;
@@ -95,6 +97,7 @@ export function parseValidationInput(
     ? (cache.verifiedSessionId(digest) ?? sessionIdOfDelegation(text))
     : (entry?.snapshot.session.sessionId ?? sliceSessionId(text));
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
+  const { signedSession } = options;
   const outageMaxMs = input?.[OUTAGE_MAX_MS] ?? 0;
   const parsed: ValidationInput = {
     kind: "input",
@@ -105,6 +108,7 @@ export function parseValidationInput(
     digest: entry?.digest ?? digest,
     followed: undefined,
     isDelegated,
+    signedSession: isDelegated && isText(signedSession) ? signedSession : undefined,
     touch: !isDelegated && (options.touch ?? true),
     conditions: input === undefined ? undefined : conditionsOf(options, isDelegated),
     minRevision: options.minRevision,
@@ -137,6 +141,7 @@ export function followedInput(
     digest: `${sessionId} ${tokenFamily.generation}-${tokenFamily.sequence}`,
     followed,
     isDelegated: false,
+    signedSession: undefined,
     touch: false,
     conditions: undefined,
     minRevision,
@@ -159,6 +164,10 @@ export function keyOf({ digest, tenantId = "" }: ValidationInput): string {
 /** True if the call named a tenant other than `tenantId`. */
 export function isOtherTenant(input: ValidationInput, tenantId: string): boolean {
   return input.tenantId !== tenantId && input.tenantId !== undefined;
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === "string" && value !== "";
 }
 
 function conditionsOf(input: Conditions, isDelegated: boolean): ResolvedConditions | undefined {

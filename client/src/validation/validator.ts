@@ -7,7 +7,8 @@ import {
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import type { SessionSnapshot } from "../cache/entry-table.js";
+import type { CacheEntry, SessionSnapshot } from "../cache/entry-table.js";
+import { SIGNED_SEQUENCE } from "../cache/mutation-order.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { LookupResult, PendingValidation } from "../cache/verdict.js";
 import type { ResolvedOptions } from "../options/client-options.js";
@@ -18,6 +19,7 @@ import type { ValidateCall, Transport } from "../transport/transport.js";
 import { validationSender, type SendValidation } from "../transport/validation-sender.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
+import { SignedSessionReader } from "./signed-session-reader.js";
 import {
   type RequestAndReply,
   type InFlightValidation,
@@ -28,7 +30,7 @@ import {
   unusableResponsesError,
 } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
-import { TOKEN_PROOFS } from "./token-proofs.js";
+import { passProofOn, TOKEN_PROOFS } from "./token-proofs.js";
 import type { TouchReporter } from "./touch-reporter.js";
 import type { AdapterValidateOptions } from "./validate-options.js";
 import { countOne, type ValidationCounters } from "./validation-counters.js";
@@ -41,7 +43,7 @@ import {
   type FollowTarget,
   type TenantScope,
 } from "./validation-input.js";
-import type { ValidationResult } from "./validation.js";
+import type { SourceEntry, ValidationResult } from "./validation.js";
 import { VersionHintValidator } from "./version-hint.js";
 
 /** The maximum number of requests for one validation whose responses keep being discarded. */
@@ -85,6 +87,8 @@ interface ValidatorContext {
   readonly counters: ValidationCounters;
   /** Called with each of the authority's responses for a token. */
   readonly onResponse: (request: PendingValidation, reply: ValidationReply) => void;
+  /** Called with each entry that a signed session has filled. */
+  readonly onSignedEntry: (entry: SourceEntry, reply: ValidationReply) => void;
 }
 
 /**
@@ -96,6 +100,7 @@ export class Validator {
   readonly #flights = new SingleFlight();
   readonly #retryAfterGate: RetryAfterGate;
   readonly #versionHintValidator: VersionHintValidator;
+  readonly #signedSessions: SignedSessionReader;
   readonly #sendValidation: SendValidation;
 
   constructor(context: ValidatorContext) {
@@ -108,6 +113,14 @@ export class Validator {
       boundMs: () => context.synchronizer.boundMs,
       fromCache: (input) => this.#fromCache(input, instantOf(this.#clock)),
       validate: (input) => this.#validate(input),
+    });
+    this.#signedSessions = new SignedSessionReader({
+      clock: this.#clock,
+      cache: context.cache,
+      coverage: context.synchronizer.coverage,
+      tenantIds: context.options.tenantIds,
+      counters: context.counters,
+      onEntry: context.onSignedEntry,
     });
     this.#sendValidation = validationSender(context.transport, context.options);
   }
@@ -139,11 +152,11 @@ export class Validator {
     if (input.kind !== "input") return { validation: input };
     if (input.staleMaxMs > 0) this.#context.synchronizer.recordStaleAllowed();
     if (input.ridesOutage) this.#context.cache.prepareForOutages();
-    if (input.versionHint === 0) return this.#validate(input);
+    if (input.versionHint === 0 && input.signedSession === undefined) return this.#validate(input);
     // Every call between services has a hint, which the cache usually meets.
-    const version = this.#context.cache.findById(input.sessionId)?.snapshot.session.version ?? 0;
     const hit =
-      version < input.versionHint ? undefined : this.#fromCache(input, instantOf(this.#clock));
+      this.#fromCacheWithHint(input) ??
+      (this.#signedSessions.fill(input) ? this.#fromCacheWithHint(input) : undefined);
     return hit ?? this.#versionHintValidator.validate({ ...input });
   }
 
@@ -181,8 +194,17 @@ export class Validator {
     return this.#fromCache(input, instantOf(this.#clock)) ?? this.#onCacheMiss({ ...input });
   }
 
+  #fromCacheWithHint(input: ValidationInput): ValidationResult | undefined {
+    const version = this.#context.cache.findById(input.sessionId)?.snapshot.session.version ?? 0;
+    return version < input.versionHint ? undefined : this.#fromCache(input, instantOf(this.#clock));
+  }
+
   #onCacheMiss(input: ValidationInput): Promise<ValidationResult> {
-    this.#context.counters.misses += 1;
+    const { cache, counters } = this.#context;
+    counters.misses += 1;
+    const entry = input.conditions && cache.findById(input.sessionId);
+    if (entry && failsOnEstimate(entry, input, instantOf(this.#clock)))
+      countOne(counters.signedSessionsIgnored, "authentication-age");
     const { tracer } = this.#context.options;
     if (tracer !== undefined) return traceMiss(tracer, () => this.#fromAuthority(input));
     return this.#fromAuthority(input);
@@ -198,6 +220,7 @@ export class Validator {
     // Near the idle deadline a background touch could arrive too late, so ask the authority
     // directly.
     if (input.touch && this.#isNearIdleExpiry(snapshot, elapsedMs, input)) return undefined;
+    if (failsOnEstimate(lookup.entry, input, now)) return undefined;
     counters.hits += 1;
     if (isOtherTenant(input, snapshot.session.tenantId))
       return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
@@ -404,6 +427,7 @@ export class Validator {
     const now = instantOf(this.#clock);
     const lookup = this.#context.cache.lookup(input, now);
     if (lookup.kind !== "hit" || input.skipsCache) return false;
+    if (failsOnEstimate(lookup.entry, input, now)) return false;
     return (
       !input.touch ||
       !this.#isNearIdleExpiry(lookup.entry.snapshot, ageMs(lookup.entry.sentAt, now), input)
@@ -426,10 +450,7 @@ export class Validator {
     const reply = this.#uncacheableIfTenantUnwatched(
       restrictToTenants(response, allowedTenantIds ?? [tenantId]),
     );
-    // A response for a delegation token has no proof, and may replace the entry of the user's token.
-    const replaced = cache.findById(request.sessionId)?.snapshot.session;
-    const proof = reply.tokenProof ?? (replaced && TOKEN_PROOFS.get(replaced));
-    if (reply.session && proof !== undefined) TOKEN_PROOFS.set(reply.session, proof);
+    passProofOn(cache.findById(request.sessionId)?.snapshot.session, reply);
     const notCachedReason = cache.cacheResponse(request, { digest, reply }, instantOf(this.#clock));
     if (notCachedReason !== undefined) countOne(counters.fillsRefused, notCachedReason);
     this.#context.onResponse(request, reply);
@@ -474,7 +495,7 @@ export class Validator {
     const { cache, counters, touchReporter, synchronizer } = this.#context;
     const now = instantOf(this.#clock);
     const staleHit = cache.lookupStale(input, now);
-    if (staleHit === undefined) return undefined;
+    if (staleHit === undefined || failsOnEstimate(staleHit.entry, input, now)) return undefined;
     const { entry } = staleHit;
     const { snapshot } = entry;
     if (isOtherTenant(input, snapshot.session.tenantId))
@@ -520,6 +541,18 @@ export class Validator {
       snapshot.validForMs - elapsedMs <= Math.max(outageMs, 2 * this.#context.options.touchFlushMs)
     );
   }
+}
+
+/** True if only the authority can tell, because a signed session's age is an upper bound (P-166). */
+function failsOnEstimate(
+  entry: CacheEntry,
+  { conditions }: ValidationInput,
+  now: Instant,
+): boolean {
+  if (entry.sendSequence !== SIGNED_SEQUENCE || conditions?.maxAuthAgeMs === undefined)
+    return false;
+  const verdict = checkConditions(entry.snapshot, conditions, ageMs(entry.sentAt, now));
+  return verdict.kind === "refused" && verdict.outcome === "authentication-too-old";
 }
 
 /** True if an older authority or custom transport has not read the delegation token (P-149). */

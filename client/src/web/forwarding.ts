@@ -4,6 +4,9 @@ import type { PresentedBinding } from "../validation/validate-options.js";
 /** The header in which one service passes a user's device data and session version to another. */
 export const FORWARDED_HEADER = "coatcheck-forwarded";
 
+/** The header in which a signed session travels with its delegation token. */
+export const SIGNED_SESSION_HEADER = "coatcheck-signed-session";
+
 /** No session has a longer device id, so a longer one is not worth forwarding. */
 const DEVICE_ID_LENGTH_MAX = 256;
 

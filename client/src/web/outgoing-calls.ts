@@ -1,8 +1,20 @@
+import { hasSignedSessionShape } from "@coatcheck/proto/internal/signed-session";
+
 import { SessionAuthorityError } from "../base/errors.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Token } from "../base/token.js";
-import { ADAPTER_REQUEST, type DelegationTerms, mayBeRetired } from "../validation/delegator.js";
-import { encodeForwarded, type Forwarded, FORWARDED_HEADER } from "./forwarding.js";
+import {
+  ADAPTER_REQUEST,
+  type AdapterRequest,
+  type DelegationTerms,
+  mayBeRetired,
+} from "../validation/delegator.js";
+import {
+  encodeForwarded,
+  type Forwarded,
+  FORWARDED_HEADER,
+  SIGNED_SESSION_HEADER,
+} from "./forwarding.js";
 import { SessionRefusal } from "./refusal.js";
 import type { RequestSession } from "./request-session.js";
 import { SessionActions } from "./session-actions.js";
@@ -17,20 +29,20 @@ export async function delegationToken(
   coatcheck: RequestSession,
   terms: DelegationTerms,
 ): Promise<Token> {
-  return await exchange(stateOf(coatcheck), terms, false);
+  return (await exchange(stateOf(coatcheck), terms, false)).token;
 }
 
 async function exchange(
   state: VisitState<unknown>,
   terms: DelegationTerms,
   isHeader: boolean,
-): Promise<Token> {
+): Promise<{ readonly token: Token; readonly signedSession: Token | undefined }> {
   const { session, staleMaxMs, admitted } = state;
   if (state.gateRefusal !== undefined) throw state.gateRefusal;
   state.sessionData?.expectSameUser();
   if (session === undefined) throw state.refuse();
   state.expectOwnToken();
-  const request = {
+  const request: AdapterRequest = {
     isHeader,
     staleMaxMs,
     isStale: state.validation.kind === "stale",
@@ -47,7 +59,8 @@ async function exchange(
     }),
   );
   state.admitted = request.admitted;
-  if (result.kind === "delegated") return result.token;
+  if (result.kind === "delegated")
+    return { token: result.token, signedSession: request.signedSession };
   const { validation } = state;
   const refusal = state.refuse(result);
   // The next call may reach an instance that can verify the proof.
@@ -57,15 +70,17 @@ async function exchange(
 
 /**
  * Returns the HTTP headers or gRPC metadata entries for calling a service on the user's behalf: a
- * delegation token and the session's version. The token lasts up to an hour and is reused, so call
- * this for each request. It rejects like `delegationToken`.
+ * delegation token, the session's version and, if the authority issues one, a signed session. The
+ * token lasts up to an hour and is reused, so call this for each request. It rejects like
+ * `delegationToken`.
  */
 export async function delegationHeaders(
   coatcheck: RequestSession,
   terms: DelegationTerms,
 ): Promise<Record<string, string>> {
-  const token = await exchange(stateOf(coatcheck), terms, true);
-  return headersOf(token.reveal(), { version: coatcheck.session?.version });
+  const { token, signedSession } = await exchange(stateOf(coatcheck), terms, true);
+  const forwarded = { version: coatcheck.session?.version };
+  return headersOf(token.reveal(), forwarded, signedSession?.reveal());
 }
 
 /**
@@ -82,14 +97,26 @@ export function forwardingHeaders(coatcheck: RequestSession): Record<string, str
   if (validation.kind === "unavailable") throw state.refuse();
   state.sessionData?.expectSameUser();
   if (session === undefined) return {};
-  return headersOf(token, {
-    version: session.version,
-    ...(!isDelegated && { binding, isPassive }),
-  });
+  const forwarded = { version: session.version, ...(!isDelegated && { binding, isPassive }) };
+  // The caller chose this value, and the next service may be able to read what this one could not.
+  const { signedSession = "" } = state;
+  return headersOf(
+    token,
+    forwarded,
+    hasSignedSessionShape(signedSession) ? signedSession : undefined,
+  );
 }
 
-function headersOf(token: string, forwarded: Partial<Forwarded>): Record<string, string> {
-  return { authorization: `Bearer ${token}`, [FORWARDED_HEADER]: encodeForwarded(forwarded) };
+function headersOf(
+  token: string,
+  forwarded: Partial<Forwarded>,
+  signedSession: string | undefined,
+): Record<string, string> {
+  return {
+    authorization: `Bearer ${token}`,
+    [FORWARDED_HEADER]: encodeForwarded(forwarded),
+    ...(signedSession !== undefined && { [SIGNED_SESSION_HEADER]: signedSession }),
+  };
 }
 
 function stateOf(coatcheck: RequestSession): VisitState<unknown> {

@@ -21,7 +21,7 @@ import {
 } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
 import { type CookieReach, cookieReach, reachBySite } from "./cookie-reach.js";
-import { decodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
+import { decodeForwarded, FORWARDED_HEADER, SIGNED_SESSION_HEADER } from "./forwarding.js";
 import type { GateContext, GateRequest } from "./gate-context.js";
 import { staleLimit } from "./gate-options.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
@@ -86,6 +86,8 @@ export class VisitState<Native> {
   readonly isPassive: boolean;
   /** True if `token` is a delegation token that the adapter accepts. */
   readonly isDelegated: boolean;
+  /** The untrusted signed session that came with that token. */
+  readonly signedSession: string | undefined;
   readonly staleMaxMs: number;
   /** The refusal of the gate's own checks. An error handler may still see the session. */
   gateRefusal: SessionRefusal | undefined;
@@ -115,6 +117,7 @@ export class VisitState<Native> {
     const authorization = request.header("authorization");
     const delegation = authorization === undefined ? undefined : readDelegation(context, request);
     this.isDelegated = delegation !== undefined;
+    this.signedSession = this.isDelegated ? request.header(SIGNED_SESSION_HEADER) : undefined;
     const bearer = delegation ?? readBearerToken(authorization);
     this.context = context;
     this.request = request;
@@ -206,7 +209,8 @@ export class VisitState<Native> {
         ? this.#forwardedVersion
         : this.context.cookies.readVersion(this.#cookieHeader, token);
     const active = versionHint === undefined ? { binding } : { binding, versionHint };
-    const options = this.isPassive ? { touch: false, ...active } : active;
+    const options: OwnOptions = this.isPassive ? { touch: false, ...active } : active;
+    if (this.signedSession !== undefined) options.signedSession = this.signedSession;
     return andThen(this.#validate(options, this.staleMaxMs), (validation) => {
       this.validation = validation;
       if (validation.kind === "valid") this.admitted = { token, session: validation.session };

@@ -854,6 +854,8 @@ export interface DelegateSessionRequest {
   forHeader?: boolean | undefined;
   /** As in ValidateSessionRequest. Send it only for a request that was admitted with `token`. */
   tokenProof?: string | undefined;
+  /** Asks for a signed session with a header token. It is ignored for any other token. */
+  wantsSignedSession?: boolean | undefined;
 }
 export const DelegateSessionRequest = coatcheck_v1_session_service.DelegateSessionRequest as MessageFns<DelegateSessionRequest>;
 
@@ -871,8 +873,29 @@ export interface DelegateSessionResponse {
   renewIn?: Duration | undefined;
   /** Names the key that signed the token, as in ValidateSessionResponse. */
   delegationKey?: string | undefined;
+  /** Set if the request asked for it, `delegation.signed_sessions` is on, and it could be made. */
+  signedSession?: SignedSession | undefined;
 }
 export const DelegateSessionResponse = coatcheck_v1_session_service.DelegateSessionResponse as MessageFns<DelegateSessionResponse>;
+
+/**
+ * A copy of a session that travels with a delegation token, so that its receiver can fill its cache
+ * without a call. It is no credential, and proves nothing without the receiver's cache lease.
+ */
+export interface SignedSession {
+  /**
+   * The signed and encrypted session, in at most 2,048 characters. Send it with its token, in the
+   * header `coatcheck-signed-session`.
+   */
+  value: string;
+  /** The newest revision of the session's partition when the authority read the session. */
+  asOf: Revision | undefined;
+  /** The session's version. */
+  version: bigint;
+  /** The time until the session would expire without further activity. */
+  validFor: Duration | undefined;
+}
+export const SignedSession = coatcheck_v1_session_service.SignedSession as MessageFns<SignedSession>;
 
 /** The tokens to validate. */
 export interface BatchValidateSessionsRequest {
@@ -3114,6 +3137,11 @@ export interface SyncRevocationsRequest extends Added<{
    * SyncRevocations call.
    */
   staleAccepts: bigint;
+  /**
+   * Set it to use signed sessions, in both forms of a Sync. It is the `id` of the
+   * `signed_session_keys` that the client has, or empty if it has none. At most 64 bytes.
+   */
+  signedSessionKeysId?: string | undefined;
 }
 export const SyncRevocationsRequest = coatcheck_v1_revocation_service.SyncRevocationsRequest as MessageFns<SyncRevocationsRequest>;
 
@@ -3165,8 +3193,35 @@ export interface SyncRevocationsResponse extends Added<{
    * empty.
    */
   coverage?: Coverage | undefined;
+  /** Replaces the client's keys. Set only if the request's `signed_session_keys_id` is another id. */
+  signedSessionKeys?: SignedSessionKeys | undefined;
+  /**
+   * The latest time of any partition, no earlier than the times at which `heads` were read. Set only
+   * if the request has `signed_session_keys_id`, and the caller has such keys.
+   */
+  storeTime?: Timestamp | undefined;
 }
 export const SyncRevocationsResponse = coatcheck_v1_revocation_service.SyncRevocationsResponse as MessageFns<SyncRevocationsResponse>;
+
+/** The keys with which one caller opens signed sessions. They can neither sign nor make tokens. */
+export interface SignedSessionKeys {
+  /** Identifies this set of keys. It is opaque, and empty if there are no keys. */
+  id: string;
+  /** One entry for each delegation key, or none if signed sessions are turned off. */
+  keys: SignedSessionKeys_Key[];
+}
+export const SignedSessionKeys = coatcheck_v1_revocation_service.SignedSessionKeys as MessageFns<SignedSessionKeys>;
+
+/** The keys that follow from one delegation key. */
+export interface SignedSessionKeys_Key {
+  /** The delegation key's name in `delegation_keys`. */
+  name: string;
+  /** The authority's ECDSA P-256 key, as a SubjectPublicKeyInfo in DER. */
+  publicKey: Buffer;
+  /** The caller's own key, of 32 bytes. It is a secret. */
+  decryptionKey: Buffer;
+}
+export const SignedSessionKeys_Key = coatcheck_v1_revocation_service.SignedSessionKeys_Key as MessageFns<SignedSessionKeys_Key>;
 
 /** Syncs on a StreamSyncs stream. */
 export interface StreamSyncsRequest {

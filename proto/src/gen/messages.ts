@@ -5394,7 +5394,14 @@ export interface SyncRevocationsRequest {
    * It waits at most a fifteenth of the staleness bound, and a third of the call's timeout. Set it
    * for a routine renewal, but not to start, to catch up or to retry.
    */
-  mayWait?: boolean | undefined;
+  mayWait?:
+    | boolean
+    | undefined;
+  /**
+   * Set it to use signed sessions, in both forms of a Sync. It is the `id` of the
+   * `signed_session_keys` that the client has, or empty if it has none. At most 64 bytes.
+   */
+  signedSessionKeysId?: string | undefined;
 }
 
 /** The events that the client has missed, and the newest revision of each partition. */
@@ -5461,7 +5468,42 @@ export interface SyncRevocationsResponse {
    * The delegation keys that this instance accepts from the caller, in both forms of a Sync. Compare
    * them with `delegation_key` of a validation or an exchange. The values are opaque.
    */
-  delegationKeys?: string[] | undefined;
+  delegationKeys?:
+    | string[]
+    | undefined;
+  /** Replaces the client's keys. Set only if the request's `signed_session_keys_id` is another id. */
+  signedSessionKeys?:
+    | SignedSessionKeys
+    | undefined;
+  /**
+   * The latest time of any partition, no earlier than the times at which `heads` were read. Set only
+   * if the request has `signed_session_keys_id`, and the caller has such keys.
+   */
+  storeTime?: Timestamp | undefined;
+}
+
+/** The keys with which one caller opens signed sessions. They can neither sign nor make tokens. */
+export interface SignedSessionKeys {
+  /** Identifies this set of keys. It is opaque, and empty if there are no keys. */
+  id?:
+    | string
+    | undefined;
+  /** One entry for each delegation key, or none if signed sessions are turned off. */
+  keys?: SignedSessionKeys_Key[] | undefined;
+}
+
+/** The keys that follow from one delegation key. */
+export interface SignedSessionKeys_Key {
+  /** The delegation key's name in `delegation_keys`. */
+  name?:
+    | string
+    | undefined;
+  /** The authority's ECDSA P-256 key, as a SubjectPublicKeyInfo in DER. */
+  publicKey?:
+    | Buffer
+    | undefined;
+  /** The caller's own key, of 32 bytes. It is a secret. */
+  decryptionKey?: Buffer | undefined;
 }
 
 /** Syncs on a StreamSyncs stream. */
@@ -6847,6 +6889,9 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
     if (message.mayWait !== undefined && message.mayWait !== false) {
       writer.uint32(72).bool(message.mayWait);
     }
+    if (message.signedSessionKeysId !== undefined) {
+      writer.uint32(82).string(message.signedSessionKeysId);
+    }
     return writer;
   },
 
@@ -6941,6 +6986,14 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
             message.mayWait = reader.bool();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.signedSessionKeysId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6969,6 +7022,7 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
       ? BigInt(object.staleAccepts)
       : 0n;
     message.mayWait = object.mayWait ?? false;
+    if (object.signedSessionKeysId !== undefined) message.signedSessionKeysId = object.signedSessionKeysId ?? undefined;
     return message;
   },
 };
@@ -7029,6 +7083,12 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
       for (const v of message.delegationKeys) {
         writer.uint32(82).string(v!);
       }
+    }
+    if (message.signedSessionKeys !== undefined) {
+      SignedSessionKeys.encode(message.signedSessionKeys, writer.uint32(90).fork()).join();
+    }
+    if (message.storeTime !== undefined) {
+      Timestamp.encode(message.storeTime, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -7141,6 +7201,22 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
             }
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.signedSessionKeys = SignedSessionKeys.decode(reader, reader.uint32());
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.storeTime = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7172,6 +7248,163 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     message.unchangedPartitions = object.unchangedPartitions ?? 0;
     message.nextSyncMs = object.nextSyncMs ?? 0;
     message.delegationKeys = object.delegationKeys?.map((e) => e) || [];
+    if (object.signedSessionKeys !== undefined) message.signedSessionKeys = (object.signedSessionKeys !== undefined && object.signedSessionKeys !== null)
+      ? SignedSessionKeys.fromPartial(object.signedSessionKeys)
+      : undefined;
+    if (object.storeTime !== undefined) message.storeTime = (object.storeTime !== undefined && object.storeTime !== null)
+      ? Timestamp.fromPartial(object.storeTime)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSignedSessionKeys(): SignedSessionKeys {
+  return { id: "", keys: [] };
+}
+
+export const SignedSessionKeys: MessageFns<SignedSessionKeys> = {
+  encode(message: SignedSessionKeys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.keys !== undefined && message.keys.length !== 0) {
+      for (const v of message.keys) {
+        SignedSessionKeys_Key.encode(v!, writer.uint32(18).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SignedSessionKeys {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSignedSessionKeys();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const el = SignedSessionKeys_Key.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.keys!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SignedSessionKeys>): SignedSessionKeys {
+    return SignedSessionKeys.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SignedSessionKeys>): SignedSessionKeys {
+    const message = createBaseSignedSessionKeys();
+    message.id = object.id ?? "";
+    message.keys = object.keys?.map((e) => SignedSessionKeys_Key.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseSignedSessionKeys_Key(): SignedSessionKeys_Key {
+  return { name: "", publicKey: Buffer.alloc(0), decryptionKey: Buffer.alloc(0) };
+}
+
+export const SignedSessionKeys_Key: MessageFns<SignedSessionKeys_Key> = {
+  encode(message: SignedSessionKeys_Key, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== undefined && message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.publicKey !== undefined && message.publicKey.length !== 0) {
+      writer.uint32(18).bytes(message.publicKey);
+    }
+    if (message.decryptionKey !== undefined && message.decryptionKey.length !== 0) {
+      writer.uint32(26).bytes(message.decryptionKey);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SignedSessionKeys_Key {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSignedSessionKeys_Key();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.publicKey = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.decryptionKey = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SignedSessionKeys_Key>): SignedSessionKeys_Key {
+    return SignedSessionKeys_Key.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SignedSessionKeys_Key>): SignedSessionKeys_Key {
+    const message = createBaseSignedSessionKeys_Key();
+    message.name = object.name ?? "";
+    message.publicKey = object.publicKey ?? Buffer.alloc(0);
+    message.decryptionKey = object.decryptionKey ?? Buffer.alloc(0);
     return message;
   },
 };
@@ -9962,7 +10195,11 @@ export interface DelegateSessionRequest {
     | boolean
     | undefined;
   /** As in ValidateSessionRequest. Send it only for a request that was admitted with `token`. */
-  tokenProof?: string | undefined;
+  tokenProof?:
+    | string
+    | undefined;
+  /** Asks for a signed session with a header token. It is ignored for any other token. */
+  wantsSignedSession?: boolean | undefined;
 }
 
 /** A delegation token, or the reason why there is none. */
@@ -9988,7 +10225,35 @@ export interface DelegateSessionResponse {
     | Duration
     | undefined;
   /** Names the key that signed the token, as in ValidateSessionResponse. */
-  delegationKey?: string | undefined;
+  delegationKey?:
+    | string
+    | undefined;
+  /** Set if the request asked for it, `delegation.signed_sessions` is on, and it could be made. */
+  signedSession?: SignedSession | undefined;
+}
+
+/**
+ * A copy of a session that travels with a delegation token, so that its receiver can fill its cache
+ * without a call. It is no credential, and proves nothing without the receiver's cache lease.
+ */
+export interface SignedSession {
+  /**
+   * The signed and encrypted session, in at most 2,048 characters. Send it with its token, in the
+   * header `coatcheck-signed-session`.
+   */
+  value?:
+    | string
+    | undefined;
+  /** The newest revision of the session's partition when the authority read the session. */
+  asOf?:
+    | Revision
+    | undefined;
+  /** The session's version. */
+  version?:
+    | bigint
+    | undefined;
+  /** The time until the session would expire without further activity. */
+  validFor?: Duration | undefined;
 }
 
 /** The tokens to validate. */
@@ -13151,7 +13416,12 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
 };
 
 function createBaseDelegateSessionRequest(): DelegateSessionRequest {
-  return { tenantId: "", token: "", audience: [], lifetime: undefined };
+  return {
+    tenantId: "",
+    token: "",
+    audience: [],
+    lifetime: undefined,
+  };
 }
 
 export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
@@ -13175,6 +13445,9 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
     }
     if (message.tokenProof !== undefined) {
       writer.uint32(50).string(message.tokenProof);
+    }
+    if (message.wantsSignedSession !== undefined) {
+      writer.uint32(56).bool(message.wantsSignedSession);
     }
     return writer;
   },
@@ -13243,6 +13516,14 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
             message.tokenProof = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.wantsSignedSession = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13268,6 +13549,7 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
       : undefined;
     if (object.forHeader !== undefined) message.forHeader = object.forHeader ?? undefined;
     if (object.tokenProof !== undefined) message.tokenProof = object.tokenProof ?? undefined;
+    if (object.wantsSignedSession !== undefined) message.wantsSignedSession = object.wantsSignedSession ?? undefined;
     return message;
   },
 };
@@ -13300,6 +13582,9 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
     }
     if (message.delegationKey !== undefined) {
       writer.uint32(50).string(message.delegationKey);
+    }
+    if (message.signedSession !== undefined) {
+      SignedSession.encode(message.signedSession, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -13365,6 +13650,14 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
             message.delegationKey = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.signedSession = SignedSession.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13394,6 +13687,105 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
       ? Duration.fromPartial(object.renewIn)
       : undefined;
     if (object.delegationKey !== undefined) message.delegationKey = object.delegationKey ?? undefined;
+    if (object.signedSession !== undefined) message.signedSession = (object.signedSession !== undefined && object.signedSession !== null)
+      ? SignedSession.fromPartial(object.signedSession)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSignedSession(): SignedSession {
+  return { value: "", asOf: undefined, version: 0n, validFor: undefined };
+}
+
+export const SignedSession: MessageFns<SignedSession> = {
+  encode(message: SignedSession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.value !== undefined && message.value !== "") {
+      writer.uint32(10).string(message.value);
+    }
+    if (message.asOf !== undefined) {
+      Revision.encode(message.asOf, writer.uint32(18).fork()).join();
+    }
+    if (message.version !== undefined && message.version !== 0n) {
+      if (BigInt.asUintN(64, message.version) !== message.version) {
+        throw new globalThis.Error("value provided for field message.version of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.version);
+    }
+    if (message.validFor !== undefined) {
+      Duration.encode(message.validFor, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SignedSession {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSignedSession();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.asOf = Revision.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.version = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.validFor = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SignedSession>): SignedSession {
+    return SignedSession.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SignedSession>): SignedSession {
+    const message = createBaseSignedSession();
+    message.value = object.value ?? "";
+    message.asOf = (object.asOf !== undefined && object.asOf !== null) ? Revision.fromPartial(object.asOf) : undefined;
+    message.version = (object.version !== undefined && object.version !== null) ? BigInt(object.version) : 0n;
+    message.validFor = (object.validFor !== undefined && object.validFor !== null)
+      ? Duration.fromPartial(object.validFor)
+      : undefined;
     return message;
   },
 };

@@ -17,6 +17,7 @@ import {
   revocationServiceDefinition,
 } from "../rpc/revocation/revocation-service.js";
 import { DelegationSigner } from "../rpc/session/delegation-signer.js";
+import { SessionSigner } from "../rpc/session/session-signer.js";
 import { LoginMarkers } from "../rpc/session/login-markers.js";
 import type { SessionContext } from "../rpc/session/session-context.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
@@ -51,8 +52,8 @@ export function createGrpcServer(context: AuthorityContext, options: InternalOpt
 function addServices(server: Server, context: AuthorityContext, options: AuthorityOptions): void {
   const { pipeline, store, counters, propagation } = context;
   const sessions = sessionContext(context);
-  const { delegationSigner } = sessions;
-  const revocations = { ...revocationContext(context, options), delegationSigner };
+  const { delegationSigner, sessionSigner } = sessions;
+  const revocations = { ...revocationContext(context, options), delegationSigner, sessionSigner };
   const streams = {
     pipeline,
     streams: context.itemStreams,
@@ -99,6 +100,7 @@ function longestRetentionMs({ limits, settings }: AuthorityContext): number {
 /** Collects the dependencies of the handlers of SessionService. */
 export function sessionContext(context: AuthorityContext): SessionContext {
   const { settings, pipeline } = context;
+  const delegationSigner = new DelegationSigner(() => settings.current, context);
   return {
     store: encryptingStore(context.store.sessions, () => settings.current.keyring),
     get keyring() {
@@ -114,7 +116,8 @@ export function sessionContext(context: AuthorityContext): SessionContext {
     },
     tenantRules: (tenantId: string) => settings.current.tenants.get(tenantId),
     rateLimits: context.overloadControl.rates,
-    delegationSigner: new DelegationSigner(() => settings.current, context),
+    delegationSigner,
+    sessionSigner: new SessionSigner(() => settings.current, delegationSigner, context),
     loginMarkers: new LoginMarkers(context.store, context.hub),
     propagation: context.propagation,
     incidents: context.incidents,
@@ -130,7 +133,7 @@ export function sessionContext(context: AuthorityContext): SessionContext {
 function revocationContext(
   context: AuthorityContext,
   options: AuthorityOptions,
-): Omit<RevocationContext, "delegationSigner"> {
+): Omit<RevocationContext, "delegationSigner" | "sessionSigner"> {
   return {
     hub: context.hub,
     watchers: context.watchers,

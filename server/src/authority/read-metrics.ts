@@ -72,6 +72,7 @@ function readCounters(
     sessionsRejected: latencyMetrics.callStatistics.rejected,
     recoveries: counters.recoveries,
     audienceMisses: counters.audienceMisses,
+    signedSessions: counters.signedSessions,
     callFailures: latencyMetrics.callStatistics.failures,
     limitRefusals: readLimitRefusals(context),
     handshakesClosed: new Map(Object.entries(context.overloadControl.handshakes.closed)),

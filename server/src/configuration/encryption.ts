@@ -31,6 +31,7 @@ export const delegationSchema = encryptionSchema
     keys: encryptionSchema.shape.keys.default([]),
     max_lifetime: delegationLifetime,
     header_lifetime: delegationLifetime,
+    signed_sessions: z.boolean().optional(),
   })
   .refine((set) => (set.header_lifetime ?? 0) <= (set.max_lifetime ?? DELEGATION_LIFETIME_MS), {
     path: ["header_lifetime"],

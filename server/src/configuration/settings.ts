@@ -18,8 +18,9 @@ export interface Settings {
   readonly deniedAttributes: DeniedNames;
   /** The keys that encrypt attributes in the store. */
   readonly keyring: Keyring;
-  /** The keys and the lifetimes of delegation tokens. */
-  readonly delegation: ReturnType<typeof readDelegationKeys> & DelegationLifetimes;
+  /** The keys and the lifetimes of delegation tokens, and whether signed sessions accompany them. */
+  readonly delegation: ReturnType<typeof readDelegationKeys> &
+    DelegationLifetimes & { readonly signsSessions: boolean };
   /** The restrictions by tenant id. A tenant that is not listed has none. */
   readonly tenants: ReadonlyMap<string, TenantRules>;
   /** The configured callers. If undefined, every client is treated as the same local caller. */
@@ -41,7 +42,7 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
     policies: resolvePolicies(policies),
     deniedAttributes: compileDeniedNames(),
     keyring: NO_KEYS,
-    delegation: { ...NO_KEYS, ...delegationLifetimes() },
+    delegation: { ...NO_KEYS, ...delegationLifetimes(), signsSessions: false },
     tenants: new Map(),
     callers: undefined,
     limits: {},
@@ -72,6 +73,7 @@ export function buildSettings(
     delegation: {
       ...readDelegationKeys(file.delegation, previous?.delegation, path),
       ...delegationLifetimes(file.delegation),
+      signsSessions: file.delegation?.signed_sessions ?? false,
     },
     tenants: new Map(file.tenants.map((tenant) => [tenant.id, toTenantRules(tenant)])),
     callers: file.callers && new CallerDirectory(file.callers.map(toCallerRecord)),

@@ -14,6 +14,8 @@ export interface Store {
   readonly sessions: SessionStore;
   readonly log: RevocationLog;
   readonly audit: AuditTrail;
+  /** True if a failover can go unnoticed, so that new events take the revisions of lost ones. */
+  readonly mayReuseRevisions: boolean;
   /**
    * Sets or ends the incident mode of one partition. Every pull of that partition returns the mode.
    */
@@ -48,6 +50,11 @@ export interface Store {
    * partitions differ, it is the earliest. All stored timestamps use the store's time.
    */
   now(): number;
+  /**
+   * Returns the latest time of any partition. Unlike `now`, it is never before the time at which the
+   * store computed a reply that has arrived.
+   */
+  latestTimeMs(): number;
   /**
    * Waits at most `withinMs` until every online Redis replica has all writes up to the given
    * revisions. It never rejects.

@@ -14,6 +14,8 @@ export class Counters<Outcome extends string> {
   sessionsCreated = 0;
   /** Genuine delegation tokens that a caller outside their audience presented. */
   audienceMisses = 0;
+  /** Exchanges that asked for a signed session, by result. */
+  readonly signedSessions = new Map<string, number>();
   /** Events appended to the log by calls to this instance. */
   eventsAppended = 0;
 

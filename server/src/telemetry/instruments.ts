@@ -64,6 +64,15 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     read: ({ audienceMisses }) => [[audienceMisses]],
   },
   {
+    name: "coatcheck_signed_sessions_total",
+    kind: "counter",
+    unit: "{session}",
+    labels: ["result"],
+    meaning:
+      "Exchanges for a header token while `delegation.signed_sessions` is on. The result is `signed`, or why the token came alone: `too-long`, `no-recipient`, `caching-stopped` or `failed`",
+    read: ({ signedSessions }) => byLabel(signedSessions),
+  },
+  {
     name: "coatcheck_sessions_created_total",
     kind: "counter",
     unit: "{session}",

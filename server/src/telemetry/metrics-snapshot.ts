@@ -37,6 +37,7 @@ export interface MetricsSnapshot {
   readonly sessionsRejected: Counts;
   readonly recoveries: Counts;
   readonly audienceMisses: number;
+  readonly signedSessions: ReadonlyMap<string, number>;
   /** The number of failed calls, by method and reason. */
   readonly callFailures: ReadonlyMap<string, Counts>;
   /** The number of refusals of each limit, by its name in the configuration file. */

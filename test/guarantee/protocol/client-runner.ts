@@ -251,7 +251,9 @@ export class ClientRunner {
     const validatedBy = carried?.request.sendSequence;
     return mutations
       .map((mutation) => (mutation.kind === "changed" ? { ...mutation, validatedBy } : mutation))
-      .flatMap((mutation) => showChanges(this.#cache.applyOwnMutation(mutation), this.#sessions));
+      .flatMap((mutation) =>
+        showChanges(this.#cache.applyOwnMutation(mutation, this.#now()), this.#sessions),
+      );
   }
 
   #startOver(): readonly string[] {

@@ -379,7 +379,7 @@ export class ClientCalls {
 
   #applyOwnMutations(mutations: readonly OwnMutation[]): void {
     for (const mutation of mutations)
-      this.#recordChanges(this.client.cache.applyOwnMutation(mutation));
+      this.#recordChanges(this.client.cache.applyOwnMutation(mutation, this.client.now()));
   }
 
   #recordChanges({ events, resets }: LogChanges): void {

@@ -52,10 +52,15 @@ export async function delegated(
   return result.token.reveal();
 }
 
-/** Starts an authority on a manual clock, the clients of a gateway and a service, and a session. */
-export async function startDelegating() {
+/**
+ * Starts an authority on a manual clock, the clients of a gateway and a service, and a session.
+ * `delegation` is added to that section of the configuration, also by `reconfigure`.
+ */
+export async function startDelegating(delegation = {}) {
   const clock = new ManualClock();
-  const file = deployment.configurationFile(delegatingConfiguration());
+  const file = deployment.configurationFile(
+    delegatingConfiguration(undefined, undefined, delegation),
+  );
   const limits = { eventLoopDelayMaxMs: 0 };
   const authority = deployment.use(
     await startTestAuthority({
@@ -70,8 +75,8 @@ export async function startDelegating() {
     await client.ready();
     return client;
   }
-  function reconfigure(...settings: Parameters<typeof delegatingConfiguration>) {
-    file.write(delegatingConfiguration(...settings));
+  function reconfigure(...[keys, callers, more]: Parameters<typeof delegatingConfiguration>) {
+    file.write(delegatingConfiguration(keys, callers, { ...delegation, ...more }));
     authority.reload();
   }
   const [gateway, orders] = await Promise.all([connect("gateway"), connect("orders")]);

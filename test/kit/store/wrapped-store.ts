@@ -39,6 +39,8 @@ export function boundStore(store: Store): Store {
     health: () => store.health(),
     takeMinLatencyMs: () => store.takeMinLatencyMs(),
     now: () => store.now(),
+    latestTimeMs: () => store.latestTimeMs(),
+    mayReuseRevisions: store.mayReuseRevisions,
     replicate: (revisions, withinMs) => store.replicate(revisions, withinMs),
     stalePrimaryWindowMs: () => store.stalePrimaryWindowMs(),
     measure: () => store.measure(),

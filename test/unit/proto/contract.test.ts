@@ -24,7 +24,10 @@ const MESSAGES = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, DESC
   .filter(({ typeName }) => typeName.startsWith("coatcheck."));
 
 /** These would make a message differ from a released program's literal. */
-const OMITTED_IF_UNSET = ["forHeader", "renewIn", "delegationKey", "wantsProof", "tokenProof"];
+const OMITTED_IF_UNSET = [
+  ...["forHeader", "renewIn", "delegationKey", "wantsProof", "tokenProof", "wantsSignedSession"],
+  ...["signedSession", "signedSessionKeysId", "signedSessionKeys", "storeTime"],
+];
 
 describe("a message literal with missing fields", () => {
   it.each(MESSAGES.map((message) => [nameOf(message), message] as const))(

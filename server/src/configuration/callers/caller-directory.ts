@@ -30,19 +30,21 @@ const SERVICE_KEY = /^[\w+/=-]{43,128}$/;
  * constant time, so timing reveals neither which one matched nor how closely.
  */
 export class CallerDirectory {
-  readonly names: ReadonlySet<string>;
+  readonly byName: ReadonlyMap<string, Caller>;
   readonly #byUri = new Map<string, Caller>();
   readonly #byDnsName = new Map<string, Caller>();
   readonly #keys: { readonly hash: Buffer; readonly caller: Caller }[] = [];
 
   constructor(records: readonly CallerRecord[]) {
-    this.names = new Set(records.map(({ name }) => name));
+    const byName = new Map<string, Caller>();
+    this.byName = byName;
     for (const record of records) {
       const caller: Caller = {
         name: record.name,
         roles: new Set(record.roles),
         tenants: record.tenants === undefined ? undefined : new Set(record.tenants),
       };
+      byName.set(caller.name, caller);
       for (const uri of record.uris) this.#byUri.set(uri, caller);
       for (const name of record.dnsNames) this.#byDnsName.set(name, caller);
       for (const hash of record.serviceKeyHashes) {

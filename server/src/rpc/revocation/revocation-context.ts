@@ -6,6 +6,7 @@ import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
 import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
 import type { SyncClientRegistry } from "../../revocations/sync/sync-client-registry.js";
 import type { AuditTrail } from "../../store/audit-trail.js";
+import type { SignedSessionGrant } from "../wire/event-codec.js";
 
 export interface RevocationCounters {
   syncs: number;
@@ -29,6 +30,9 @@ export interface RevocationContext {
   /** The source of expiries, or undefined if the audit trail is switched off. */
   readonly expiryTrail: Pick<AuditTrail, "readExpiries"> | undefined;
   readonly delegationSigner: { keysFor(caller: Caller): string[] };
+  readonly sessionSigner: {
+    grant(caller: Caller, deploymentId: string, heldKeysId: string): SignedSessionGrant;
+  };
   readonly deploymentId: () => Promise<string>;
   readonly counters: RevocationCounters;
 }

@@ -62,12 +62,17 @@ export async function serveSync(
     staleAllowed: request.staleAllowed,
     staleAccepts,
   });
+  const { signedSessionKeysId: keysId } = request;
   return encodeSyncResponse(result, {
     deploymentId: isRenewal ? "" : sync.deploymentId,
     coverage: isRenewal || request.tenantIds.length > 0 ? undefined : filter.coverage,
     // Read the bound again, because the pulls for this response may have changed the incident mode.
     maxStalenessMs: incidents.maxStalenessMs,
     delegationKeys: context.delegationSigner.keysFor(call.caller),
+    signedSessions:
+      keysId === undefined
+        ? undefined
+        : context.sessionSigner.grant(call.caller, sync.deploymentId, keysId),
   });
 }
 

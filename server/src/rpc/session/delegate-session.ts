@@ -17,7 +17,7 @@ import { DELEGATE_RULES } from "../validation/session-rules.js";
 import type { SessionContext } from "./session-context.js";
 import { parseValidateRequest, withProof } from "./validate-session.js";
 
-/** Exchanges a valid session token for a delegation token (P-147). */
+/** Exchanges a valid session token for a delegation token (P-147, P-160). */
 export async function delegateSession(
   context: SessionContext,
   request: DelegateSessionRequest,
@@ -48,11 +48,16 @@ export async function delegateSession(
   const lifetime = request.lifetime === undefined ? unnamed : floorMillis(request.lifetime);
   const terms = { tenantId, caller, lifetime, createdAtMs: record.createdAtMs } as const;
   const signed = context.delegationSigner.sign(claims, terms);
+  const signedSession =
+    lifetime === "header" && request.wantsSignedSession === true
+      ? await context.sessionSigner.sign(reply, { token: signed, tenantId, audience })
+      : undefined;
   return {
     ...result,
     delegationToken: signed.token,
     validFor: millisToDuration(signed.validForMs),
     renewIn: lifetime === "header" ? millisToDuration(signed.renewInMs) : undefined,
     delegationKey: signed.key,
+    signedSession,
   };
 }

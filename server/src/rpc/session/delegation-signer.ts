@@ -56,6 +56,14 @@ export interface Verified {
   readonly key: string;
 }
 
+/** A new delegation token. */
+export interface SignedToken extends Omit<Verified, "tokenFamily"> {
+  readonly token: string;
+  readonly renewInMs: number;
+  readonly expiresAtMs: number;
+  readonly signingKey: KeyObject;
+}
+
 type PresentedToken = Pick<ValidateCommand, "tenantId" | "sessionId" | "tokenDigest">;
 
 /** Signs and verifies delegation tokens under the current configuration (P-147, P-148, P-154). */
@@ -74,7 +82,7 @@ export class DelegationSigner {
     this.#memoryKeyring = { keys: new Map([["", key]]), writeKey: { id: "", key } };
   }
 
-  get #keyring(): Keyring {
+  get keyring(): Keyring {
     const { delegation } = this.#settings();
     return delegation.keys.size > 0 ? delegation : (this.#memoryKeyring ?? delegation);
   }
@@ -83,8 +91,8 @@ export class DelegationSigner {
   sign(
     claims: Omit<DelegationClaims, "expiresAtMs">,
     { tenantId, caller, createdAtMs, lifetime }: SigningTerms,
-  ): Omit<Verified, "tokenFamily"> & { readonly token: string; readonly renewInMs: number } {
-    const { writeKey } = this.#keyring;
+  ): SignedToken {
+    const { writeKey } = this.keyring;
     if (writeKey === undefined) {
       throw new RpcError(
         "KEY_UNAVAILABLE",
@@ -111,8 +119,10 @@ export class DelegationSigner {
     const spentMs = Math.floor(isHeader ? ageMs : nowMs) % stepMs;
     const validForMs = lifetimeMs - spentMs;
     const expiresAtMs = nowMs + validForMs;
-    const token = signDelegation({ ...claims, expiresAtMs }, writeKey.key, tenantId);
-    return { token, validForMs, renewInMs: stepMs - spentMs, key: nameOf(writeKey.key, caller) };
+    const signingKey = writeKey.key;
+    const token = signDelegation({ ...claims, expiresAtMs }, signingKey, tenantId);
+    const key = keyNameOf(signingKey, caller);
+    return { token, validForMs, renewInMs: stepMs - spentMs, key, expiresAtMs, signingKey };
   }
 
   /** Verifies a delegation token, or returns its rejection. Throws if its key is unknown. */
@@ -124,7 +134,7 @@ export class DelegationSigner {
     const { tokenFamily, expiresAtMs, audience } = token;
     const validForMs = Math.floor(expiresAtMs - this.#context.store.now());
     if (validForMs <= 0) return "expired-absolute";
-    const keys = [...this.#keyring.keys.values()];
+    const keys = [...this.keyring.keys.values()];
     const key = keys.find((candidate) => fingerprintOf(candidate) === token.fingerprint);
     if (key === undefined) {
       throw new RpcError(
@@ -135,7 +145,7 @@ export class DelegationSigner {
     }
     if (!hasValidMac(token, key, tenantId)) return "not-found";
     if (caller === LOCAL_CALLER || audience.includes(caller.name))
-      return { tokenFamily, validForMs, key: nameOf(key, caller) };
+      return { tokenFamily, validForMs, key: keyNameOf(key, caller) };
     this.#context.counters.audienceMisses += 1;
     this.#warnOnce(
       "a caller presented a delegation token whose audience omits it; the gateway must name every service of a chain",
@@ -146,7 +156,7 @@ export class DelegationSigner {
 
   /** Returns the proof that a token of this family is valid, if the caller can get delegation tokens. */
   prove(token: PresentedToken, tokenFamily: Revision, caller: Caller): string | undefined {
-    const { writeKey } = this.#keyring;
+    const { writeKey } = this.keyring;
     if (writeKey === undefined || !caller.roles.has("issuer")) return undefined;
     return signProof(claimsOf(token, caller), tokenFamily, writeKey.key);
   }
@@ -156,12 +166,12 @@ export class DelegationSigner {
     const [generation = NaN, sequence = NaN] = proof.split(".", 2).map(Number);
     const tokenFamily = { partition: partitionOf(token.sessionId), generation, sequence };
     const given = Buffer.from(proof);
-    const key = [...this.#keyring.keys.values()].find((candidate) => {
+    const key = [...this.keyring.keys.values()].find((candidate) => {
       const expected = Buffer.from(signProof(claimsOf(token, caller), tokenFamily, candidate));
       return expected.length === given.length && timingSafeEqual(expected, given);
     });
     const validForMs = this.#settings().delegation.headerLifetimeMs;
-    return key && { tokenFamily, validForMs, key: nameOf(key, caller) };
+    return key && { tokenFamily, validForMs, key: keyNameOf(key, caller) };
   }
 
   /**
@@ -170,7 +180,7 @@ export class DelegationSigner {
    * @public Called through `RevocationContext`.
    */
   keysFor(caller: Caller): string[] {
-    return Array.from(this.#keyring.keys.values(), (key) => nameOf(key, caller));
+    return Array.from(this.keyring.keys.values(), (key) => keyNameOf(key, caller));
   }
 
   /** One known name is enough, or removing a caller would stop the calls to all the others. */
@@ -180,7 +190,7 @@ export class DelegationSigner {
       this.#warnOnce("no callers are configured, so any client can validate a delegation token");
       return;
     }
-    const unknown = audience.filter((name) => !callers.names.has(name));
+    const unknown = audience.filter((name) => !callers.byName.has(name));
     if (unknown.length === audience.length)
       throw invalidField("audience", "a list with the name of at least one configured caller");
     for (const name of unknown)
@@ -198,7 +208,7 @@ export class DelegationSigner {
 }
 
 /** The name includes the caller, because the audience check must be repeated if that is renamed. */
-function nameOf(key: KeyObject, caller: Caller): string {
+export function keyNameOf(key: KeyObject, caller: Caller): string {
   return `${fingerprintOf(key)}.${caller.name}`;
 }
 

@@ -14,6 +14,7 @@ import type { SessionStore } from "../../store/session-store.js";
 import type { PropagationWaiter } from "../common/propagation.js";
 import type { RevocationCounters } from "../common/revocation.js";
 import type { DelegationSigner } from "./delegation-signer.js";
+import type { SessionSigner } from "./session-signer.js";
 import type { LoginMarkers } from "./login-markers.js";
 
 interface SessionCounters extends RevocationCounters {
@@ -48,6 +49,7 @@ export interface SessionContext {
   readonly log: Log;
   readonly rateLimits: RateLimits;
   readonly delegationSigner: DelegationSigner;
+  readonly sessionSigner: SessionSigner;
   readonly loginMarkers: LoginMarkers;
   /** Waits until a revocation reaches the requested propagation level. */
   readonly propagation: PropagationWaiter;

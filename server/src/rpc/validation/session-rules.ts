@@ -181,6 +181,7 @@ export const DELEGATE_RULES = rulesOf<DelegateSessionRequest>({
   ],
   lifetime: [duration("lifetime", (req) => req.lifetime)],
   forHeader: [],
+  wantsSignedSession: [],
   tokenProof: [],
 });
 

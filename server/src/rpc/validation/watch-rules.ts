@@ -69,6 +69,9 @@ export const SYNC_RULES = rulesOf<Omit<SyncRevocationsRequest, keyof PositionedR
   // Both true and false are valid.
   staleAllowed: [],
   mayWait: [],
+  signedSessionKeysId: [
+    identifier("signed_session_keys_id", (m) => m.signedSessionKeysId ?? "", { bytesMax: 64 }),
+  ],
   // This count is only shown to operators, so any caller that may Sync is trusted to report it.
   staleAccepts: [
     mustBe("stale_accepts", "below 2^32", ({ staleAccepts }) => staleAccepts < STALE_ACCEPTS_END),

@@ -87,6 +87,11 @@ export function codecWithCurrentBound(maxStalenessMs: () => number): WatchCodec 
   };
 }
 
+/** The members of a Sync response that let its caller use signed sessions. */
+export type SignedSessionGrant = Partial<
+  Pick<SyncRevocationsResponse, "signedSessionKeys" | "storeTime">
+>;
+
 /** Encodes a Sync response. Its events are already encoded and are only copied. */
 export function encodeSyncResponse(
   response: SyncResult,
@@ -95,6 +100,7 @@ export function encodeSyncResponse(
     readonly maxStalenessMs: number;
     readonly coverage?: Coverage | undefined;
     readonly delegationKeys?: string[];
+    readonly signedSessions?: SignedSessionGrant | undefined;
   },
 ): Buffer {
   const rest = encodeItem(SyncRevocationsResponse, {
@@ -111,6 +117,8 @@ export function encodeSyncResponse(
     unchangedPartitions: response.unchanged,
     nextSyncMs: response.nextSyncMs,
     delegationKeys: grant.delegationKeys ?? [],
+    signedSessionKeys: grant.signedSessions?.signedSessionKeys,
+    storeTime: grant.signedSessions?.storeTime,
   });
   return Buffer.concat([rest, ...response.events]);
 }

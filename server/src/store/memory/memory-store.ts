@@ -116,6 +116,7 @@ export function createMemoryStore(options: MemoryStoreOptions): MemoryStore {
 
 class InProcessStore implements MemoryStore {
   readonly kind = "memory";
+  readonly mayReuseRevisions = false;
   readonly sessions: SessionStore;
   readonly log: RevocationLog;
   readonly audit: AuditTrail;
@@ -229,6 +230,10 @@ class InProcessStore implements MemoryStore {
 
   now(): number {
     return Math.min(...this.#partitions.map((partition) => partition.now()));
+  }
+
+  latestTimeMs(): number {
+    return Math.max(...this.#partitions.map((partition) => partition.now()));
   }
 
   async measure(): Promise<readonly PartitionSize[]> {

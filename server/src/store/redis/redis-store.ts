@@ -275,12 +275,20 @@ class RedisStore implements Store {
     return this.#mode.stalePrimaryWindowMs;
   }
 
+  get mayReuseRevisions(): boolean {
+    return this.#mode.mayReuseRevisions;
+  }
+
   takeMinLatencyMs(): number {
     return this.#connections.calls.outstanding.takeMinLatencyMs();
   }
 
   now(): number {
     return this.#connections.calls.state.now();
+  }
+
+  latestTimeMs(): number {
+    return this.#connections.calls.state.latestTimeMs();
   }
 
   async measure(): Promise<readonly PartitionSize[]> {

@@ -205,7 +205,10 @@ describe("a response for a delegation token (P-151)", () => {
     [
       "it is in doubt",
       (cache) =>
-        cache.applyOwnMutation({ kind: "uncertain", sessionId: SESSION_ID, keepsAccess: true }),
+        cache.applyOwnMutation(
+          { kind: "uncertain", sessionId: SESSION_ID, keepsAccess: true },
+          at(0),
+        ),
       0,
     ],
     [

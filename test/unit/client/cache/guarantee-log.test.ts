@@ -88,12 +88,15 @@ describe("the log", () => {
     const cache = openedCache(0, { tombstonesMax: 0 });
     const request = cache.beginValidation(SESSION_ID, at(0));
     // The client learns of revision 9 from its own call, before the log delivers it, and evicts it.
-    cache.applyOwnMutation({
-      kind: "revoked",
-      sessionId: "00bbbbbbbbbbbbbbbbbbbbbb",
-      revision: rev(9),
-      sessionEnd: { reason: "admin", atMs: undefined, initiatingEntity: "admin", reasonUser: "" },
-    });
+    cache.applyOwnMutation(
+      {
+        kind: "revoked",
+        sessionId: "00bbbbbbbbbbbbbbbbbbbbbb",
+        revision: rev(9),
+        sessionEnd: { reason: "admin", atMs: undefined, initiatingEntity: "admin", reasonUser: "" },
+      },
+      at(0),
+    );
     cache.applyMessage({ kind: "reset", reset: { at: [rev(3)], reason: "too-old" } }, at(0));
 
     const refusal = cache.cacheResponse(

@@ -245,17 +245,20 @@ describe("an evicted revocation record", () => {
 describe("the client's own mutation", () => {
   it("ends the session locally before its event arrives", () => {
     const cache = warmedCache();
-    cache.applyOwnMutation({
-      kind: "revoked",
-      sessionId: SESSION_ID,
-      revision: rev(1),
-      sessionEnd: {
-        reason: "user-logout",
-        atMs: undefined,
-        initiatingEntity: "user",
-        reasonUser: "",
+    cache.applyOwnMutation(
+      {
+        kind: "revoked",
+        sessionId: SESSION_ID,
+        revision: rev(1),
+        sessionEnd: {
+          reason: "user-logout",
+          atMs: undefined,
+          initiatingEntity: "user",
+          reasonUser: "",
+        },
       },
-    });
+      at(0),
+    );
 
     expect(hit(cache, at(1))).toBe("denied");
   });
@@ -263,7 +266,7 @@ describe("the client's own mutation", () => {
   it("prevents caching the response to a request that was sent before it completed", () => {
     const cache = openedCache();
     const request = cache.beginValidation(SESSION_ID, at(0));
-    cache.applyOwnMutation({ kind: "changed", sessionId: SESSION_ID, revision: rev(0) });
+    cache.applyOwnMutation({ kind: "changed", sessionId: SESSION_ID, revision: rev(0) }, at(0));
 
     expect(cache.canShareResponse(request)).toBe(false);
     expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
@@ -276,7 +279,7 @@ describe("the client's own mutation", () => {
 
   it("with an unknown outcome drops the cached entry", () => {
     const cache = warmedCache();
-    cache.applyOwnMutation({ kind: "uncertain", sessionId: SESSION_ID });
+    cache.applyOwnMutation({ kind: "uncertain", sessionId: SESSION_ID }, at(0));
 
     expect(hit(cache, at(1))).toBe("miss");
   });
@@ -284,7 +287,7 @@ describe("the client's own mutation", () => {
   it("whose record was evicted is assumed to affect every session", () => {
     const cache = openedCache(0, { ownMutationsMax: 0 });
     const request = cache.beginValidation(SESSION_ID, at(0));
-    cache.applyOwnMutation({ kind: "uncertain", sessionId: "00bbbbbbbbbbbbbbbbbbbbbb" });
+    cache.applyOwnMutation({ kind: "uncertain", sessionId: "00bbbbbbbbbbbbbbbbbbbbbb" }, at(0));
 
     expect(cache.canShareResponse(request)).toBe(false);
     expect(cache.canShareResponse(cache.beginValidation(SESSION_ID, at(1)))).toBe(true);
@@ -293,17 +296,18 @@ describe("the client's own mutation", () => {
   it("on some sessions of a subject drops all of them", () => {
     const cache = warmedCache();
     const request = cache.beginValidation(SESSION_ID, at(0));
-    cache.applyOwnMutation({
-      kind: "subject-uncertain",
-      tenantId: "acme",
-      subject: "alice",
-      revision: rev(3),
-    });
+    cache.applyOwnMutation(
+      {
+        kind: "subject-uncertain",
+        tenantId: "acme",
+        subject: "alice",
+        revision: rev(3),
+      },
+      at(0),
+    );
 
     expect(hit(cache, at(1))).toBe("miss");
     expect(cache.canShareResponse(request)).toBe(false);
-    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
-      "below-floor",
-    );
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("marked");
   });
 });

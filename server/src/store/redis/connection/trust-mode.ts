@@ -66,6 +66,11 @@ export class TrustMode {
     this.deposedForMs = GAP_MS;
   }
 
+  /** True if a failover can go unnoticed (P-155 to P-158). */
+  get mayReuseRevisions(): boolean {
+    return this.#enterprise !== undefined;
+  }
+
   /** Lets the next pull verify some revisions, if Redis has no replication id. */
   async verify(
     read: () => readonly Observation[] | Promise<readonly Observation[]>,

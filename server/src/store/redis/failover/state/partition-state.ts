@@ -211,11 +211,20 @@ export class PartitionState {
 
   /** Returns the earliest time of all partitions, or this machine's time before the first reply. */
   now(): number {
+    return Math.min(...this.#partitionTimesMs());
+  }
+
+  /** Returns the latest time of any partition, or this machine's time before the first reply. */
+  latestTimeMs(): number {
+    return Math.max(...this.#partitionTimesMs());
+  }
+
+  #partitionTimesMs(): readonly number[] {
     const monotonicMs = this.#clock.monotonicMs();
     const partitionTimesMs = this.#partitions
       .map(({ timeFloor }) => timeFloor.at(monotonicMs))
       .filter(Number.isFinite);
-    return partitionTimesMs.length === 0 ? this.#clock.wallMs() : Math.min(...partitionTimesMs);
+    return partitionTimesMs.length === 0 ? [this.#clock.wallMs()] : partitionTimesMs;
   }
 
   /**
