@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 
 import { Client, credentials, Metadata, type MethodDefinition } from "@grpc/grpc-js";
@@ -7,10 +6,8 @@ import { Client, credentials, Metadata, type MethodDefinition } from "@grpc/grpc
 const SERVER_NAME = "services.coatcheck.test";
 
 export interface Query {
-  /** The index of the replica at every hop. @default a random one at each */
-  readonly replica?: number | undefined;
-  /** If true, the service responds without calling the next one. */
-  readonly isLocal?: boolean;
+  /** The replica's index at each remaining service. The last one calls no further service. */
+  readonly replicas: readonly number[];
 }
 
 /** The user that each service of the chain saw. */
@@ -38,12 +35,12 @@ export function connectTo(directory: string, ports: readonly number[]): Callee {
   const tls = credentials.createSsl(readFileSync(`${directory}/certificates/ca.pem`));
   const options = { "grpc.ssl_target_name_override": SERVER_NAME };
   const clients = ports.map((port) => new Client(`127.0.0.1:${port}`, tls, options));
-  return (headers, query) =>
+  return (headers, { replicas: [replica = NaN, ...replicas] }) =>
     new Promise((resolve, reject) => {
-      const client = clients[query.replica ?? randomInt(clients.length)] ?? assert.fail();
+      const client = clients[replica] ?? assert.fail();
       const metadata = Metadata.fromHttp2Headers(headers);
       const { path, responseDeserialize: decode } = GET;
-      client.makeUnaryRequest(path, encode, decode, query, metadata, (error, users) => {
+      client.makeUnaryRequest(path, encode, decode, { replicas }, metadata, (error, users) => {
         if (error) reject(error);
         else resolve(users ?? []);
       });

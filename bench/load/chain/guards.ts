@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { randomBytes, subtle } from "node:crypto";
+import { randomBytes, subtle, type webcrypto } from "node:crypto";
 
 import { createSessionClient, type SessionClientOptions } from "@coatcheck/client";
 import * as web from "@coatcheck/client/express";
@@ -7,8 +7,10 @@ import * as rpc from "@coatcheck/client/grpc";
 import { type Metadata, type ServerInterceptor, status } from "@grpc/grpc-js";
 import { parse } from "cookie";
 import type { Request, RequestHandler, Response } from "express";
-import { jwtVerify, SignJWT } from "jose";
+import { importPKCS8, importSPKI, jwtVerify, SignJWT } from "jose";
 import { createClient } from "redis";
+
+import { onWait } from "./on-wait.js";
 
 /* The only code that differs between the variants of the chain. */
 
@@ -16,6 +18,8 @@ export interface GuardOptions {
   readonly sdk: Pick<SessionClientOptions, "target" | "credentials" | "clientName">;
   readonly redisUrl: string;
   readonly jwtSecret: string;
+  /** A P-256 key pair in PEM. */
+  readonly jwtKeys: Readonly<Record<"privateKey" | "publicKey", string>>;
   /** The timeout of a call to the authority or to Redis. */
   readonly timeoutMs: number;
 }
@@ -26,12 +30,24 @@ interface Caller {
   readonly headers: () => Record<string, string>;
 }
 
-interface Guard {
+/** The calls to the authority or to Redis that requests have waited for, without logins and logouts. */
+export interface RoundTrips {
+  readonly reads: number;
+  readonly exchanges: number;
+  readonly changes: number;
+}
+
+export interface Guard {
   /** Returns the gateway's middleware for all routes, and for those that need a user. */
   readonly middleware?: () => Record<"all" | "required", RequestHandler[]>;
   readonly interceptor?: () => ServerInterceptor;
   login(request: Request, response: Response, user: string): Promise<unknown>;
   logout(request: Request, response: Response): Promise<unknown>;
+  /** Sets a role in all sessions of a user. */
+  setRole?(user: string, role: string): Promise<unknown>;
+  /** Changes an attribute of the request's session. */
+  change?(request: Request): Promise<unknown>;
+  roundTrips(): RoundTrips;
   /** Returns the headers for the gateway's call to the first service. */
   headersOf(request: Request): Promise<Record<string, string>>;
   callerOf(call: { readonly metadata: Metadata }): Caller | Promise<Caller>;
@@ -42,6 +58,8 @@ interface Tokens {
   issue(user: string): string | Promise<string>;
   /** Returns the user, or undefined if the token is invalid. */
   check(token: string): string | undefined | Promise<string | undefined>;
+  /** True if `check` reads a store. */
+  readonly isRemote?: boolean;
   revoke?(token: string): Promise<unknown>;
 }
 
@@ -52,26 +70,9 @@ const IDLE_SECONDS = 1_800;
 export const GUARDS = {
   none: () => tokenGuard({ issue: (user) => user, check: (token) => token }),
 
-  async coatcheck({ sdk, timeoutMs }): Promise<Guard> {
-    const sessions = createSessionClient({ ...sdk, tenantId: "acme", deadlineMs: timeoutMs });
-    await sessions.ready();
-    const options = { maxStaleOnErrorMs: 60_000 };
-    const terms = { audience: ["orders", "billing"] };
-    return {
-      middleware() {
-        const auth = web.coatcheck(sessions, options);
-        return { all: [auth], required: [auth.require()] };
-      },
-      interceptor: () => rpc.coatcheck(sessions, { ...options, acceptDelegation: true }),
-      login: (request, _response, subject) => request.coatcheck.login({ subject }),
-      logout: (request) => request.coatcheck.logout(),
-      headersOf: (request) => web.delegationHeaders(request.coatcheck, terms),
-      callerOf(call) {
-        const caller = rpc.coatcheckOf(call);
-        return { user: caller.session?.subject, headers: () => rpc.forwardingHeaders(caller) };
-      },
-    };
-  },
+  coatcheck: coatcheckGuard,
+  /** The same code, with an authority that issues no signed sessions. */
+  unsigned: coatcheckGuard,
 
   async redis({ redisUrl: url, timeoutMs: timeout }): Promise<Guard> {
     // Without `rejectInFlight`, the timeout ends when the command is sent.
@@ -88,6 +89,7 @@ export const GUARDS = {
         const json = await redis.getEx(`sess:${id}`, expiration);
         return json === null ? undefined : (JSON.parse(json) as { user: string }).user;
       },
+      isRemote: true,
       revoke: (id) => redis.del(`sess:${id}`),
     });
   },
@@ -95,28 +97,72 @@ export const GUARDS = {
   async jwt({ jwtSecret }): Promise<Guard> {
     const [bytes, hmac] = [Buffer.from(jwtSecret, "hex"), { name: "HMAC", hash: "SHA-256" }];
     const key = await subtle.importKey("raw", bytes, hmac, false, ["sign", "verify"]);
-    return tokenGuard({
-      issue: (sub) =>
-        new SignJWT({ sub })
-          .setProtectedHeader({ alg: "HS256" })
-          .setExpirationTime("15m")
-          .sign(key),
-      check: (token) =>
-        jwtVerify(token, key, { algorithms: ["HS256"] }).then(
-          ({ payload }) => payload.sub,
-          () => undefined,
-        ),
-    });
+    return jwtGuard("HS256", key, key);
+  },
+
+  async es256({ jwtKeys: { privateKey, publicKey } }): Promise<Guard> {
+    const alg = "ES256";
+    return jwtGuard(alg, await importPKCS8(privateKey, alg), await importSPKI(publicKey, alg));
   },
 } satisfies Record<string, (options: GuardOptions) => Guard | Promise<Guard>>;
 
 export type Variant = keyof typeof GUARDS;
 
+async function coatcheckGuard({ sdk, timeoutMs }: GuardOptions): Promise<Guard> {
+  const sessions = createSessionClient({ ...sdk, tenantId: "acme", deadlineMs: timeoutMs });
+  await sessions.ready();
+  const options = { maxStaleOnErrorMs: 60_000 };
+  const terms = { audience: ["orders", "billing"] };
+  let [exchanges, changes] = [0, 0];
+  return {
+    middleware() {
+      const auth = web.coatcheck(sessions, options);
+      return { all: [auth], required: [auth.require()] };
+    },
+    interceptor: () => rpc.coatcheck(sessions, { ...options, acceptDelegation: true }),
+    login: (request, _response, subject) => request.coatcheck.login({ subject }),
+    logout: (request) => request.coatcheck.logout(),
+    setRole: (user, role) => sessions.updateSubject(user, { set: { role } }),
+    change: (request) => request.coatcheck.update({ set: { cart: String((changes += 1)) } }),
+    // The SDK has no counter of exchanges.
+    headersOf: (request) =>
+      onWait(web.delegationHeaders(request.coatcheck, terms), () => (exchanges += 1)),
+    callerOf(call) {
+      const caller = rpc.coatcheckOf(call);
+      return { user: caller.session?.subject, headers: () => rpc.forwardingHeaders(caller) };
+    },
+    roundTrips() {
+      const { misses, discarded } = sessions.status().counters;
+      // The SDK repeats the call after a response that it discards.
+      const reads = Object.values(discarded).reduce((sum, count) => sum + count, misses);
+      return { reads, exchanges, changes };
+    },
+  };
+}
+
+function jwtGuard(
+  alg: string,
+  signingKey: webcrypto.CryptoKey,
+  verifyingKey: webcrypto.CryptoKey,
+): Guard {
+  return tokenGuard({
+    issue: (sub) =>
+      new SignJWT({ sub }).setProtectedHeader({ alg }).setExpirationTime("15m").sign(signingKey),
+    check: (token) =>
+      jwtVerify(token, verifyingKey, { algorithms: [alg] }).then(
+        ({ payload }) => payload.sub,
+        () => undefined,
+      ),
+  });
+}
+
 function tokenGuard(tokens: Tokens): Guard {
+  let reads = 0;
   function cookieOf(request: Request): string {
     return parse(request.headers.cookie ?? "")[COOKIE] ?? "";
   }
   async function admit(token: string): Promise<Caller> {
+    if (tokens.isRemote === true) reads += 1;
     const user = await tokens.check(token);
     if (user === undefined)
       throw Object.assign(new Error("No session"), { status: 401, code: status.UNAUTHENTICATED });
@@ -129,6 +175,7 @@ function tokenGuard(tokens: Tokens): Guard {
       await tokens.revoke?.(cookieOf(request));
       response.clearCookie(COOKIE, COOKIE_OPTIONS);
     },
+    roundTrips: () => ({ reads, exchanges: 0, changes: 0 }),
     headersOf: async (request) => (await admit(cookieOf(request))).headers(),
     callerOf({ metadata }) {
       const [header] = metadata.get("authorization");

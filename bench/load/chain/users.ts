@@ -8,78 +8,120 @@ import { type ServiceError, status } from "@grpc/grpc-js";
 
 import { paced } from "../../runner/concurrency.js";
 import type { Variant } from "./guards.js";
-import { type Chain, REPLICAS } from "./start.js";
+import type { Chain } from "./start.js";
 
 /** A user logs out and in again in one of this many turns. */
 export const TURNS_PER_SESSION = 50;
 
 const agent = new Agent({ keepAlive: true });
 
-export interface Click {
-  readonly variant: Variant;
+interface Outcome {
+  /** True if the gateway accepted the session and called the first service. */
+  readonly isAdmitted: boolean;
   readonly isServed: boolean;
+  /** True if the session had reached neither of the click's two replicas before. */
+  readonly isFirst: boolean;
+}
+
+interface Habits {
+  /** @default true */
+  readonly hasLogouts?: boolean;
+  /** Each user changes the session in one of this many clicks. @default never */
+  readonly clicksPerChange?: number;
+  /** If false, a user clicks again even while the previous click is pending. @default true */
+  readonly isPatient?: boolean;
+}
+
+export interface Click extends Outcome {
+  readonly variant: Variant;
   readonly latencyMs: number;
   readonly endMs: number;
 }
 
 /** One user of one variant. It uses node:http, because `fetch` needs several times the CPU. */
-class Browser {
+export class Browser {
   readonly chain: Chain;
   readonly user: string;
-  cookie = "";
   /** Settles when the user's latest turn has ended. */
   idle: Promise<unknown> = Promise.resolve();
+  /** Each cookie as `name=value`, by name. */
+  readonly #cookies = new Map<string, string>();
+  /** The number of clicks in this session. */
+  #clicks = 0;
+  /** The replicas that this session has reached, for each service. */
+  readonly #reached = [new Set<number>(), new Set<number>()];
 
   constructor(chain: Chain, user: string) {
     this.chain = chain;
     this.user = user;
   }
 
+  /** Sends a request to a random gateway. */
   async send(method: string, path: string): Promise<{ status: number; body: string }> {
-    const headers = { cookie: this.cookie, "sec-fetch-site": "same-origin" };
-    const options = { host: "127.0.0.1", port: this.chain.port, method, path, headers, agent };
+    const cookie = [...this.#cookies.values()].join("; ");
+    const headers = { cookie, "sec-fetch-site": "same-origin" };
+    const port = this.chain.ports[randomInt(this.chain.ports.length)];
+    const options = { host: "127.0.0.1", port, method, path, headers, agent };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(options, resolve).on("error", reject).end();
     });
     const body = await text(response);
     // The logout's cookies are ignored, so that the old cookie can be replayed.
     const cookies = path === "/logout" ? undefined : response.headers["set-cookie"];
-    if (cookies && response.statusCode === 200)
-      this.cookie = cookies.map((cookie) => cookie.split(";", 1).join("")).join("; ");
+    if (cookies && response.statusCode === 200) {
+      for (const pair of cookies.map((line) => line.split(";", 1).join("")))
+        this.#cookies.set(pair.split("=", 1).join(""), pair);
+    }
     return { status: response.statusCode ?? 0, body };
   }
 
-  /** Retries after a 503, as a user would. A busy machine can make the authority shed a call. */
+  /** Retries after a 502 or 503, as a user would. A busy machine can make the authority shed a call. */
   async insist(method: string, path: string): Promise<string> {
     for (let attempt = 1; ; attempt += 1) {
       const response = await this.send(method, path);
       if (response.status === 200) return response.body;
-      assert(response.status === 503 && attempt < 20, `${path} returned ${response.body}`);
+      assert(response.status >= 502 && attempt < 20, `${path} returned ${response.body}`);
       await sleep(250);
     }
   }
 
-  async logIn(): Promise<void> {
-    this.cookie = "";
-    await this.insist("POST", `/login/${this.user}`);
+  /** With a `role`, the gateway also sets it in all of the user's sessions. */
+  async logIn(role?: string): Promise<void> {
+    this.#cookies.clear();
+    this.#clicks = 0;
+    for (const replicas of this.#reached) replicas.clear();
+    await this.insist("POST", `/login/${this.user}${role === undefined ? "" : `/${role}`}`);
   }
 
-  /** Returns false after a 503. Throws if a hop refused the session or saw another user. */
-  async click(): Promise<boolean> {
-    const response = await this.send("GET", "/orders");
-    if (response.status === 503) return false;
-    assert.equal(response.body, JSON.stringify([this.user, this.user]));
-    return true;
+  /** Calls a random replica of each service. Throws if a hop refused the session or saw another user. */
+  async click(clicksPerChange = Infinity): Promise<Outcome> {
+    const replicas = this.#reached.map(() => randomInt(this.chain.replicas));
+    const isFirst = replicas.every((replica, hop) => this.#reached[hop]?.has(replica) === false);
+    for (const [hop, replica] of replicas.entries()) this.#reached[hop]?.add(replica);
+    const method = ++this.#clicks % clicksPerChange === 0 ? "POST" : "GET";
+    const response = await this.send(method, `/orders/${replicas.join("/")}`);
+    const isServed = response.status < 502;
+    if (isServed) assert.equal(response.body, JSON.stringify([this.user, this.user]));
+    return { isAdmitted: response.status !== 503, isServed, isFirst };
   }
 
   /** Logs in, and reaches every replica `passes` times. */
   async arrive(passes: number): Promise<void> {
     await this.logIn();
     for (let pass = 0; pass < passes; pass += 1) {
-      for (const replica of REPLICAS) await this.insist("GET", `/orders/${replica}`);
+      for (let replica = 0; replica < this.chain.replicas; replica += 1)
+        await this.insist("GET", `/orders/${replica}/${replica}`);
     }
   }
+
+  /** Returns the headers that the gateway would send to the first service. */
+  async internalHeaders(): Promise<Record<string, string>> {
+    return JSON.parse(await this.insist("GET", "/headers")) as Record<string, string>;
+  }
 }
+
+/** The number of crowds so far. Their users differ, so that no login evicts an earlier session. */
+let crowds = 0;
 
 /** The same users in every variant. They take turns, and each turn happens in all variants. */
 export class Crowd {
@@ -88,17 +130,21 @@ export class Crowd {
   #turn = 0;
 
   constructor(chains: readonly Chain[], size: number) {
+    const name = `user-${(crowds += 1)}`;
     this.#variants = chains.length;
     this.#users = Array.from({ length: size }, (_none, index) =>
-      chains.map((chain) => new Browser(chain, `user-${index}`)),
+      chains.map((chain) => new Browser(chain, `${name}-${index}`)),
     );
   }
 
-  /** Spreads the logins over `seconds`, so that the sessions' touches are not due together. */
-  async arrive(seconds: number): Promise<void> {
+  /**
+   * Spreads the logins over `seconds`, so that the sessions' touches are not due together. Each
+   * session then reaches every replica `passes` times.
+   */
+  async arrive(seconds: number, passes: number): Promise<void> {
     const browsers = this.#users.flat();
     const pace = { count: browsers.length, perSecond: browsers.length / seconds, width: 8 };
-    await paced(pace, async (index) => await browsers[index]?.arrive(2));
+    await paced(pace, async (index) => await browsers[index]?.arrive(passes));
   }
 
   /** Clicks as fast as possible, so that V8 compiles the code as in a service that has run for hours. */
@@ -111,10 +157,11 @@ export class Crowd {
   }
 
   /** Starts `perSecond` turns in each variant. Latency counts from a click's scheduled time. */
-  async browse(seconds: number, perSecond: number, { hasLogouts = true } = {}): Promise<Click[]> {
+  async browse(seconds: number, perSecond: number, habits: Habits = {}): Promise<Click[]> {
+    const { hasLogouts = true, clicksPerChange, isPatient = true } = habits;
     const clicks: Click[] = [];
     const { length } = this.#users;
-    const count = Math.ceil(seconds * perSecond) * this.#variants;
+    const count = Math.max(1, Math.round(seconds * perSecond)) * this.#variants;
     const pace = { count, perSecond: perSecond * this.#variants, width: Infinity };
     let waiting: Browser[] = [];
     const startMs = performance.now();
@@ -125,19 +172,15 @@ export class Crowd {
       // In a fixed order, each variant would always compete with the same other variant.
       const browser = waiting.splice(randomInt(waiting.length), 1)[0] ?? assert.fail();
       const isLogout = (this.#turn + Math.floor(this.#turn / length)) % TURNS_PER_SESSION === 0;
-      browser.idle = browser.idle.then(async () => {
+      browser.idle = (isPatient ? browser.idle : Promise.resolve()).then(async () => {
         if (hasLogouts && isLogout) {
           await browser.insist("POST", "/logout");
           await browser.logIn();
           return;
         }
-        const [isServed, endMs] = [await browser.click(), performance.now()];
-        clicks.push({
-          variant: browser.chain.variant,
-          isServed,
-          latencyMs: endMs - dueMs,
-          endMs,
-        });
+        const [outcome, endMs] = [await browser.click(clicksPerChange), performance.now()];
+        const { variant } = browser.chain;
+        clicks.push({ ...outcome, variant, latencyMs: endMs - dueMs, endMs });
       });
       await browser.idle;
     });
@@ -146,23 +189,23 @@ export class Crowd {
 }
 
 /**
- * Logs a user out, and replays the credentials at all five processes until each refuses them.
+ * Logs a user out, and replays the credentials at the gateway and every replica until each refuses them.
  * Returns the ms from the logout's response to the start of the last accepted request, or
  * `Infinity` if a process still accepted them after `watchMs`.
  */
 export async function lastAcceptance(chain: Chain, watchMs: number): Promise<number> {
   const browser = new Browser(chain, "leaver");
   await browser.arrive(1);
-  const headers = JSON.parse(await browser.insist("GET", "/headers")) as Record<string, string>;
+  const headers = await browser.internalHeaders();
   async function gatewayAccepts(): Promise<boolean> {
     const response = await browser.send("GET", "/headers");
     assert([200, 401].includes(response.status), `The gateway returned ${response.status}`);
     return response.status === 200;
   }
   const probes = chain.services.flatMap((service) =>
-    REPLICAS.map((replica) => async () => {
+    Array.from({ length: chain.replicas }, (_none, replica) => async () => {
       try {
-        assert.deepEqual(await service(headers, { replica, isLocal: true }), [browser.user]);
+        assert.deepEqual(await service(headers, { replicas: [replica] }), [browser.user]);
         return true;
       } catch (error) {
         if ((error as ServiceError).code === status.UNAUTHENTICATED) return false;

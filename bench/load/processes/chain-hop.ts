@@ -1,5 +1,6 @@
-// One process of the chain in `whole-system`: the gateway, or a replica of a gRPC service.
+// One process of a chain: gateways, or replicas of a gRPC service. Each has its own guard and port.
 
+import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
@@ -14,8 +15,14 @@ import {
 } from "@grpc/grpc-js";
 import express, { type NextFunction, type Request, type Response } from "express";
 
-import { connectTo, GET, type Query, type Users } from "../chain/contract.js";
-import { type GuardOptions, GUARDS, type Variant } from "../chain/guards.js";
+import { type Callee, connectTo, GET, type Query, type Users } from "../chain/contract.js";
+import {
+  type Guard,
+  type GuardOptions,
+  GUARDS,
+  type RoundTrips,
+  type Variant,
+} from "../chain/guards.js";
 import { serveCalls } from "./serve-calls.js";
 
 type Failure = Error & { readonly status?: number; readonly code?: unknown };
@@ -27,28 +34,41 @@ interface HopOptions extends GuardOptions {
   readonly nextPorts: readonly number[];
 }
 
-/** Responds with 401 if any hop refused the session, and with 503 after any other failure. */
+const guards: Guard[] = [];
+/** The servers of a process share their connections to the next service. */
+let callee: Callee | undefined;
+
+async function prepare(options: HopOptions): Promise<{ guard: Guard; next: Callee }> {
+  const guard = await GUARDS[options.variant](options);
+  guards.push(guard);
+  callee ??= connectTo(options.directory, options.nextPorts);
+  return { guard, next: callee };
+}
+
+/** Responds with 401 if any hop refused the session, 502 if a service failed, and otherwise 503. */
 // eslint-disable-next-line max-params, @typescript-eslint/no-unused-vars -- Express needs all four.
 function refuse(error: Failure, _request: Request, response: Response, _next: NextFunction): void {
   const isRefused = error.status === 401 || error.code === status.UNAUTHENTICATED;
-  response.status(isRefused ? 401 : 503).send(error.message);
+  const failure = typeof error.code === "number" ? 502 : 503;
+  response.status(isRefused ? 401 : failure).send(error.message);
 }
 
-/** Each function starts a server, and returns its port. */
 const calls = {
+  /** Starts a gateway, and returns its port. */
   async gateway(options: HopOptions): Promise<number> {
-    const guard = await GUARDS[options.variant](options);
-    const orders = connectTo(options.directory, options.nextPorts);
+    const { guard, next: orders } = await prepare(options);
     const { all, required } = guard.middleware?.() ?? { all: [], required: [] };
     const app = express();
     for (const middleware of all) app.use(middleware);
-    app.get("/orders{/:replica}", ...required, async (request, response) => {
-      const { replica } = request.params;
-      const query = { replica: replica === undefined ? undefined : Number(replica) };
-      response.json(await orders(await guard.headersOf(request), query));
+    app.all("/orders/:orders/:billing", ...required, async (request, response) => {
+      if (request.method === "POST") await (guard.change?.(request) ?? assert.fail());
+      const replicas = [request.params["orders"], request.params["billing"]].map(Number);
+      response.json(await orders(await guard.headersOf(request), { replicas }));
     });
-    app.post("/login/:user", async (request, response) => {
-      await guard.login(request, response, request.params.user);
+    app.post("/login/:user{/:role}", async (request, response) => {
+      const { user, role } = request.params;
+      await guard.login(request, response, user);
+      if (role !== undefined) await (guard.setRole?.(user, role) ?? assert.fail());
       response.json({});
     });
     app.post("/logout", async (request, response) => {
@@ -66,13 +86,13 @@ const calls = {
     return (server.address() as AddressInfo).port;
   },
 
+  /** Starts a replica of a service, and returns its port. */
   async service(options: HopOptions): Promise<number> {
-    const { variant, directory, nextPorts } = options;
-    const guard = await GUARDS[variant](options);
-    const next = nextPorts.length > 0 ? connectTo(directory, nextPorts) : undefined;
+    const { directory } = options;
+    const { guard, next } = await prepare(options);
     async function respond(call: ServerUnaryCall<Query, Users>): Promise<Users> {
       const { user, headers } = await guard.callerOf(call);
-      if (next === undefined || call.request.isLocal === true) return [user];
+      if (call.request.replicas.length === 0) return [user];
       return [user, ...(await next(headers(), call.request))];
     }
     function get(call: ServerUnaryCall<Query, Users>, done: sendUnaryData<Users>): void {
@@ -89,6 +109,8 @@ const calls = {
     const tls = ServerCredentials.createSsl(null, [identity]);
     return await promisify(server.bindAsync.bind(server))("127.0.0.1:0", tls);
   },
+
+  roundTrips: (): RoundTrips[] => guards.map((guard) => guard.roundTrips()),
 };
 export type ChainHop = typeof calls;
 serveCalls(calls);

@@ -1,21 +1,25 @@
 // Most of the SDK's share of a click is cache hits, two for each hop.
 
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { loadScript } from "#server/store/redis/scripts/script-loader.js";
-
 import type { Variant } from "../../load/chain/guards.js";
-import { addServices, type Chain, startChain } from "../../load/chain/start.js";
-import { type Click, Crowd, lastAcceptance, TURNS_PER_SESSION } from "../../load/chain/users.js";
-import { commandsDuring, type RedisCommand } from "../../load/monitor.js";
-import { SETUP_NOTE, startSetup } from "../../load/setup.js";
-import { startCpuCount } from "../../runner/cpu.js";
+import {
+  cpuFigures,
+  latenciesOf,
+  latencyFigures,
+  loadFigures,
+  measureIdle,
+  measureRound,
+  type Round,
+} from "../../load/chain/rounds.js";
+import { type Chain, startChains } from "../../load/chain/start.js";
+import { sessionsReadBy, storeCommandsDuring, whileStoresStall } from "../../load/chain/stores.js";
+import { Crowd, lastAcceptance, TURNS_PER_SESSION } from "../../load/chain/users.js";
+import { SETUP_NOTE } from "../../load/setup.js";
 import { formatNumber } from "../../runner/report/format.js";
 import type { Bench, Figure, Scenario, Target } from "../../runner/scenario.js";
-import { APPEND_ONLY, type BenchRedis, startRedis } from "../../runner/servers.js";
-import { cost, count, latency, median, ratio, text } from "../../runner/statistics.js";
+import { cost, latency, median, ratio, text } from "../../runner/statistics.js";
 
 const CHECKED = { coatcheck: "Coatcheck", redis: "Redis at each hop", jwt: "JWT at each hop" };
 const LABELS = { none: "No check", ...CHECKED };
@@ -30,6 +34,7 @@ const FULL = {
   stallSeconds: 10,
   logouts: 20,
   watchMs: 5_000,
+  idleSeconds: 40,
 };
 const QUICK = {
   users: 10,
@@ -39,6 +44,7 @@ const QUICK = {
   stallSeconds: 0.3,
   logouts: 1,
   watchMs: 300,
+  idleSeconds: 0.2,
 };
 
 interface System {
@@ -47,8 +53,6 @@ interface System {
   readonly perSecond: number;
   readonly chains: readonly Chain[];
   readonly crowd: Crowd;
-  readonly authority: number;
-  readonly stores: Readonly<Record<"coatcheck" | "redis", BenchRedis>>;
 }
 
 export const scenario: Scenario = {
@@ -91,21 +95,28 @@ export const scenario: Scenario = {
       plan[name] = Number(bench.options[name] ?? plan[name]);
     const perSecond = Number(bench.options["rate"]);
     assert(Math.min(plan.users, plan.seconds, perSecond) > 0, "The options need positive numbers");
-    const setup = await startSetup(bench, { edit: addServices });
-    const stores = { coatcheck: setup.redis, redis: await startRedis(bench, APPEND_ONLY) };
-    const chains: Chain[] = [];
-    for (const variant of VARIANTS)
-      chains.push(await startChain(bench, variant, { setup, redisUrl: stores.redis.url }));
+    const chains = await startChains(bench, VARIANTS, { replicas: 2, processes: 2 });
     const crowd = new Crowd(chains, plan.users);
-    const system = { bench, plan, perSecond, chains, crowd, stores, authority: setup.child.pid };
+    const system = { bench, plan, perSecond, chains, crowd };
     bench.progress("warm-up");
-    await crowd.arrive(0.8 * plan.seconds);
+    await crowd.arrive(0.8 * plan.seconds, 2);
     await crowd.warmUp(plan.warmUpClicks);
     await crowd.browse(0.2 * plan.seconds, perSecond);
 
-    const figures: Figure[] = [];
-    for (const phase of [measureRounds, countCommands, watchLogouts, stallRedis])
+    const rounds: Round[] = [];
+    while (rounds.length < plan.rounds) {
+      bench.progress(`round ${rounds.length + 1} of ${plan.rounds}`);
+      rounds.push(await measureRound(chains, () => crowd.browse(plan.seconds, perSecond)));
+    }
+    const figures = [
+      ...[50, 99].flatMap((percent) => latencyFigures(chains, rounds, { percent })),
+      ...loadFigures(rounds),
+    ];
+    for (const phase of [countCommands, watchLogouts, stallRedis])
       figures.push(...(await phase(system)));
+    // This comes last, because a pause would make the touches of all sessions due together.
+    bench.progress("idle");
+    figures.push(...cpuFigures(chains, rounds, await measureIdle(chains, plan.idleSeconds)));
     const violations: string[] = [];
     function relative(name: string, target: Target): Figure {
       const [ours, theirs] = ["coatcheck", "redis"].map((variant) =>
@@ -131,79 +142,16 @@ export const scenario: Scenario = {
   },
 };
 
-function latenciesOf(clicks: readonly Click[], variant: Variant): number[] {
-  return clicks.filter((click) => click.variant === variant).map((click) => click.latencyMs);
-}
-
-async function measureRounds(system: System): Promise<Figure[]> {
-  const { bench, plan, chains, crowd, perSecond, stores } = system;
-  const processes = {
-    ...Object.fromEntries(chains.map(({ variant, pids }) => [`${variant}: CPU of services`, pids])),
-    "coatcheck: CPU of server": system.authority,
-    "coatcheck: CPU of Redis": stores.coatcheck.pid,
-    "redis: CPU of Redis": stores.redis.pid,
-    "CPU of the load generator": process.pid,
-  };
-  const rounds: { clicks: Click[]; cpuUs: Record<string, number> }[] = [];
-  while (rounds.length < plan.rounds) {
-    bench.progress(`round ${rounds.length + 1} of ${plan.rounds}`);
-    const cpuSince = startCpuCount(processes);
-    rounds.push({ clicks: await crowd.browse(plan.seconds, perSecond), cpuUs: cpuSince() });
-  }
-  function cpu(name: string): Figure {
-    const samples = rounds.map(
-      ({ clicks, cpuUs }) => (cpuUs[name] ?? NaN) / (clicks.length / VARIANTS.length),
-    );
-    return cost(name, "µs", samples);
-  }
-  function added(name: string, figureOf: (variant: Variant) => Figure): Figure[] {
-    const base = figureOf("none").samples;
-    return VARIANTS.slice(1).map((variant) => {
-      const { unit, samples } = figureOf(variant);
-      const differences = samples.map((value, round) => value - (base[round] ?? NaN));
-      return cost(`${variant}: added ${name}`, unit, differences);
-    });
-  }
-  const failed = rounds.flatMap(({ clicks }) => clicks.filter(({ isServed }) => !isServed));
-  const cores = rounds.map(
-    ({ cpuUs }) => Object.values(cpuUs).reduce((sum, us) => sum + us) / (plan.seconds * 1e6),
-  );
-  return [
-    ...[50, 99].flatMap((percent) => {
-      function latencyOf(variant: Variant): Figure {
-        const times = rounds.map(({ clicks }) => latenciesOf(clicks, variant));
-        return latency(`${variant}: latency`, times, percent);
-      }
-      return [...VARIANTS.map(latencyOf), ...added(`latency, p${percent}`, latencyOf)];
-    }),
-    ...Object.keys(processes).map(cpu),
-    ...added("CPU of services", (variant) => cpu(`${variant}: CPU of services`)),
-    { ...count("Clicks that failed in the rounds", failed.length), target: { atMost: 0 } },
-    { ...cost("Busy cores, for all variants together", "", cores), target: {} },
-  ];
-}
-
 /** Counts in a round of its own, because MONITOR costs Redis CPU time. */
 async function countCommands(system: System): Promise<Figure[]> {
-  const { bench, plan, crowd, perSecond, stores } = system;
+  const { bench, plan, chains, crowd, perSecond } = system;
   bench.progress("counting commands");
   let clicks = 0;
-  let redis: RedisCommand[] = [];
-  const coatcheck = await commandsDuring(stores.coatcheck, async () => {
-    redis = await commandsDuring(stores.redis, async () => {
-      clicks = (await crowd.browse(plan.seconds, perSecond)).length / VARIANTS.length;
-    });
+  const received = await storeCommandsDuring(chains, async () => {
+    clicks = (await crowd.browse(plan.seconds, perSecond)).length / VARIANTS.length;
   });
-  const scripts = (["validate_session", "touch_sessions"] as const).map((name) =>
-    createHash("sha1").update(loadScript(name)).digest("hex"),
-  );
-  function sessionsOf({ words: [name, script = "", keys] }: RedisCommand): number {
-    // A script's first key is the partition's head, and each other key is a session.
-    if (scripts.includes(script)) return Number(keys) - 1;
-    return name === "GETEX" ? 1 : 0;
-  }
-  return Object.entries({ coatcheck, redis }).flatMap(([variant, commands]) => {
-    const reads = commands.map(sessionsOf).filter((sessions) => sessions > 0);
+  return [...received].flatMap(([variant, commands]) => {
+    const reads = sessionsReadBy(commands);
     assert(bench.quick || reads.length > 0, `MONITOR saw no session read of ${variant}`);
     return Object.entries({
       "session reads": reads.reduce((sum, sessions) => sum + sessions, 0),
@@ -235,21 +183,12 @@ async function watchLogouts(system: System): Promise<Figure[]> {
   return figures.flat();
 }
 
-async function stallRedis({ bench, plan, crowd, perSecond, stores }: System): Promise<Figure[]> {
+async function stallRedis({ bench, plan, chains, crowd, perSecond }: System): Promise<Figure[]> {
   bench.progress("Redis stalls");
-  const pids = Object.values(stores).map(({ pid }) => pid);
-  for (const pid of pids) process.kill(pid, "SIGSTOP");
-  const load = crowd.browse(plan.stallSeconds, perSecond, { hasLogouts: false });
-  let resumedMs: number;
-  try {
-    // The stall outlasts the clicks, or the last ones would only need to wait for its end.
-    await Promise.race([load, sleep(1_500 * plan.stallSeconds)]);
-  } finally {
-    resumedMs = performance.now();
-    for (const pid of pids) process.kill(pid, "SIGCONT");
-  }
-  const clicks = await load;
-  const served = clicks.filter(({ isServed, endMs }) => isServed && endMs <= resumedMs);
+  const clicks = await whileStoresStall(chains, plan.stallSeconds, () =>
+    crowd.browse(plan.stallSeconds, perSecond, { hasLogouts: false }),
+  );
+  const served = clicks.filter(({ isServed }) => isServed);
   return VARIANTS.flatMap((variant): Figure[] => {
     const times = latenciesOf(served, variant);
     const share = (100 * times.length) / latenciesOf(clicks, variant).length;
@@ -265,7 +204,7 @@ function notesOf({ plan, perSecond }: System): string[] {
   return [
     "A click passes through an Express gateway and the gRPC services `orders` and `billing`, which have two replicas each. Each call picks a replica at random and uses TLS. The handlers do no other work, and every successful response named the right user at both services.",
     "With Coatcheck, each service has its own caller and certificate, the gateway sends a delegation token, and all five processes set `maxStaleOnErrorMs: 60_000`. The Redis variant reads the session and extends its expiry with one `GETEX` of node-redis, where connect-redis would send `GET` and `EXPIRE`. Its Redis also has an append-only file and no TLS, and its timeout is 1 s, like the SDK's. The JWT variant verifies an HS256 token of 15 minutes with jose and a key that is imported once, and its logout only clears the cookie. Both send the user's own credential to the services, and neither has a CSRF check.",
-    `All four variants run at the same time in separate processes, so a drift of the machine affects them equally, and no pause distorts touches or lease renewals. Each has ${formatNumber(plan.users)} users, who take turns at a fixed ${formatNumber(perSecond)} per second. One turn in ${TURNS_PER_SESSION} is a logout and a login instead of a click. In the warm-up, every user reaches every replica, and each variant serves ${formatNumber(plan.warmUpClicks)} further clicks. Latency counts from a click's scheduled time, and the added figures subtract those of the variant without a check in the same round. CPU times and commands per click include the logins, the logouts and all background work.`,
+    `All four variants run at the same time in separate processes, so a drift of the machine affects them equally, and no pause distorts touches or lease renewals. Each has ${formatNumber(plan.users)} users, who take turns at a fixed ${formatNumber(perSecond)} per second. One turn in ${TURNS_PER_SESSION} is a logout and a login instead of a click. In the warm-up, every user reaches every replica, and each variant serves ${formatNumber(plan.warmUpClicks)} further clicks. Latency counts from a click's scheduled time, and the added figures subtract those of the variant without a check in the same round. CPU times and commands per click include the logins and the logouts. The commands also include all background work. The CPU times exclude the idle CPU, which the same processes use in a final pause of ${plan.idleSeconds} s without clicks.`,
     `After ${plan.rounds} rounds of ${plan.seconds} s, another round counts the commands that clients send to Redis. A session read is a \`GETEX\`, or one session in a validation or touch script, which can handle several. Users who click less often cause more of Coatcheck's reads per click.`,
     `Under the same load, each of ${plan.logouts} logouts is followed by replays of the cookie at the gateway and of the internal credential at all four replicas, until each refuses. A last acceptance of 0 means that each refused its first replay. Finally, both Redis processes are frozen while the users click for ${plan.stallSeconds} s without logging in or out. A click counts as served only if it succeeded before Redis resumed.`,
     SETUP_NOTE,

@@ -1,0 +1,137 @@
+// Measures the latency and the CPU time of chains that run at the same time.
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { type Processes, startCpuCount } from "../../runner/cpu.js";
+import type { Figure } from "../../runner/scenario.js";
+import { cost, count, latency, median } from "../../runner/statistics.js";
+import type { Variant } from "./guards.js";
+import type { Chain } from "./start.js";
+import type { Click } from "./users.js";
+
+/** CPU times in µs, by figure name. */
+type CpuTimes = Readonly<Record<string, number>>;
+
+export interface Round {
+  readonly clicks: readonly Click[];
+  readonly seconds: number;
+  readonly cpuUs: CpuTimes;
+}
+
+const GENERATOR = "CPU of the load generator";
+const IDLE_WINDOWS = 3;
+
+function processesOf({ variant, pids, setup, redis }: Chain): Processes {
+  return {
+    [`${variant}: CPU of services`]: pids,
+    ...(setup && { [`${variant}: CPU of server`]: setup.child.pid }),
+    ...(redis && { [`${variant}: CPU of Redis`]: redis.pid }),
+  };
+}
+
+export async function measureRound(
+  chains: readonly Chain[],
+  browse: () => Promise<Click[]>,
+): Promise<Round> {
+  const processes = Object.fromEntries(chains.flatMap((each) => Object.entries(processesOf(each))));
+  const cpuSince = startCpuCount({ ...processes, [GENERATOR]: process.pid });
+  const startMs = performance.now();
+  const clicks = await browse();
+  return { clicks, seconds: (performance.now() - startMs) / 1000, cpuUs: cpuSince() };
+}
+
+/**
+ * Pauses for `seconds`, and returns the CPU time per second. It skips the start, in which earlier
+ * work ends, and takes the median of several windows, because V8 compacts a heap that falls idle.
+ */
+export async function measureIdle(chains: readonly Chain[], seconds: number): Promise<CpuTimes> {
+  const windowMs = (1000 * seconds) / (IDLE_WINDOWS + 1);
+  await sleep(windowMs);
+  const windows: Round[] = [];
+  while (windows.length < IDLE_WINDOWS)
+    windows.push(await measureRound(chains, () => sleep(windowMs, [])));
+  return Object.fromEntries(
+    Object.keys(windows[0]?.cpuUs ?? {}).map((name) => [
+      name,
+      median(windows.map((each) => (each.cpuUs[name] ?? NaN) / each.seconds)),
+    ]),
+  );
+}
+
+export function latenciesOf(clicks: readonly Click[], variant: Variant): number[] {
+  return clicks.filter((click) => click.variant === variant).map((click) => click.latencyMs);
+}
+
+/** A percentile of each variant's latency, and its excess over the variant without a check. */
+export function latencyFigures(
+  chains: readonly Chain[],
+  rounds: readonly Pick<Round, "clicks">[],
+  { percent, name = "latency" }: { readonly percent: number; readonly name?: string },
+): Figure[] {
+  function latencyOf(variant: Variant): Figure {
+    const times = rounds.map(({ clicks }) => latenciesOf(clicks, variant));
+    return latency(`${variant}: ${name}`, times, percent);
+  }
+  return [
+    ...chains.map(({ variant }) => latencyOf(variant)),
+    ...added(chains, `${name}, p${percent}`, latencyOf),
+  ];
+}
+
+/** The CPU time per click without the idle CPU, and the idle CPU of each variant's processes. */
+export function cpuFigures(
+  chains: readonly Chain[],
+  rounds: readonly Round[],
+  idleUs: CpuTimes,
+): Figure[] {
+  function sum(times: CpuTimes, names: readonly string[]): number {
+    return names.reduce((total, name) => total + (times[name] ?? NaN), 0);
+  }
+  function perClick(name: string, names: readonly string[] = [name]): Figure {
+    const samples = rounds.map(
+      ({ clicks, seconds, cpuUs }) =>
+        (sum(cpuUs, names) - seconds * sum(idleUs, names)) / (clicks.length / chains.length),
+    );
+    return cost(name, "µs", samples);
+  }
+  function namesOf(variant: Variant): string[] {
+    return Object.keys(idleUs).filter((name) => name.startsWith(`${variant}: `));
+  }
+  return [
+    ...Object.keys(idleUs).map((name) => perClick(name)),
+    ...added(chains, "CPU of services", (variant) => perClick(`${variant}: CPU of services`)),
+    ...added(chains, "CPU", (variant) => perClick(variant, namesOf(variant))),
+    ...chains.map(({ variant }) => ({
+      ...cost(`${variant}: idle CPU`, "ms/s", [sum(idleUs, namesOf(variant)) / 1000]),
+      target: {},
+    })),
+  ];
+}
+
+/** The figures that show whether the machine could carry the load. */
+export function loadFigures(rounds: readonly Round[]): Figure[] {
+  const failed = rounds.flatMap(({ clicks }) => clicks.filter(({ isServed }) => !isServed));
+  const cores = rounds.map(
+    ({ cpuUs, seconds }) => Object.values(cpuUs).reduce((sum, us) => sum + us) / (seconds * 1e6),
+  );
+  return [
+    { ...count("Clicks that failed in the rounds", failed.length), target: { atMost: 0 } },
+    { ...cost("Busy cores, for all variants together", "", cores), target: {} },
+  ];
+}
+
+/** Subtracts the figure of the variant without a check from each other's, round by round. */
+function added(
+  chains: readonly Chain[],
+  name: string,
+  figureOf: (variant: Variant) => Figure,
+): Figure[] {
+  const base = figureOf("none").samples;
+  return chains
+    .filter(({ variant }) => variant !== "none")
+    .map(({ variant }) => {
+      const { unit, samples } = figureOf(variant);
+      const differences = samples.map((value, round) => value - (base[round] ?? NaN));
+      return cost(`${variant}: added ${name}`, unit, differences);
+    });
+}

@@ -1,0 +1,67 @@
+// Observes and stalls the Redis processes of chains.
+
+import { createHash } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { loadScript } from "#server/store/redis/scripts/script-loader.js";
+
+import { commandsDuring, type RedisCommand } from "../monitor.js";
+import type { Variant } from "./guards.js";
+import type { Chain } from "./start.js";
+import type { Click } from "./users.js";
+
+/** Lists the commands that each variant's Redis receives during `work`, which costs Redis CPU time. */
+export async function storeCommandsDuring(
+  [chain, ...others]: readonly Chain[],
+  work: () => Promise<unknown>,
+): Promise<Map<Variant, RedisCommand[]>> {
+  if (chain === undefined) {
+    await work();
+    return new Map();
+  }
+  if (chain.redis === undefined) return await storeCommandsDuring(others, work);
+  let rest = new Map<Variant, RedisCommand[]>();
+  const own = await commandsDuring(chain.redis, async () => {
+    rest = await storeCommandsDuring(others, work);
+  });
+  return new Map([[chain.variant, own], ...rest]);
+}
+
+/** Returns the number of sessions for each command that reads any. */
+export function sessionsReadBy(commands: readonly RedisCommand[]): number[] {
+  const scripts = (["validate_session", "touch_sessions"] as const).map((name) =>
+    createHash("sha1").update(loadScript(name)).digest("hex"),
+  );
+  function sessionsOf({ words: [name, script = "", keys] }: RedisCommand): number {
+    // A script's first key is the partition's head, and each other key is a session.
+    if (scripts.includes(script)) return Number(keys) - 1;
+    return name === "GETEX" ? 1 : 0;
+  }
+  return commands.map(sessionsOf).filter((sessions) => sessions > 0);
+}
+
+/**
+ * Freezes the chains' Redis processes while `browse` clicks for `seconds`. A click counts as served
+ * only if it succeeded before they resumed.
+ */
+export async function whileStoresStall(
+  chains: readonly Chain[],
+  seconds: number,
+  browse: () => Promise<Click[]>,
+): Promise<Click[]> {
+  const pids = chains.flatMap(({ redis }) => redis?.pid ?? []);
+  for (const pid of pids) process.kill(pid, "SIGSTOP");
+  const load = browse();
+  let resumedMs: number;
+  try {
+    // The stall outlasts the clicks, or the last ones would only need to wait for its end.
+    await Promise.race([load, sleep(1_500 * seconds)]);
+  } finally {
+    resumedMs = performance.now();
+    for (const pid of pids) process.kill(pid, "SIGCONT");
+  }
+  return (await load).map((click) => ({
+    ...click,
+    isServed: click.isServed && click.endMs <= resumedMs,
+  }));
+}
