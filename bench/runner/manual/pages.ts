@@ -45,9 +45,9 @@ function headlineTable(results: Results): string {
     machines.add(results[scenario]?.machine);
     return names.map(mediansOf(results, scenario)).reduce((total, each) => total + each);
   }
-  function variants(valueOf: (variant: string) => number): string {
+  function variants(valueOf: (variant: string) => number, unit = "ms"): string {
     const [ours, redis, jwt] = ["coatcheck", "redis", "jwt"].map(valueOf).map(formatNumber);
-    return `**${ours} ms** (Redis at each hop: ${redis} ms, JWTs: ${jwt} ms)`;
+    return `**${ours} ${unit}** (Redis at each hop: ${redis} ${unit}, JWTs: ${jwt} ${unit})`;
   }
   const stores: Record<string, string[]> = { coatcheck: ["server", "Redis"], redis: ["Redis"] };
   const latency = variants((name) => sum("fleet/whole-system", `${name}: added latency, p50`));
@@ -55,6 +55,20 @@ function headlineTable(results: Results): string {
     const others = (stores[name] ?? []).map((process) => `${name}: CPU of ${process}`);
     return sum("fleet/whole-system", `${name}: added CPU of services`, ...others) / 1000;
   });
+  const optionalRows: string[][] = [];
+  if (results["fleet/whole-system"]?.figures.some(({ name }) => name === "coatcheck: idle CPU")) {
+    const idle = variants((name) => sum("fleet/whole-system", `${name}: idle CPU`), "ms/s");
+    optionalRows.push(["CPU of those processes while idle", idle]);
+  }
+  if ("fleet/many-replicas" in results) {
+    const [ours, unsigned, redis, jwt] = ["coatcheck", "unsigned", "redis", "es256"]
+      .map((name) => sum("fleet/many-replicas", `1 gateway, ${name}: added latency, p50`))
+      .map(formatNumber);
+    optionalRows.push([
+      "Added latency with 12 replicas of each service and new sessions",
+      `**${ours} ms** (without signed sessions: ${unsigned} ms, Redis at each hop: ${redis} ms, ES256 JWTs: ${jwt} ms)`,
+    ]);
+  }
   const [adapter, bare, p50, p99, mix] = [
     sum("sdk/express", "Express: CPU of adapter"),
     sum("sdk/express", "Express: CPU of bare"),
@@ -67,6 +81,7 @@ function headlineTable(results: Results): string {
   const rows = [
     ["Added latency through a gateway and two services", latency],
     ["Added CPU for that request, in all processes", cpu],
+    ...optionalRows,
     ["CPU per Express request with the adapter", `**${adapter} µs** (without: ${bare} µs)`],
     ["From a revocation to the last of 100 clients", `**${p50} ms** (p99: ${p99} ms)`],
     [

@@ -1,0 +1,294 @@
+// The chain of `whole-system`, with so many replicas that a session rarely meets a warm cache.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { Variant } from "../../load/chain/guards.js";
+import { countRoundTrips } from "../../load/chain/round-trips.js";
+import {
+  cpuFigures,
+  latencyFigures,
+  loadFigures,
+  measureIdle,
+  measureRound,
+  type Round,
+} from "../../load/chain/rounds.js";
+import { type Chain, SIGNED_SESSIONS, startChains } from "../../load/chain/start.js";
+import { whileStoresStall } from "../../load/chain/stores.js";
+import { Browser, type Click, Crowd } from "../../load/chain/users.js";
+import { SETUP_NOTE } from "../../load/setup.js";
+import { paced } from "../../runner/concurrency.js";
+import { REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.js";
+import { formatNumber } from "../../runner/report/format.js";
+import type { Bench, Figure, Scenario, Table } from "../../runner/scenario.js";
+import { cost, count, ratio } from "../../runner/statistics.js";
+
+const COATCHECK = { coatcheck: "Coatcheck", unsigned: "Coatcheck without signed sessions" };
+const LABELS = {
+  none: "No check",
+  ...COATCHECK,
+  redis: "Redis at each hop",
+  es256: "JWT, ES256",
+  jwt: "JWT, HS256",
+};
+const SHAPES = { plain: "Plain", roles: "Role changes", changes: "Session changes" };
+const PARTS = { latency: measureLatency, reads: countReads, stall: stallRedis };
+const GATEWAYS = [1, 12];
+const CLICKS_PER_CHANGE = 5;
+const CLICKS_PER_ROLE_CHANGE = 10;
+
+const FULL = {
+  replicas: 12,
+  users: 30,
+  warmUpClicks: 3_000,
+  rounds: 3,
+  idleSeconds: 16,
+  stallSeconds: 10,
+  recoverySeconds: 3,
+};
+const QUICK = {
+  replicas: 3,
+  users: 1,
+  warmUpClicks: 5,
+  rounds: 1,
+  idleSeconds: 0.1,
+  stallSeconds: 0.2,
+  recoverySeconds: 0,
+};
+
+interface Fleet {
+  readonly bench: Bench;
+  readonly plan: typeof FULL;
+  readonly perSecond: number;
+  readonly chains: readonly Chain[];
+  readonly gateways: number;
+}
+
+export const scenario: Scenario = {
+  title: "Services with many replicas",
+  question:
+    "What does each way of checking a session cost if the session's requests are spread over many replicas?",
+  parts: Object.keys(PARTS),
+  options: {
+    replicas: { type: "string", description: "replicas of each service, such as 30" },
+    gateways: { type: "string", description: "run only with 1 gateway, or only with 12" },
+    rate: { type: "string", description: "clicks per second in each variant", default: "40" },
+    users: { type: "string", description: "sessions of each variant in a round" },
+  },
+  tables: GATEWAYS.map(nameOf).flatMap(tablesOf),
+  async run(bench) {
+    const plan = { ...(bench.quick ? QUICK : FULL) };
+    for (const name of ["replicas", "users"] as const)
+      plan[name] = Number(bench.options[name] ?? plan[name]);
+    const perSecond = Number(bench.options["rate"]);
+    assert(Math.min(plan.replicas, plan.users, perSecond) > 0, "The options need positive numbers");
+    const sizes = GATEWAYS.filter((size) => size === Number(bench.options["gateways"] ?? size));
+    assert(sizes.length > 0, `--gateways must be ${GATEWAYS.join(" or ")}`);
+    const variants = Object.keys(bench.parts.includes("latency") ? LABELS : COATCHECK) as Variant[];
+    const chains = await startChains(bench, variants, { replicas: plan.replicas, processes: 1 });
+
+    const figures: Figure[] = [];
+    for (const gateways of sizes) {
+      const fleet = { bench, plan, perSecond, chains, gateways };
+      bench.progress(`${nameOf(gateways)}: warm-up`);
+      for (const chain of chains) while (chain.ports.length < gateways) await chain.addGateway();
+      // The first warm-up compiles the code, and a later one only needs to open connections.
+      await warmUp(fleet, plan.warmUpClicks / (gateways === sizes[0] ? 1 : 4));
+      for (const [part, measure] of Object.entries(PARTS)) {
+        if (!bench.parts.includes(part)) continue;
+        bench.progress(`${nameOf(gateways)}: ${part}`);
+        figures.push(...prefixed(nameOf(gateways), await measure(fleet)));
+      }
+    }
+    const violations = (await Promise.all(chains.map(checkSigning))).flat();
+    return { figures, notes: notesOf(plan, perSecond), violations };
+  },
+};
+
+function nameOf(gateways: number): string {
+  return gateways === 1 ? "1 gateway" : `${gateways} gateways`;
+}
+
+function prefixed(prefix: string, figures: readonly Figure[]): Figure[] {
+  return figures.map((figure) => ({ ...figure, name: `${prefix}, ${figure.name}` }));
+}
+
+function tablesOf(size: string): Table[] {
+  const traffic = Object.entries(SHAPES).flatMap(([shape, label]) =>
+    Object.entries(COATCHECK).map(
+      ([key, name]) => [`${shape}, ${key}`, `${label}: ${name}`] as const,
+    ),
+  );
+  return [
+    {
+      heading: `Variant, with ${size}`,
+      rows: LABELS,
+      columns: {
+        "Latency, p50": `${size}, *: latency, p50`,
+        "Added, p50": `${size}, *: added latency, p50`,
+        "Added at new replicas, p50": `${size}, *: added latency at new replicas, p50`,
+        "Round trips per click": `${size}, plain, *: round trips`,
+        "Added CPU per click": `${size}, *: added CPU`,
+        "Idle CPU, ms per second": `${size}, *: idle CPU`,
+      },
+    },
+    {
+      heading: `Per click, with ${size}`,
+      rows: Object.fromEntries(traffic),
+      columns: {
+        "Services' reads": `${size}, *: services' reads`,
+        "Gateways' reads": `${size}, *: gateways' reads`,
+        Exchanges: `${size}, *: exchanges`,
+        "Round trips": `${size}, *: round trips`,
+        "Session reads in Redis": `${size}, *: reads in Redis`,
+      },
+    },
+    {
+      heading: `While Redis stalls, with ${size}`,
+      rows: COATCHECK,
+      columns: {
+        "Admitted by a gateway": `${size}, *: admitted in the stall`,
+        "Of those, served": `${size}, *: served of the admitted`,
+      },
+    },
+  ];
+}
+
+/** Logs in new users, whom no service has seen. */
+async function newCrowd(chains: readonly Chain[], users: number): Promise<Crowd> {
+  const crowd = new Crowd(chains, users);
+  await crowd.arrive(0, 0);
+  return crowd;
+}
+
+async function warmUp({ chains }: Fleet, clicks: number): Promise<void> {
+  const crowd = await newCrowd(chains, Math.ceil(clicks / REQUESTS_PER_SESSION));
+  await crowd.warmUp(clicks);
+}
+
+/** The time in which each user makes the clicks of one session. */
+function roundSeconds({ plan, perSecond }: Fleet): number {
+  return (plan.users * REQUESTS_PER_SESSION) / perSecond;
+}
+
+async function measureLatency(fleet: Fleet): Promise<Figure[]> {
+  const { bench, plan, chains, perSecond, gateways } = fleet;
+  const rounds: Round[] = [];
+  while (rounds.length < plan.rounds) {
+    const crowd = await newCrowd(chains, plan.users);
+    rounds.push(
+      await measureRound(chains, () =>
+        crowd.browse(roundSeconds(fleet), perSecond, { hasLogouts: false }),
+      ),
+    );
+  }
+  const firsts = rounds.map(({ clicks }) => ({ clicks: clicks.filter(({ isFirst }) => isFirst) }));
+  const figures = [
+    ...[50, 99].flatMap((percent) => latencyFigures(chains, rounds, { percent })),
+    ...latencyFigures(chains, firsts, { percent: 50, name: "latency at new replicas" }),
+    ...cpuFigures(chains, rounds, await measureIdle(chains, plan.idleSeconds)),
+    ...loadFigures(rounds),
+  ];
+  function addedBy(variant: Variant): Figure {
+    return figures.find(({ name }) => name === `${variant}: added latency, p50`) ?? assert.fail();
+  }
+  function relativeTo(variant: Variant, atMost: number): Figure {
+    const theirs = addedBy(variant);
+    // A negative ratio would reach its target.
+    const isComparable = bench.quick || theirs.samples.every((value) => value > 0);
+    const name = `added latency relative to ${LABELS[variant]}`;
+    return ratio(
+      name,
+      [addedBy("coatcheck"), theirs],
+      gateways === 1 && isComparable ? { atMost } : {},
+    );
+  }
+  return [relativeTo("unsigned", 0.5), relativeTo("es256", 1), ...figures];
+}
+
+async function countReads(fleet: Fleet): Promise<Figure[]> {
+  const figures: Figure[] = [];
+  let failed = 0;
+  for (const shape of Object.keys(SHAPES) as (keyof typeof SHAPES)[]) {
+    const chains = fleet.chains.filter(({ setup }) => shape === "plain" || setup !== undefined);
+    const crowd = await newCrowd(chains, fleet.plan.users);
+    const counted = await countRoundTrips(chains, async (): Promise<Click[]> => {
+      const habits = {
+        hasLogouts: false,
+        ...(shape === "changes" && { clicksPerChange: CLICKS_PER_CHANGE }),
+      };
+      const [clicks] = await Promise.all([
+        crowd.browse(roundSeconds(fleet), fleet.perSecond, habits),
+        ...(shape === "roles" ? chains.map((chain) => changeRoles(fleet, chain)) : []),
+      ]);
+      return clicks;
+    });
+    failed += counted.clicks.filter(({ isServed }) => !isServed).length;
+    const judged = counted.figures.map((figure) =>
+      figure.name === "coatcheck: services' reads"
+        ? { ...figure, target: { atMost: 0.05 } }
+        : figure,
+    );
+    figures.push(...prefixed(shape, judged));
+  }
+  return [
+    ...figures,
+    { ...count("Clicks that failed in the counts", failed), target: { atMost: 0 } },
+  ];
+}
+
+/** Logs in other users throughout a round, and sets the role of each with `updateSubject`. */
+async function changeRoles(fleet: Fleet, chain: Chain): Promise<void> {
+  const perSecond = fleet.perSecond / CLICKS_PER_ROLE_CHANGE;
+  await paced({ count: Math.round(roundSeconds(fleet) * perSecond), perSecond }, (index) =>
+    new Browser(chain, `colleague-${fleet.gateways}-${index}`).logIn("editor"),
+  );
+}
+
+async function stallRedis({ plan, perSecond, ...fleet }: Fleet): Promise<Figure[]> {
+  const chains = fleet.chains.filter(({ setup }) => setup !== undefined);
+  const crowd = await newCrowd(chains, plan.users);
+  await crowd.browse(plan.users / perSecond, perSecond, { hasLogouts: false });
+  const clicks = await whileStoresStall(chains, plan.stallSeconds, () =>
+    crowd.browse(plan.stallSeconds, perSecond, { hasLogouts: false, isPatient: false }),
+  );
+  await sleep(1000 * plan.recoverySeconds);
+  return chains.flatMap(({ variant }): Figure[] => {
+    const own = clicks.filter((click) => click.variant === variant);
+    const admitted = own.filter(({ isAdmitted }) => isAdmitted).length;
+    const served = own.filter(({ isServed }) => isServed).length;
+    function share(name: string, part: number, whole: number): Figure {
+      const percent = (100 * part) / Math.max(1, whole);
+      return { ...cost(`${variant}: ${name}`, "%", [percent]), better: "higher" };
+    }
+    return [
+      share("admitted in the stall", admitted, own.length),
+      {
+        ...share("served of the admitted", served, admitted),
+        ...(variant === "coatcheck" && { target: { atLeast: 95 } }),
+      },
+    ];
+  });
+}
+
+/** Returns a violation unless the gateway sends a signed session exactly if its variant should. */
+async function checkSigning(chain: Chain): Promise<string[]> {
+  if (chain.setup === undefined) return [];
+  const config = readFileSync(`${chain.setup.directory}/coatcheck.yaml`, "utf8");
+  const browser = new Browser(chain, "inspector");
+  await browser.logIn();
+  const isSigned = "coatcheck-signed-session" in (await browser.internalHeaders());
+  if (isSigned === SIGNED_SESSIONS.test(config)) return [];
+  return [`The variant "${chain.variant}" sent ${isSigned ? "a" : "no"} signed session`];
+}
+
+function notesOf(plan: typeof FULL, perSecond: number): string[] {
+  return [
+    `The chain and the variants are those of [a gateway and two services](#a-gateway-and-two-services), but each service has ${plan.replicas} replicas. Each click picks a gateway and both replicas at random. The replicas of a service share one process and their connections to the next service, and so do the gateways. Each has its own SDK client and cache. The variant without signed sessions has its own authority and Redis, and lacks \`signed_sessions\` in its configuration.`,
+    `Other sessions warm up the code with ${formatNumber(plan.warmUpClicks)} clicks in each variant. Each round then logs in ${plan.users} new users, who take turns at ${formatNumber(perSecond)} clicks per second until each has made ${REQUESTS_PER_SESSION}. The figures leave out those logins, and the sessions are too short to need a touch. Latency and CPU come from ${plan.rounds} rounds. A click is at new replicas if its session has reached neither of the two before. The added CPU covers the gateways, the services, the authority and Redis. It excludes the idle CPU, which those processes use in a pause of ${plan.idleSeconds} s.`,
+    `Each kind of traffic is counted in one further round. With role changes, another user logs in for every ${CLICKS_PER_ROLE_CHANGE} clicks, and the gateway calls \`updateSubject\` for that user. With session changes, one of every ${CLICKS_PER_CHANGE} clicks updates its session at the gateway before it calls the services. The reads of the services and gateways are the cache misses that their SDK clients count. An exchange is a call of \`delegationHeaders\` that waits for the authority. The round trips are the reads, exchanges and updates that a click waits for. On a real network, each adds the delay to Redis, or to the authority and from there to Redis. The session reads in Redis come from \`MONITOR\`, and include those for exchanges.`,
+    `For the stall, ${plan.users} new users log in and click once. Redis is then frozen while they click for ${plan.stallSeconds} s. A gateway admits a click if it accepts the session and has a delegation token for it. All SDK clients set \`maxStaleOnErrorMs: 60_000\`.`,
+    SETUP_NOTE,
+  ];
+}
