@@ -41,7 +41,7 @@ const CLICKS_PER_ROLE_CHANGE = 10;
 const FULL = {
   replicas: 12,
   users: 30,
-  warmUpClicks: 3_000,
+  warmUpClicks: 4_000,
   rounds: 3,
   idleSeconds: 16,
   stallSeconds: 10,
@@ -73,8 +73,15 @@ export const scenario: Scenario = {
   options: {
     replicas: { type: "string", description: "replicas of each service, such as 30" },
     gateways: { type: "string", description: "run only with 1 gateway, or only with 12" },
-    rate: { type: "string", description: "clicks per second in each variant", default: "40" },
-    users: { type: "string", description: "sessions of each variant in a round" },
+    rate: {
+      type: "string",
+      description: "clicks per second in each variant; latency uses half",
+      default: "40",
+    },
+    users: {
+      type: "string",
+      description: "sessions of each variant in a round; latency uses half",
+    },
   },
   tables: GATEWAYS.map(nameOf).flatMap(tablesOf),
   async run(bench) {
@@ -94,7 +101,7 @@ export const scenario: Scenario = {
       bench.progress(`${nameOf(gateways)}: warm-up`);
       for (const chain of chains) while (chain.ports.length < gateways) await chain.addGateway();
       // The first warm-up compiles the code, and a later one only needs to open connections.
-      await warmUp(fleet, plan.warmUpClicks / (gateways === sizes[0] ? 1 : 4));
+      await warmUp(fleet, plan.warmUpClicks / (gateways === sizes[0] ? 1 : 5));
       for (const [part, measure] of Object.entries(PARTS)) {
         if (!bench.parts.includes(part)) continue;
         bench.progress(`${nameOf(gateways)}: ${part}`);
@@ -172,7 +179,10 @@ function roundSeconds({ plan, perSecond }: Fleet): number {
   return (plan.users * REQUESTS_PER_SESSION) / perSecond;
 }
 
-async function measureLatency(fleet: Fleet): Promise<Figure[]> {
+async function measureLatency(whole: Fleet): Promise<Figure[]> {
+  // All variants run at once, and queueing for the CPU would inflate their latencies.
+  const users = Math.ceil(whole.plan.users / 2);
+  const fleet = { ...whole, plan: { ...whole.plan, users }, perSecond: whole.perSecond / 2 };
   const { bench, plan, chains, perSecond, gateways } = fleet;
   const rounds: Round[] = [];
   while (rounds.length < plan.rounds) {
@@ -286,7 +296,7 @@ async function checkSigning(chain: Chain): Promise<string[]> {
 function notesOf(plan: typeof FULL, perSecond: number): string[] {
   return [
     `The chain and the variants are those of [a gateway and two services](#a-gateway-and-two-services), but each service has ${plan.replicas} replicas. Each click picks a gateway and both replicas at random. The replicas of a service share one process and their connections to the next service, and so do the gateways. Each has its own SDK client and cache. The variant without signed sessions has its own authority and Redis, and lacks \`signed_sessions\` in its configuration.`,
-    `Other sessions warm up the code with ${formatNumber(plan.warmUpClicks)} clicks in each variant. Each round then logs in ${plan.users} new users, who take turns at ${formatNumber(perSecond)} clicks per second until each has made ${REQUESTS_PER_SESSION}. The figures leave out those logins, and the sessions are too short to need a touch. Latency and CPU come from ${plan.rounds} rounds. A click is at new replicas if its session has reached neither of the two before. The added CPU covers the gateways, the services, the authority and Redis. It excludes the idle CPU, which those processes use in a pause of ${plan.idleSeconds} s.`,
+    `Other sessions warm up the code with ${formatNumber(plan.warmUpClicks)} clicks in each variant. Each round then logs in ${plan.users} new users, who take turns at ${formatNumber(perSecond)} clicks per second until each has made ${REQUESTS_PER_SESSION}. The figures leave out those logins, and the sessions are too short to need a touch. Latency and CPU come from ${plan.rounds} rounds with half of those users at half of that rate, so that the machine stays lightly loaded. A click is at new replicas if its session has reached neither of the two before. The added CPU covers the gateways, the services, the authority and Redis. It excludes the idle CPU, which those processes use in a pause of ${plan.idleSeconds} s.`,
     `Each kind of traffic is counted in one further round. With role changes, another user logs in for every ${CLICKS_PER_ROLE_CHANGE} clicks, and the gateway calls \`updateSubject\` for that user. With session changes, one of every ${CLICKS_PER_CHANGE} clicks updates its session at the gateway before it calls the services. The reads of the services and gateways are the cache misses that their SDK clients count. An exchange is a call of \`delegationHeaders\` that waits for the authority. The round trips are the reads, exchanges and updates that a click waits for. On a real network, each adds the delay to Redis, or to the authority and from there to Redis. The session reads in Redis come from \`MONITOR\`, and include those for exchanges.`,
     `For the stall, ${plan.users} new users log in and click once. Redis is then frozen while they click for ${plan.stallSeconds} s. A gateway admits a click if it accepts the session and has a delegation token for it. All SDK clients set \`maxStaleOnErrorMs: 60_000\`.`,
     SETUP_NOTE,
