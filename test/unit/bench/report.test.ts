@@ -108,6 +108,23 @@ describe("the published figures", () => {
     expect(new Set(SOURCES.map((name) => RESULTS[name]?.machine)).size).toBe(1);
   });
 
+  it("give the README rows for the idle CPU and for many replicas", async () => {
+    const small = RESULTS["fleet/whole-system"] ?? expect.unreachable();
+    const idle = ["coatcheck", "redis", "jwt"].map((name) => cost(`${name}: idle CPU`, "", [77]));
+    const added = ["coatcheck", "unsigned", "redis", "es256"].map((name) =>
+      cost(`1 gateway, ${name}: added latency, p50`, "ms", [88]),
+    );
+
+    const page = await renderPage("README.md", {
+      ...RESULTS,
+      "fleet/whole-system": { ...small, figures: [...idle, ...small.figures] },
+      "fleet/many-replicas": { ...small, figures: added },
+    });
+
+    expect(page).toMatch(/while idle +\| \*\*77 ms\/s/);
+    expect(page).toMatch(/12 replicas.*\| \*\*88 ms/);
+  });
+
   it("agree with the SDK's comment on the size of a cached session", () => {
     const source = readFileSync(`${ROOT}client/src/options/client-options.ts`, "utf8");
     const stated = /Each takes about[\s*]+([\d.]+) KB/.exec(source)?.[1];
