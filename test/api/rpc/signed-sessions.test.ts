@@ -1,18 +1,253 @@
 // The authority's side of signed sessions (P-160, P-161).
 
-import { describe, expect, it } from "vitest";
+import { createPublicKey, createSecretKey, hash } from "node:crypto";
 
-import { SIGNED_HEADER, startSigning, usageOf } from "../../kit/deployment/signed-sessions.js";
+import {
+  AdminServiceClient,
+  DelegateSessionRequest,
+  type DelegateSessionResponse,
+  RevocationServiceClient,
+  SessionServiceClient,
+  SetIncidentModeRequest,
+  SyncRevocationsRequest,
+  type SyncRevocationsResponse,
+  ValidateSessionRequest,
+  ValidateSessionResponse,
+} from "@coatcheck/proto";
+import { openSignedSession, recipientOf } from "@coatcheck/proto/internal/signed-session";
+import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
+import { type Client, credentials } from "@grpc/grpc-js";
+import { describe, expect, it, onTestFinished } from "vitest";
 
-describe("a header token", () => {
-  it("comes with a signed session that fills a receiver's cache", async () => {
-    const { headersOf, replica } = await startSigning();
-    const { client, admit } = await replica();
+import { bearer, keyedCaller } from "../../kit/deployment/callers.js";
+import { ADA, CALLERS, delegatingConfiguration, rotated } from "../../kit/deployment/delegation.js";
+import { keysSection } from "../../kit/deployment/encryption-keys.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
 
-    const headers = await headersOf();
+const ALL = {
+  ...CALLERS,
+  auditor: keyedCaller("auditor", ["auditor"], "*"),
+  foreign: keyedCaller("foreign", ["validator"], ["globex"]),
+  admin: keyedCaller("admin", ["admin"], "*"),
+};
+type Name = keyof typeof ALL;
 
-    expect(headers[SIGNED_HEADER]).toMatch(/^ccs1_[\w-]+$/);
-    expect((await admit(headers)).session?.attributes.get("role")).toBe("admin");
-    expect(usageOf(client)).toEqual({ used: 1, misses: 0 });
+function configuration(more = {}, delegation: object = { signed_sessions: true }) {
+  return { ...delegatingConfiguration(undefined, Object.values(ALL), delegation), ...more };
+}
+
+async function start(content: object = configuration()) {
+  const clock = new ManualClock();
+  const file = deployment.configurationFile(content);
+  const authority = deployment.use(
+    await startTestAuthority({
+      clock,
+      configurationPath: file.path,
+      metricsListen: { host: "127.0.0.1", port: 0 },
+    }),
+  );
+  const gateway = deployment.sdk(authority, { clock, serviceKey: ALL.gateway.key });
+  const { token, session } = await gateway.create({ ...ADA, authenticatedAtMs: clock.wallMs() });
+  const { tenantId } = session;
+  function call<Response>(Service: typeof Client, method: string, request: object, name: Name) {
+    const client = new Service(authority.address, credentials.createInsecure());
+    onTestFinished(() => client.close());
+    return new Promise<Response>((resolve, reject) => {
+      Reflect.get(client, method).call(client, request, bearer(ALL[name].key), (error, response) =>
+        error ? reject(error) : resolve(response),
+      );
+    });
+  }
+  function exchange(given: Partial<DelegateSessionRequest> = {}) {
+    const terms = { audience: ["orders"], forHeader: true, wantsSignedSession: true, ...given };
+    const request = DelegateSessionRequest.create({ tenantId, token: token.reveal(), ...terms });
+    return call<DelegateSessionResponse>(
+      SessionServiceClient,
+      "delegateSession",
+      request,
+      "gateway",
+    );
+  }
+  function sync(name: Name, given: object = { signedSessionKeysId: "" }) {
+    const request = SyncRevocationsRequest.create(given);
+    return call<SyncRevocationsResponse>(RevocationServiceClient, "syncRevocations", request, name);
+  }
+  async function open(name: Name, { signedSession, delegationToken }: DelegateSessionResponse) {
+    const readers = ((await sync(name)).signedSessionKeys?.keys ?? []).map((key) => ({
+      ...recipientOf(createSecretKey(key.decryptionKey)),
+      publicKey: createPublicKey({ key: Buffer.from(key.publicKey), format: "der", type: "spki" }),
+    }));
+    const digest = hash("sha256", delegationToken, "buffer");
+    const opened = openSignedSession(signedSession?.value ?? "", digest, readers);
+    return typeof opened === "string" ? opened : ValidateSessionResponse.decode(opened.validation);
+  }
+  async function results() {
+    const series = parseSeries((await scrape(authority.metricsAddress ?? "")).text);
+    const own = series.filter(({ name }) => name === "coatcheck_signed_sessions_total");
+    return Object.fromEntries(own.map(({ labels, value }) => [labels["result"], value]));
+  }
+  return { clock, authority, file, gateway, token, session, call, exchange, sync, open, results };
+}
+
+describe("a signed session", () => {
+  it("has what validating its token returns, without a lease or a grace period", async () => {
+    const { exchange, open, call, session, gateway, token, results } = await start();
+    await rotated(gateway, token, "periodic");
+
+    const response = await exchange();
+
+    const { delegationToken } = response;
+    const request = ValidateSessionRequest.create({ tenantId: session.tenantId, delegationToken });
+    const validation = await call<ValidateSessionResponse>(
+      SessionServiceClient,
+      "validateSession",
+      request,
+      "orders",
+    );
+    expect(await open("orders", response)).toEqual({
+      ...validation,
+      cacheable: true,
+      maxStaleness: { seconds: 0n, nanos: 0 },
+      delegationKey: "",
+    });
+    const { asOf, validFor } = validation;
+    expect(response.signedSession).toMatchObject({ asOf, validFor, version: 1n });
+    expect(await results()).toEqual({ signed: 1 });
+  });
+
+  it("can be read only by the audience's callers that have validator and the tenant", async () => {
+    const { exchange, open, authority, file } = await start();
+
+    const response = await exchange({ audience: ["orders", "auditor", "foreign", "unknown"] });
+
+    const auditor = { ...ALL.auditor, roles: ["validator"] };
+    const callers = Object.values({ ...ALL, auditor });
+    file.write(delegatingConfiguration(undefined, callers, { signed_sessions: true }));
+    authority.reload();
+    expect(await open("orders", response)).toMatchObject({ session: { subject: "ada" } });
+    for (const name of ["billing", "gateway", "auditor", "foreign"] as const)
+      expect(await open(name, response), name).toBe("no-key");
+    const bytes = Buffer.from(response.signedSession?.value.slice(5) ?? "", "base64url");
+    expect(bytes.includes("Firefox")).toBe(false);
+  });
+
+  it("can be read by any client if no callers are configured", async () => {
+    const { exchange, open } = await start({ delegation: { signed_sessions: true } });
+
+    expect(await open("billing", await exchange())).toMatchObject({ session: { subject: "ada" } });
+  });
+
+  it("has the attributes that are encrypted at rest, and no private ones", async () => {
+    const encryption = keysSection(deployment, { ids: ["data"], write: "data" });
+    const policies = { default: { max_private_attribute_bytes: 1_024 } };
+    const { exchange, open, gateway, session } = await start(
+      configuration({ encryption, policies }),
+    );
+    await gateway.update(session.sessionId, { setPrivate: { refresh: "hidden" } });
+
+    const opened = (await open("orders", await exchange())) as ValidateSessionResponse;
+
+    expect(opened.session?.attributes).toEqual(new Map([["role", "admin"]]));
+    expect(Buffer.from(ValidateSessionResponse.encode(opened).finish()).includes("hidden")).toBe(
+      false,
+    );
+  });
+
+  it("has at most 2,048 characters", async () => {
+    const { exchange, gateway, session, results } = await start();
+    const lengths: number[] = [];
+
+    for (let bytes = 1_000; bytes <= 1_400; bytes += 8) {
+      await gateway.update(session.sessionId, { set: { notes: "x".repeat(bytes) } });
+      const { signedSession, delegationToken } = await exchange();
+      expect(delegationToken).toMatch(/^ccd1_/);
+      if (signedSession) lengths.push(signedSession.value.length);
+    }
+
+    expect(Math.max(...lengths)).toBeGreaterThan(2_036);
+    expect(Math.max(...lengths)).toBeLessThanOrEqual(2_048);
+    expect(await results()).toEqual({ signed: lengths.length, "too-long": 51 - lengths.length });
+  });
+});
+
+describe("a token comes alone", () => {
+  const ALONE = expect.not.objectContaining({ signedSession: expect.anything() });
+
+  it.each([
+    ["without wants_signed_session", { wantsSignedSession: undefined }],
+    ["if it is no header token", { forHeader: undefined }],
+    ["with a lifetime", { lifetime: { seconds: 60n, nanos: 0 } }],
+    ["if no caller in its audience could validate it", { audience: ["auditor", "foreign"] }],
+  ])("%s", async (_, given) => {
+    const { exchange } = await start();
+
+    expect(await exchange(given)).toEqual(ALONE);
+  });
+
+  it("by default", async () => {
+    const { exchange, sync } = await start(configuration({}, {}));
+
+    expect(await exchange()).toEqual(ALONE);
+    const { signedSessionKeys, storeTime } = await sync("orders");
+    expect([signedSessionKeys, storeTime]).toEqual([undefined, undefined]);
+  });
+
+  it("if the attributes cannot be decrypted", async () => {
+    const encryption = keysSection(deployment, { ids: ["data"], write: "data" });
+    const { exchange, file, authority, results } = await start(configuration({ encryption }));
+
+    file.write(configuration());
+    authority.reload();
+
+    const response = await exchange();
+    expect(response).toEqual(ALONE);
+    expect(response.delegationToken).toMatch(/^ccd1_/);
+    expect(await results()).toEqual({ failed: 1 });
+  });
+
+  it("while caching is stopped", async () => {
+    const { exchange, call, sync, results } = await start();
+    const request = SetIncidentModeRequest.create({
+      stopCaching: true,
+      lasts: { seconds: 60n, nanos: 0 },
+    });
+
+    await call(AdminServiceClient, "setIncidentMode", request, "admin");
+    await eventually(async () => (await sync("orders")).maxStaleness?.seconds === 0n);
+
+    expect(await exchange()).toEqual(ALONE);
+    expect(await results()).toEqual({ "caching-stopped": 1 });
+  });
+});
+
+describe("a Sync", () => {
+  it("delivers the keys only to a client that asks, and only when they change", async () => {
+    const { sync, file, authority, clock } = await start();
+    const { signedSessionKeys: first, delegationKeys, storeTime } = await sync("orders");
+    const held = { signedSessionKeysId: first?.id };
+
+    expect(first?.keys.map(({ name }) => name)).toEqual(delegationKeys);
+    expect(Number(storeTime?.seconds)).toBe(Math.floor(clock.wallMs() / 1_000));
+    expect(Object.keys(await sync("orders", {}))).not.toContain("signedSessionKeys");
+    expect((await sync("orders", held)).signedSessionKeys).toBeUndefined();
+    expect((await sync("billing", held)).signedSessionKeys?.keys).toHaveLength(1);
+
+    const keys = { ids: ["one", "two"], write: "one" };
+    file.write(delegatingConfiguration(keys, Object.values(ALL), { signed_sessions: true }));
+    authority.reload();
+    expect((await sync("orders", held)).signedSessionKeys?.keys).toEqual([
+      first?.keys[0],
+      expect.objectContaining({ name: expect.stringMatching(/\.orders$/) }),
+    ]);
+  });
+
+  it("refuses a key id of more than 64 bytes", async () => {
+    const { sync } = await start();
+
+    const refused = sync("orders", { signedSessionKeysId: "x".repeat(65) });
+
+    await expect(refused).rejects.toThrow("signed_session_keys_id");
   });
 });

@@ -1,0 +1,198 @@
+// How a gateway keeps its signed sessions up to date (P-167).
+
+import { SessionAuthorityError } from "@coatcheck/client";
+import { delegationHeaders } from "@coatcheck/client/http";
+import { describe, expect, it } from "vitest";
+
+import { resolveOptions } from "#client/options/client-options.js";
+import { openNetwork } from "#client/test-time/network.js";
+import type { DelegateReply } from "#client/transport/transport.js";
+
+import { CALLERS, createUsers, gateOf } from "../../kit/deployment/delegation.js";
+import { CHAIN, SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.js";
+
+const MINUTE = 60_000;
+const OVERLOADED = new SessionAuthorityError({ reason: "overloaded", applied: "no", message: "" });
+
+type Exchange = (real: () => Promise<DelegateReply>) => Promise<DelegateReply>;
+
+/** Starts a gateway whose exchanges the test can count and disturb. */
+async function start(gateOptions = {}, clientOptions = {}) {
+  const started = await startSigning();
+  const { authority, clock, connect, gateway, session } = started;
+  const names = { clientName: "test", tenantId: session.tenantId, serviceKey: CALLERS.gateway.key };
+  const { transport } = openNetwork(
+    resolveOptions({ ...names, clock, target: authority.address, credentials: "plaintext" }),
+  );
+  const delegate = transport.delegate.bind(transport);
+  const state: { count: number; exchange: Exchange } = { count: 0, exchange: (real) => real() };
+  const pending: Promise<unknown>[] = [];
+  transport.delegate = (...given) => {
+    state.count += 1;
+    const reply = state.exchange(() => delegate(...given));
+    pending.push(reply);
+    return reply;
+  };
+  const connected = connect("gateway", { transport, ...clientOptions });
+  await clock.advance(0);
+  const client = await connected;
+  const admit = gateOf(client, { clock, ...gateOptions });
+  async function signed(token = started.token) {
+    return (await delegationHeaders(await admit(token), CHAIN))[SIGNED_HEADER];
+  }
+  let changes = 0;
+  async function change({ sessionId } = session) {
+    const set = { cart: String((changes += 1)) };
+    await gateway.update(sessionId, { set, invalidateCaches: true });
+    await clock.advance(1_500);
+  }
+  const first = await signed();
+  return {
+    ...started,
+    admit,
+    state,
+    signed,
+    change,
+    first,
+    settle: () => Promise.allSettled(pending),
+  };
+}
+
+describe("a gateway", () => {
+  it("reuses a signed session, and makes one exchange for all requests after a change", async () => {
+    const { signed, change, first, state } = await start();
+    expect(await signed()).toBe(first);
+
+    await change();
+    const values = new Set(await Promise.all([1, 2, 3, 4].map(() => signed())));
+
+    expect([...values]).toEqual([expect.stringMatching(/^ccs1_/)]);
+    expect([values.has(first), state.count]).toEqual([false, 2]);
+  });
+
+  it("renews after an event that leaves the version as it is", async () => {
+    const { signed, first, state, gateway, session, clock } = await start();
+
+    await gateway.revokeSubject("ada", { exceptSessionId: session.sessionId });
+    await clock.advance(1_500);
+
+    expect([first, undefined]).not.toContain(await signed());
+    expect(state.count).toBe(2);
+  });
+
+  it("sends the token alone if the exchange fails, backs off, and recovers", async () => {
+    const { signed, change, state, clock } = await start();
+    await change();
+    state.exchange = () => Promise.reject(OVERLOADED);
+
+    for (let second = 0; second < 60; second += 1) {
+      expect(await Promise.all([signed(), signed()])).toEqual([undefined, undefined]);
+      await clock.advance(1_000);
+    }
+    // The attempts are at 0, 1, 3, 7, 15 and 31 s.
+    expect(state.count).toBe(1 + 6);
+
+    state.exchange = (real) => real();
+    await clock.advance(3_000);
+    expect(await signed()).toMatch(/^ccs1_/);
+    await change();
+    expect(await signed()).toMatch(/^ccs1_/);
+  });
+
+  it("sends the token alone if the exchange rejects a token that was just valid", async () => {
+    const { signed, change, state } = await start();
+    await change();
+
+    state.exchange = async (real) => ({ ...(await real()), outcome: "rotated" });
+
+    expect(await signed()).toBeUndefined();
+  });
+
+  it("backs off after an exchange that gains nothing", async () => {
+    const { signed, change, state, clock } = await start();
+    let reply: DelegateReply | undefined;
+    state.exchange = async (real) => (reply ??= await real());
+    await change();
+    await signed();
+    await change();
+
+    for (let second = 0; second < 10; second += 1) {
+      expect(await signed()).toBeUndefined();
+      await clock.advance(1_000);
+    }
+
+    expect(state.count).toBe(2 + 4);
+  });
+
+  it("makes no further exchange for a session that has become too large", async () => {
+    const { signed, change, state, gateway, session } = await start();
+    await gateway.update(session.sessionId, { set: { notes: "x".repeat(2_000) } });
+
+    for (let count = 0; count < 3; count += 1) {
+      await change();
+      expect(await signed()).toBeUndefined();
+    }
+
+    expect(state.count).toBe(2);
+  });
+
+  it("makes no exchange after a change if the setting is off", async () => {
+    const { signed, change, state, gateway, reconfigure } = await start();
+    reconfigure(undefined, undefined, { signed_sessions: false });
+    const [{ token, session }] = await createUsers(gateway, 1);
+    await signed(token);
+
+    await change(session);
+
+    expect([await signed(token), state.count]).toEqual([undefined, 2]);
+  });
+
+  it("does not wait for an exchange in an outage", async () => {
+    const stale = { maxStaleOnErrorMs: MINUTE };
+    const { signed, change, state, authority, clock, token, admit } = await start(stale);
+    await change();
+    await admit(token);
+    authority.startOutage();
+    await clock.advance(5_000);
+
+    expect([await signed(), state.count]).toEqual([undefined, 1]);
+  });
+
+  it("leaves half of its calls in flight to sessions without a token", async () => {
+    const { signed, change, state, gateway, admit } = await start({}, { inFlightMax: 4 });
+    const users = await createUsers(gateway, 6);
+    for (const { token, session } of users.slice(0, 5)) {
+      await signed(token);
+      await change(session);
+    }
+    for (const { token } of users) await admit(token);
+    const before = state.count;
+
+    const values = await Promise.all(users.map(({ token }) => signed(token)));
+
+    expect(values.map((value) => value !== undefined)).toEqual([
+      true,
+      true,
+      false,
+      false,
+      false,
+      true,
+    ]);
+    expect(state.count - before).toBe(3);
+  });
+
+  it("renews in the background after half of the idle timeout, and never by a timer", async () => {
+    const { signed, first, state, clock, settle, reconfigure, gateway } = await start();
+    reconfigure(undefined, undefined, { header_lifetime: "4h", max_lifetime: "4h" });
+    const [{ token }] = await createUsers(gateway, 1);
+    const older = await signed(token);
+
+    await clock.advance(20 * MINUTE);
+    expect(state.count).toBe(2);
+    expect(await signed(token)).toBe(older);
+    await settle();
+
+    expect([first, older, undefined]).not.toContain(await signed(token));
+    expect(state.count).toBe(3);
+  });
+});
