@@ -420,7 +420,7 @@ export class ValidationCache {
     if (reply.maxStalenessMs <= 0) this.#stoppedAtMs = now.monotonicMs;
     else if (request.sentAt.monotonicMs > (this.#stoppedAtMs ?? 0)) this.#stoppedAtMs = undefined;
     this.#leaseHistory?.record(this.partitions);
-    this.listedKeys.record(request.sentAt, reply);
+    if (this.listedKeys.record(request.sentAt, reply)) this.#dropSignedEntries();
     return result;
   }
 
@@ -457,6 +457,13 @@ export class ValidationCache {
 
   #createLogFollower(): LogFollower {
     return new LogFollower((event) => this.#eventApplier.apply(event));
+  }
+
+  /** The holder of a leaked key may have forged them, and genuine tokens would go on using them. */
+  #dropSignedEntries(): void {
+    for (const { sendSequence, snapshot } of [...this.#entries.values()]) {
+      if (sendSequence === SIGNED_SEQUENCE) this.#entries.drop(snapshot.session.sessionId);
+    }
   }
 
   #findFillRefusal(digest: string, accepted: AcceptedResponse): FillRefusal | undefined {

@@ -33,10 +33,13 @@ export class ListedKeys {
   #keys: readonly string[] = [];
   #sentAt: Instant | undefined;
 
-  record(sentAt: Instant, { delegationKeys = [], signedSessionKeys }: SyncReply): void {
+  /** Returns true if a key is no longer listed. */
+  record(sentAt: Instant, { delegationKeys = [], signedSessionKeys }: SyncReply): boolean {
+    const hasLostKey = this.#keys.some((key) => !delegationKeys.includes(key));
     this.#keys = delegationKeys;
     this.#sentAt = sentAt;
     this.signedSessionKeys = signedSessionKeys ?? this.signedSessionKeys;
+    return hasLostKey;
   }
 
   includes(key: string): boolean {
