@@ -21,7 +21,7 @@ import type { RoundTrips, Variant } from "./guards.js";
 export const SIGNED_SESSIONS = /^ {2}signed_sessions: true\n/m;
 
 /** The size of each of the two services. */
-export interface Layout {
+interface Layout {
   readonly replicas: number;
   /** The replicas are divided evenly among this many processes. */
   readonly processes: number;

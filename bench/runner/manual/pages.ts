@@ -56,7 +56,8 @@ function headlineTable(results: Results): string {
     return sum("fleet/whole-system", `${name}: added CPU of services`, ...others) / 1000;
   });
   const optionalRows: string[][] = [];
-  if (results["fleet/whole-system"]?.figures.some(({ name }) => name === "coatcheck: idle CPU")) {
+  const figures = results["fleet/whole-system"]?.figures ?? [];
+  if (figures.some(({ name }) => name === "coatcheck: idle CPU")) {
     const idle = variants((name) => sum("fleet/whole-system", `${name}: idle CPU`), "ms/s");
     optionalRows.push(["CPU of those processes while idle", idle]);
   }

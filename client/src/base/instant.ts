@@ -24,6 +24,11 @@ export function instantOf(clock: Clock): Instant {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
+/** Returns the instant whose age at `now` is `ms`. */
+export function instantBefore(now: Instant, ms: number): Instant {
+  return { monotonicMs: now.monotonicMs - ms, wallMs: now.wallMs - ms };
+}
+
 /** A mutable instant. Overwriting it avoids allocating a new object for a long-lived record. */
 export type MutableInstant = { -readonly [Name in keyof Instant]: Instant[Name] };
 

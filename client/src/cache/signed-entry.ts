@@ -1,4 +1,4 @@
-import { ageMs, type Instant } from "../base/instant.js";
+import { ageMs, type Instant, instantBefore } from "../base/instant.js";
 import type { ValidationReply } from "../base/session.js";
 import type { Lease } from "./partition-state.js";
 import type { FillRefusal } from "./verdict.js";
@@ -35,6 +35,5 @@ export function earliestSigningTime(
   // The store's times are rounded down to whole ms.
   const estimateMs = lease.storeTimeMs + 1 + syncAgeMs - storeTimeMs;
   // The store's clock has jumped forward, which shows only that the signing followed the Sync.
-  const signedAgeMs = estimateMs < 0 ? syncAgeMs : estimateMs;
-  return { monotonicMs: now.monotonicMs - signedAgeMs, wallMs: now.wallMs - signedAgeMs };
+  return instantBefore(now, estimateMs < 0 ? syncAgeMs : estimateMs);
 }

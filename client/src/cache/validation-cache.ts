@@ -244,11 +244,11 @@ export class ValidationCache {
     now: Instant,
   ): CacheEntry | undefined {
     const entry = this.#entryOf(token.sessionId, now);
-    if (entry === undefined || entry.isInDoubt) return undefined;
+    if (entry === undefined) return undefined;
     const { asOf } = entry.snapshot;
     const isCovered = this.#logFollower.partition(asOf.partition).covers(asOf);
     const matchesForMs = this.#matchesForMs(entry, token.digest, { ...token, now });
-    return isCovered && matchesForMs > 0 ? entry : undefined;
+    return isCovered && matchesForMs > 0 && !entry.isInDoubt ? entry : undefined;
   }
 
   /** True if the log shows that a session may have changed after `asOf`. */

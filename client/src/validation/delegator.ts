@@ -230,7 +230,7 @@ export class Delegator {
   #signedSessionOf(key: string, { token }: Delegated, session: Session): Token | undefined {
     const { cache, options } = this.#context;
     const issued = this.#issued.get(key);
-    if (issued?.token !== token) return undefined;
+    if (issued === undefined || !Object.is(issued.token, token)) return undefined;
     return issued.signed?.valueFor(session, cache, instantOf(options.clock));
   }
 

@@ -17,10 +17,10 @@ import {
   revocationServiceDefinition,
 } from "../rpc/revocation/revocation-service.js";
 import { DelegationSigner } from "../rpc/session/delegation-signer.js";
-import { SessionSigner } from "../rpc/session/session-signer.js";
 import { LoginMarkers } from "../rpc/session/login-markers.js";
 import type { SessionContext } from "../rpc/session/session-context.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
+import { SessionSigner } from "../rpc/session/session-signer.js";
 import { createStreamMethods } from "../rpc/session/stream-methods.js";
 import { catchDecodeErrors } from "../rpc/validation/decode-errors.js";
 import { encryptingStore } from "../store/codec/encrypting-store.js";

@@ -1,14 +1,13 @@
 // How a gateway keeps its signed sessions up to date (P-167).
 
+import { resolveOptions } from "#client/options/client-options.js";
+import { openNetwork } from "#client/test-time/network.js";
+import type { DelegateReply } from "#client/transport/transport.js";
 import { SessionAuthorityError } from "@coatcheck/client";
 import { delegationHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { resolveOptions } from "#client/options/client-options.js";
-import { openNetwork } from "#client/test-time/network.js";
-import type { DelegateReply } from "#client/transport/transport.js";
-
-import { CALLERS, createUsers, gateOf } from "../../kit/deployment/delegation.js";
+import { CALLERS, createUser, createUsers, gateOf } from "../../kit/deployment/delegation.js";
 import { CHAIN, SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.js";
 
 const MINUTE = 60_000;
@@ -139,7 +138,7 @@ describe("a gateway", () => {
   it("makes no exchange after a change if the setting is off", async () => {
     const { signed, change, state, gateway, reconfigure } = await start();
     reconfigure(undefined, undefined, { signed_sessions: false });
-    const [{ token, session }] = await createUsers(gateway, 1);
+    const { token, session } = await createUser(gateway);
     await signed(token);
 
     await change(session);
@@ -184,7 +183,7 @@ describe("a gateway", () => {
   it("renews in the background after half of the idle timeout, and never by a timer", async () => {
     const { signed, first, state, clock, settle, reconfigure, gateway } = await start();
     reconfigure(undefined, undefined, { header_lifetime: "4h", max_lifetime: "4h" });
-    const [{ token }] = await createUsers(gateway, 1);
+    const { token } = await createUser(gateway);
     const older = await signed(token);
 
     await clock.advance(20 * MINUTE);

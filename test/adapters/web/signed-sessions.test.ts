@@ -4,7 +4,7 @@ import { forwardingHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
 import { keyedCaller } from "../../kit/deployment/callers.js";
-import { ADA, CALLERS, createUsers, rotated } from "../../kit/deployment/delegation.js";
+import { ADA, CALLERS, createUser, createUsers, rotated } from "../../kit/deployment/delegation.js";
 import { SIGNED_HEADER, startSigning, usageOf } from "../../kit/deployment/signed-sessions.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -28,11 +28,8 @@ describe("a chain of two services with three replicas each", () => {
   async function startChain(options = {}) {
     const started = await startSigning(options);
     const { headersOf, replica } = started;
-    const [orders, billing] = await Promise.all(
-      (["orders", "billing"] as const).map((name) =>
-        Promise.all([1, 2, 3].map(() => replica(name))),
-      ),
-    );
+    const orders = await Promise.all([1, 2, 3].map(() => replica("orders")));
+    const billing = await Promise.all([1, 2, 3].map(() => replica("billing")));
     let round = 0;
     async function click(token = started.token) {
       const first = await orders[round++ % 3].admit(await headersOf(token));
@@ -209,14 +206,14 @@ describe("a signed session is ignored", () => {
   it("with another token, also one of the same session", async () => {
     const { headersOf, replica, gateway } = await startSigning();
     const { client, admit } = await replica();
-    const [{ token }] = await createUsers(gateway, 1);
+    const { token } = await createUser(gateway);
     const { [SIGNED_HEADER]: signed = "" } = await headersOf();
 
     const other = await admit({ ...(await headersOf(token)), [SIGNED_HEADER]: signed });
     const foreign = await headersOf(undefined, { audience: ["billing"] });
     const outside = await admit({ ...foreign, [SIGNED_HEADER]: signed });
 
-    expect([other.session?.subject, outside.session]).toEqual(["user-0", undefined]);
+    expect([other.session?.subject, outside.session]).toEqual(["grace", undefined]);
     expect(usageOf(client)).toEqual({ used: 0, misses: 2, malformed: 2 });
   });
 
@@ -315,7 +312,7 @@ describe("acceptance stops", () => {
     const { headersOf, replica, reconfigure, clock, gateway: issuer, token } = await startSigning();
     const { client, admit } = await replica();
     await admit(await headersOf());
-    const [other] = await createUsers(issuer, 1);
+    const other = await createUser(issuer);
     await client.validate(other.token);
 
     reconfigure({ ids: ["two"], write: "two" });
@@ -337,7 +334,7 @@ describe("acceptance stops", () => {
       keyedCaller("shipping", ["validator"], "*"),
     ]);
     await clock.advance(SYNC_MS);
-    const [{ token }] = await createUsers(issuer, 1);
+    const { token } = await createUser(issuer);
 
     for (const headers of [older, await headersOf(token)]) await (await admit(headers)).require();
     expect(usageOf(client)).toEqual({ used: 2, misses: 0 });

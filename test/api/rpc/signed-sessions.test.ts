@@ -3,23 +3,18 @@
 import { createPublicKey, createSecretKey, hash } from "node:crypto";
 
 import {
-  AdminServiceClient,
   DelegateSessionRequest,
   type DelegateSessionResponse,
-  RevocationServiceClient,
-  SessionServiceClient,
   SetIncidentModeRequest,
   SyncRevocationsRequest,
-  type SyncRevocationsResponse,
-  ValidateSessionRequest,
   ValidateSessionResponse,
 } from "@coatcheck/proto";
 import { openSignedSession, recipientOf } from "@coatcheck/proto/internal/signed-session";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
-import { type Client, credentials } from "@grpc/grpc-js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { bearer, keyedCaller } from "../../kit/deployment/callers.js";
+import { invoke } from "../../kit/clients/session-api.js";
+import { keyedCaller } from "../../kit/deployment/callers.js";
 import { ADA, CALLERS, delegatingConfiguration, rotated } from "../../kit/deployment/delegation.js";
 import { keysSection } from "../../kit/deployment/encryption-keys.js";
 import { deployment } from "../../kit/deployment/vitest.js";
@@ -51,28 +46,19 @@ async function start(content: object = configuration()) {
   const gateway = deployment.sdk(authority, { clock, serviceKey: ALL.gateway.key });
   const { token, session } = await gateway.create({ ...ADA, authenticatedAtMs: clock.wallMs() });
   const { tenantId } = session;
-  function call<Response>(Service: typeof Client, method: string, request: object, name: Name) {
-    const client = new Service(authority.address, credentials.createInsecure());
-    onTestFinished(() => client.close());
-    return new Promise<Response>((resolve, reject) => {
-      Reflect.get(client, method).call(client, request, bearer(ALL[name].key), (error, response) =>
-        error ? reject(error) : resolve(response),
-      );
-    });
+  function as(name: Name) {
+    return deployment.api(authority, { serviceKey: ALL[name].key });
   }
+  const { client } = as("gateway");
   function exchange(given: Partial<DelegateSessionRequest> = {}) {
     const terms = { audience: ["orders"], forHeader: true, wantsSignedSession: true, ...given };
     const request = DelegateSessionRequest.create({ tenantId, token: token.reveal(), ...terms });
-    return call<DelegateSessionResponse>(
-      SessionServiceClient,
-      "delegateSession",
-      request,
-      "gateway",
-    );
+    return invoke(client.delegateSession.bind(client), request);
   }
   function sync(name: Name, given: object = { signedSessionKeysId: "" }) {
+    const { revocations } = as(name);
     const request = SyncRevocationsRequest.create(given);
-    return call<SyncRevocationsResponse>(RevocationServiceClient, "syncRevocations", request, name);
+    return invoke(revocations.syncRevocations.bind(revocations), request);
   }
   async function open(name: Name, { signedSession, delegationToken }: DelegateSessionResponse) {
     const readers = ((await sync(name)).signedSessionKeys?.keys ?? []).map((key) => ({
@@ -86,26 +72,22 @@ async function start(content: object = configuration()) {
   async function results() {
     const series = parseSeries((await scrape(authority.metricsAddress ?? "")).text);
     const own = series.filter(({ name }) => name === "coatcheck_signed_sessions_total");
-    return Object.fromEntries(own.map(({ labels, value }) => [labels["result"], value]));
+    return Object.fromEntries(
+      own.map(({ labels, value }) => [labels["result"] ?? "", value] as const),
+    );
   }
-  return { clock, authority, file, gateway, token, session, call, exchange, sync, open, results };
+  return { clock, authority, file, gateway, token, session, as, exchange, sync, open, results };
 }
 
 describe("a signed session", () => {
   it("has what validating its token returns, without a lease or a grace period", async () => {
-    const { exchange, open, call, session, gateway, token, results } = await start();
+    const { exchange, open, as, gateway, token, results } = await start();
     await rotated(gateway, token, "periodic");
 
     const response = await exchange();
 
     const { delegationToken } = response;
-    const request = ValidateSessionRequest.create({ tenantId: session.tenantId, delegationToken });
-    const validation = await call<ValidateSessionResponse>(
-      SessionServiceClient,
-      "validateSession",
-      request,
-      "orders",
-    );
+    const validation = await as("orders").validate("", { delegationToken });
     expect(await open("orders", response)).toEqual({
       ...validation,
       cacheable: true,
@@ -173,7 +155,9 @@ describe("a signed session", () => {
 });
 
 describe("a token comes alone", () => {
-  const ALONE = expect.not.objectContaining({ signedSession: expect.anything() });
+  const ALONE: unknown = expect.not.objectContaining({
+    signedSession: expect.anything() as unknown,
+  });
 
   it.each([
     ["without wants_signed_session", { wantsSignedSession: undefined }],
@@ -208,13 +192,14 @@ describe("a token comes alone", () => {
   });
 
   it("while caching is stopped", async () => {
-    const { exchange, call, sync, results } = await start();
+    const { exchange, as, sync, results } = await start();
     const request = SetIncidentModeRequest.create({
       stopCaching: true,
       lasts: { seconds: 60n, nanos: 0 },
     });
 
-    await call(AdminServiceClient, "setIncidentMode", request, "admin");
+    const { admin } = as("admin");
+    await invoke(admin.setIncidentMode.bind(admin), request);
     await eventually(async () => (await sync("orders")).maxStaleness?.seconds === 0n);
 
     expect(await exchange()).toEqual(ALONE);
@@ -239,7 +224,7 @@ describe("a Sync", () => {
     authority.reload();
     expect((await sync("orders", held)).signedSessionKeys?.keys).toEqual([
       first?.keys[0],
-      expect.objectContaining({ name: expect.stringMatching(/\.orders$/) }),
+      expect.objectContaining({ name: expect.stringMatching(/\.orders$/) as unknown }),
     ]);
   });
 

@@ -84,6 +84,10 @@ export async function startDelegating(delegation = {}) {
   return { clock, authority, connect, reconfigure, gateway, orders, token, session };
 }
 
+export async function createUser(gateway: TenantSessions) {
+  return await gateway.create({ ...ADA, subject: "grace" });
+}
+
 export async function createUsers(gateway: TenantSessions, count: number) {
   const subjects = Array.from({ length: count }, (_, index) => `user-${index}`);
   return await Promise.all(subjects.map((subject) => gateway.create({ ...ADA, subject })));

@@ -29,7 +29,7 @@ export async function startSigning(options: GateOptions<unknown> = {}) {
     exchanges: async () =>
       parseSeries((await scrape(authority.metricsAddress ?? "")).text)
         .filter(({ name }) => /^rpc_server_call_duration.*_count$/.test(name))
-        .filter(({ labels }) => labels["rpc_method"]?.endsWith("DelegateSession"))
+        .filter(({ labels }) => (labels["rpc_method"] ?? "").endsWith("DelegateSession"))
         .reduce((sum, { value }) => sum + value, 0),
   };
 }

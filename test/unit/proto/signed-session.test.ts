@@ -1,13 +1,12 @@
 import { createSecretKey, generateKeyPairSync, hash, subtle } from "node:crypto";
 
+import { DerivedKeys } from "#server/session/signed-session-keys.js";
 import {
   openSignedSession,
   recipientOf,
   sealSignedSession,
 } from "@coatcheck/proto/internal/signed-session";
 import { describe, expect, it } from "vitest";
-
-import { DerivedKeys } from "#server/session/signed-session-keys.js";
 
 const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
 const [ORDERS, BILLING] = [1, 2].map((fill) =>

@@ -14,8 +14,8 @@ import type { SessionStore } from "../../store/session-store.js";
 import type { PropagationWaiter } from "../common/propagation.js";
 import type { RevocationCounters } from "../common/revocation.js";
 import type { DelegationSigner } from "./delegation-signer.js";
-import type { SessionSigner } from "./session-signer.js";
 import type { LoginMarkers } from "./login-markers.js";
+import type { SessionSigner } from "./session-signer.js";
 
 interface SessionCounters extends RevocationCounters {
   /** Counts the outcome of a ValidateSession call or of one batch item. */
