@@ -1,4 +1,5 @@
 import type { RotationTrigger } from "#server/session/outcome.js";
+import type { Revision } from "#server/session/revision.js";
 import { createSession } from "#server/store/memory/create-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 
@@ -7,15 +8,24 @@ import type { CachingClient } from "./caching-client.js";
 import { LONG_LIFETIME_MS, PARTITIONS, SESSION_LIFETIME_MS, TENANTS } from "./constants.js";
 import type { PartitionTruth, SessionTruth } from "./invariants.js";
 import { Primary } from "./primary.js";
-import { createCommand, rotate } from "./store-operations.js";
+import { sign, type SignedCopy } from "./signed-sessions.js";
+import { change, createCommand, rotate } from "./store-operations.js";
 import type { SimulatedTime } from "./time.js";
 import { endOf, issueTokens } from "./tokens.js";
 
 const SESSIONS_MAX = 8;
 
+export interface StoreOptions {
+  readonly logRetention: number;
+  /** One partition's clock is ahead of the other's, which shows the true time. */
+  readonly skew: { readonly partition: number; readonly aheadMs: number };
+}
+
 /** The store's primaries, the authority instances, and the ground truth about sessions. */
 export class Authority {
   readonly sessions: SessionTruth[] = [];
+  /** Every signed session that any instance has issued, oldest first. */
+  readonly signed: SignedCopy[] = [];
   readonly partitions: readonly PartitionTruth[];
   readonly instances: AuthorityInstance[];
   /** The revocations that failovers lost, and the events that were replayed. */
@@ -25,11 +35,17 @@ export class Authority {
   readonly #time: SimulatedTime;
   readonly #authors = new Map<string, CachingClient | undefined>();
 
-  constructor(time: SimulatedTime, logRetention: number) {
+  constructor(time: SimulatedTime, { logRetention, skew }: StoreOptions) {
     this.#time = time;
     const startedAtMs = time.nowMs;
     this.partitions = PARTITIONS.map((partition) => ({
-      primary: new Primary({ partition, logRetention, time, startedAtMs }),
+      primary: new Primary({
+        partition,
+        logRetention,
+        time,
+        startedAtMs,
+        aheadMs: partition === skew.partition ? skew.aheadMs : 0,
+      }),
       staleAtMs: -Infinity,
     }));
     this.instances = [this.#start(), this.#start()];
@@ -80,6 +96,17 @@ export class Authority {
     this.#updateGroundTruth(partition);
   }
 
+  /**
+   * Signs a session, and returns true if a replaced primary did so. That does not count as serving
+   * (`staleAtMs`), because a signed session must not extend the bound.
+   */
+  sign(instance: AuthorityInstance, session: SessionTruth): boolean {
+    const primary = instance.primary(session.partition);
+    const copies = sign(primary.data, session, this.#time.nowMs);
+    this.signed.push(...copies);
+    return copies.length > 0 && primary !== this.#truthOf(session.partition).primary;
+  }
+
   /** Removes the key of all existing delegation tokens. Later ones have a new key. */
   removeKey(): void {
     this.#keys[0] += "+";
@@ -89,9 +116,8 @@ export class Authority {
     }
   }
 
-  /** The last time that a replaced primary served the session's partition. */
-  staleAtMs({ partition }: SessionTruth): number {
-    return this.#truthOf(partition).staleAtMs;
+  partitionOf({ partition }: SessionTruth): PartitionTruth {
+    return this.#truthOf(partition);
   }
 
   /** Returns a new event id, and records the client that causes the event. */
@@ -113,6 +139,22 @@ export class Authority {
     const result = instance.change(partition, apply);
     this.#updateGroundTruth(partition, instance.primary(partition));
     return result;
+  }
+
+  /** Updates each live session of a subject in a write of its own, which logs an event. */
+  changeSessions(
+    instance: AuthorityInstance,
+    { tenantId, subject, partition }: Pick<SessionTruth, "tenantId" | "subject" | "partition">,
+  ): { readonly sessionId: string; readonly version: number; readonly revision: Revision }[] {
+    return this.sessions.flatMap((session) => {
+      if (session.subject !== subject || session.partition !== partition) return [];
+      if (session.tenantId !== tenantId) return [];
+      const options = { tenantIds: [tenantId], eventId: this.newEvent(), isQuiet: false };
+      const result = this.change(instance, partition, (data) => change(data, session, options));
+      if (result === undefined) return [];
+      const { record, revision } = result;
+      return [{ sessionId: session.sessionId, version: record.version, revision }];
+    });
   }
 
   /** Records the time if the instance serves the partition from a replaced primary. */
@@ -167,13 +209,14 @@ export class Authority {
   /** Records which sessions have ended, on the surviving timeline or on another one. */
   #updateGroundTruth(partition: number, primary = this.#truthOf(partition).primary): void {
     const isCurrent = primary === this.#truthOf(partition).primary;
+    const clock = { nowMs: this.#time.nowMs, aheadMs: primary.aheadMs };
     for (const session of this.sessions) {
       if (session.partition !== partition) continue;
       const hasEnded = primary.hasEnded(session.sessionId);
       session.hasEnded ||= hasEnded;
       if (!isCurrent) continue;
       const record = primary.data.records.get(session.sessionId);
-      for (const token of session.tokens) token.endsAtMs = endOf(token, record, this.#time.nowMs);
+      for (const token of session.tokens) token.endsAtMs = endOf(token, record, clock);
       if (session.endedAtMs !== undefined && !hasEnded) this.counts.lost += 1;
       session.endedAtMs = hasEnded ? (session.endedAtMs ?? this.#time.nowMs) : undefined;
     }

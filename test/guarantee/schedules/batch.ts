@@ -24,13 +24,15 @@ export interface BatchResult {
 }
 
 const NO_DELAY = { requestDelayMs: 0, responseDelayMs: 0, isLost: false };
-/** Creates sessions, opens streams and warms a cache, or most schedules would test nothing. */
+/** Creates sessions, opens streams, signs and warms a cache, or most schedules would test nothing. */
 const SETUP_STEPS: readonly Step[] = [
   { kind: "create", selector: 0 },
   { kind: "create", selector: 1 },
   { kind: "open", client: 0, instance: 0, ...NO_DELAY },
   { kind: "open", client: 1, instance: 1, ...NO_DELAY },
   { kind: "tick", ms: 1 },
+  { kind: "sign", selector: 0, instance: 0 },
+  { kind: "sign", selector: 1, instance: 1 },
   { kind: "validate", selector: 0, tokens: [0, 1], client: 0, instance: 0, ...NO_DELAY },
 ];
 

@@ -28,6 +28,8 @@ interface OwnChange {
   readonly revision: Revision;
 }
 
+export type ChangeEvent = Pick<RevocationEvent, "kind" | "target" | "tenantId" | "revision">;
+
 /** The real cache with two possibly faulty clocks, and a record of what it received. */
 export class CachingClient {
   readonly options: ClientOptions;
@@ -39,8 +41,14 @@ export class CachingClient {
   readonly ended = new Set<string>();
   /** Its own latest update of each session. */
   readonly changes = new Map<string, OwnChange>();
+  /** The subject changes that it made itself, with the revisions in their responses. */
+  readonly subjectChanges: ChangeEvent[] = [];
+  /** True if it has replaced an earlier client, so that signed sessions may predate its start. */
+  isRestarted = false;
   /** True if the tenant filter withheld an event from it. */
   hasWithheld = false;
+  /** When it sent the latest Sync that got a response, in true time. */
+  syncedAtMs = -Infinity;
   suspendedUntilMs = 0;
   readonly #time: SimulatedTime;
   #suspendedMs = 0;

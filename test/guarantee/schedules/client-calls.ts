@@ -1,7 +1,9 @@
-import { compareRevisions } from "#client/base/revision.js";
+import { compareRevisions, type Revision } from "#client/base/revision.js";
 import type { SessionEnd } from "#client/base/session.js";
+import type { CacheEntry } from "#client/cache/entry-table.js";
 import type { LogChanges } from "#client/cache/log-follower.js";
 import type { OwnMutation } from "#client/cache/mutation-applier.js";
+import { SIGNED_SEQUENCE } from "#client/cache/mutation-order.js";
 import { updatesAfterRevoke, updatesAfterRevokeSubject } from "#client/mutations/cache-updates.js";
 import type { StreamState } from "#server/revocations/stream/stream-state.js";
 
@@ -11,17 +13,21 @@ import type { CachingClient } from "./caching-client.js";
 import { CAUSE, L_MS, PARTITIONS } from "./constants.js";
 import type { Feature } from "./features.js";
 import {
+  changedAtMs,
   checkAccepted,
   checkCache,
   checkOwnChange,
   checkRefused,
+  checkSignedLease,
   checkTenantIsolation,
   isAfterRotation,
+  type PartitionTruth,
   type SessionTruth,
 } from "./invariants.js";
 import type { Network } from "./network.js";
+import { replay } from "./signed-sessions.js";
 import type { Call, Step } from "./steps.js";
-import { change, revoke, revokeGroup } from "./store-operations.js";
+import { announce, change, revoke, revokeGroup } from "./store-operations.js";
 import type { TokenTruth } from "./tokens.js";
 
 const END: SessionEnd = { ...CAUSE, atMs: undefined };
@@ -56,7 +62,7 @@ export class ClientCalls {
   }
 
   /** Performs a step, unless the client is suspended. */
-  act(step: Extract<Step, { client: number }>): void {
+  act(step: Exclude<Extract<Step, { client: number }>, { kind: "restart-client" }>): void {
     if (!this.client.isRunning) return;
     const { authority, seen } = this.#environment;
     if ("selector" in step) {
@@ -77,6 +83,9 @@ export class ClientCalls {
       case "open":
         this.#open(step);
         return;
+      case "replay":
+        this.#replay(step.copies);
+        return;
       case "cut":
         this.cut();
     }
@@ -96,11 +105,8 @@ export class ClientCalls {
     const { authority, seen } = this.#environment;
     const { cache, options } = this.client;
     const { sessionId, tokenDigest: digest } = token;
-    const [now, staleAtMs, staleMaxMs] = [
-      this.client.now(),
-      authority.staleAtMs(session),
-      2 * L_MS,
-    ];
+    const [now, staleMaxMs] = [this.client.now(), 2 * L_MS];
+    const partition = authority.partitionOf(session);
     const input = { sessionId, digest, staleMaxMs, ridesOutage: options.ridesOutage };
     const hit = cache.lookup(input, now);
     if (hit.kind === "denied") {
@@ -109,8 +115,9 @@ export class ClientCalls {
     } else if (hit.kind === "hit") {
       seen.add("a cache hit");
       const { snapshot } = hit.entry;
-      checkAccepted(this.client, session, { token, snapshot, staleAtMs });
+      checkAccepted(this.client, session, { token, snapshot, partition });
       checkOwnChange(this.client, snapshot);
+      this.#checkHit(hit.entry, partition);
       if (token.tokenFamily === undefined) return;
       if (hit.entry.digest !== undefined)
         seen.add("a delegation token on its session token's entry");
@@ -118,10 +125,38 @@ export class ClientCalls {
         seen.add("a delegation token accepted after a periodic rotation");
       if (token.keyRemovedAtMs < Infinity) seen.add("a delegation token of a removed key accepted");
     } else {
-      const snapshot = cache.lookupStale(input, now)?.entry.snapshot;
-      if (snapshot === undefined) return;
+      const entry = cache.lookupStale(input, now)?.entry;
+      if (entry === undefined) return;
+      const { snapshot, sendSequence } = entry;
       seen.add("a stale result");
-      checkAccepted(this.client, session, { token, snapshot, staleAtMs, staleMaxMs });
+      checkAccepted(this.client, session, { token, snapshot, partition, staleMaxMs });
+      checkOwnChange(this.client, snapshot);
+      if (sendSequence !== SIGNED_SEQUENCE) return;
+      seen.add("a stale result from a signed session");
+      checkSignedLease(this.client, staleMaxMs);
+    }
+  }
+
+  #checkHit({ snapshot, sendSequence }: CacheEntry, partition: PartitionTruth): void {
+    const { authority, seen } = this.#environment;
+    if (changedAtMs(partition, snapshot) < Infinity)
+      seen.add("a session accepted between its change and the bound");
+    if (sendSequence !== SIGNED_SEQUENCE) return;
+    seen.add("a hit on a signed session");
+    checkSignedLease(this.client, L_MS);
+    if (authority.partitions.some(({ primary }) => primary.aheadMs > 0))
+      seen.add("a hit on a signed session under skewed store clocks");
+  }
+
+  /** Presents earlier signed sessions to this client. Each number picks one, from the oldest. */
+  #replay(copies: readonly number[]): void {
+    const { authority, seen } = this.#environment;
+    for (const index of copies) {
+      const copy = authority.signed[index % authority.signed.length];
+      if (copy === undefined) return;
+      replay(this.client, copy, seen);
+      // The next one may replace or evict this entry.
+      this.#lookUp(copy.session, copy.token);
     }
   }
 
@@ -178,6 +213,9 @@ export class ClientCalls {
       case "change":
         this.#change(session, step);
         return;
+      case "change-subject":
+        this.#changeSubject(session, step);
+        return;
       case "revoke-subject":
         this.#revokeSubject(session, step);
     }
@@ -210,7 +248,7 @@ export class ClientCalls {
         checkAccepted(this.client, session, {
           token,
           snapshot,
-          staleAtMs: authority.staleAtMs(session),
+          partition: authority.partitionOf(session),
         });
         if (known !== undefined && compareRevisions(snapshot.asOf, known) < 0) {
           throw new Error("I10: an accepted response is older than the applied revision");
@@ -274,6 +312,35 @@ export class ClientCalls {
     );
   }
 
+  /** Updates each session of a subject between two events for the subject, like `updateSubject`. */
+  #changeSubject(session: SessionTruth, call: StepOf<"change-subject">): void {
+    const { authority, network } = this.#environment;
+    const { partition, subject } = session;
+    const owner = { tenantId: this.#tenantFor(session), subject };
+    const logEvent = (instance: AuthorityInstance): Revision | undefined => {
+      const command = { ...owner, eventId: authority.newEvent(this.client) };
+      return authority.change(instance, partition, (data) => announce(data, command));
+    };
+    network.send(call.requestDelayMs, undefined, () => {
+      logEvent(authority.instance(call.instance));
+    });
+    this.#exchange(
+      { ...call, requestDelayMs: call.requestDelayMs + call.gapMs },
+      (instance) => ({
+        changes: authority.changeSessions(instance, { ...owner, partition }),
+        revision: logEvent(instance),
+      }),
+      (reply) => {
+        const { changes = [], revision } = reply ?? {};
+        this.#applyOwnMutations([{ kind: "subject-uncertain", ...owner, revision }]);
+        if (revision === undefined) return;
+        const target = { kind: "subject", subject, except: [] } as const;
+        this.client.subjectChanges.push({ ...owner, kind: "changed", target, revision });
+        for (const each of changes) this.client.changed(each.sessionId, each);
+      },
+    );
+  }
+
   #revokeSubject(session: SessionTruth, call: StepOf<"revoke-subject">): void {
     const { authority } = this.#environment;
     const { sessionId, partition, subject } = session;
@@ -312,7 +379,8 @@ export class ClientCalls {
   #sync(call: StepOf<"sync">): void {
     const { authority, seen } = this.#environment;
     const { cache, filter } = this.client;
-    const request = cache.beginSync(this.client.now());
+    const sentAt = this.client.now();
+    const request = cache.beginSync(sentAt);
     this.#exchange(
       call,
       async (instance) => {
@@ -335,7 +403,9 @@ export class ClientCalls {
         if (response === undefined) return;
         checkTenantIsolation(this.client, response.reply);
         const result = cache.applySync(request, response.reply, this.client.now());
+        this.client.syncedAtMs = Math.max(this.client.syncedAtMs, sentAt.trueMs);
         this.#recordChanges(result.changes);
+        this.#replay(call.copies);
         if (result.renewedLeaseCount === 0) return;
         seen.add("a lease renewed");
         if (this.#streams.some(({ instance }) => instance !== response.instance)) {
@@ -386,6 +456,8 @@ export class ClientCalls {
     const { authority, seen } = this.#environment;
     this.client.applied.push(...events);
     if (resets.length > 0) seen.add("a reset");
+    if (events.some(({ kind, target }) => kind === "changed" && target.kind === "subject"))
+      seen.add("a subject's change applied");
     const isByOtherClient = events.some(({ kind, eventId }) => {
       const author = authority.authorOf(eventId);
       return kind === "revoked" && author !== undefined && author !== this.client;

@@ -2,7 +2,7 @@ import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/even
 import { compareRevisions, isSameRevision } from "#client/base/revision.js";
 import type { SessionSnapshot } from "#client/cache/entry-table.js";
 
-import type { CachingClient, TracedInstant } from "./caching-client.js";
+import type { CachingClient, ChangeEvent, TracedInstant } from "./caching-client.js";
 import { KEY_BOUND_MS, L_MS, PARTITIONS } from "./constants.js";
 import type { Primary } from "./primary.js";
 import type { SessionIdentity } from "./store-operations.js";
@@ -26,25 +26,29 @@ export interface PartitionTruth {
   staleAtMs: number;
 }
 
-interface Acceptance extends Pick<PartitionTruth, "staleAtMs"> {
+interface Acceptance {
+  readonly partition: PartitionTruth;
   readonly token: TokenTruth;
   readonly snapshot: SessionSnapshot;
   /** The caller's limit, if this is a stale result. */
   readonly staleMaxMs?: number;
 }
 
-/** Checks I1, I2 and I12 for an accepted session, whether cached or not. */
+/** Checks I1, I2, I12 and I17 for an accepted session, whether cached or not. */
 export function checkAccepted(
   client: CachingClient,
   session: SessionTruth,
   acceptance: Acceptance,
 ): void {
-  const { token, snapshot, staleAtMs, staleMaxMs = L_MS } = acceptance;
+  const { token, snapshot, partition, staleMaxMs = L_MS } = acceptance;
   const { sessionId, endedAtMs = Infinity, deadlineMs, tenantId } = session;
   const { trueMs } = client.now();
-  const lateMs = trueMs - Math.max(Math.min(endedAtMs, token.endsAtMs), staleAtMs);
+  const lateMs = trueMs - Math.max(Math.min(endedAtMs, token.endsAtMs), partition.staleAtMs);
   if (lateMs > staleMaxMs)
     throw new Error(`I1: ${token.tokenDigest} accepted ${lateMs} ms after its end`);
+  const outdatedMs = trueMs - Math.max(changedAtMs(partition, snapshot), partition.staleAtMs);
+  if (outdatedMs > staleMaxMs)
+    throw new Error(`I17: ${sessionId} shown unchanged ${outdatedMs} ms after a logged change`);
   if (trueMs >= deadlineMs) throw new Error(`I12: ${sessionId} accepted after its deadline`);
   if (!client.options.tenants.includes(tenantId)) {
     throw new Error(`S-28: ${sessionId} of another tenant accepted`);
@@ -57,6 +61,17 @@ export function checkAccepted(
   if (client.ended.has(sessionId)) {
     throw new Error(`I2: ${sessionId} accepted after this client ended it`);
   }
+}
+
+/** When the surviving timeline logged the first change that a snapshot lacks; Infinity if never. */
+export function changedAtMs({ primary }: PartitionTruth, snapshot: SessionSnapshot): number {
+  const first = primary.committed.find(
+    (event) =>
+      changesSession(event, snapshot) &&
+      compareRevisions(event.revision, snapshot.asOf) > 0 &&
+      primary.has(event.eventId),
+  );
+  return first?.committedAtMs ?? Infinity;
 }
 
 /** Checks P-150 and P-151: a token gains nothing from the responses for other tokens. */
@@ -79,7 +94,7 @@ export function isAfterRotation({ rotations }: TokenTruth, { asOf }: SessionSnap
   );
 }
 
-/** Checks that a cache hit reflects the client's own updates (P-73). */
+/** Checks that a cache hit or a stale result reflects the client's own updates (P-73). */
 export function checkOwnChange(client: CachingClient, { session, asOf }: SessionSnapshot): void {
   const change = client.changes.get(session.sessionId);
   // A failover may have lost the change.
@@ -87,6 +102,12 @@ export function checkOwnChange(client: CachingClient, { session, asOf }: Session
   if (session.version < change.version) {
     throw new Error(`${session.sessionId} shown as it was before this client changed it`);
   }
+}
+
+/** Checks P-164: an entry from a signed session is no fresher than the client's latest Sync. */
+export function checkSignedLease(client: CachingClient, limitMs: number): void {
+  const sinceMs = client.now().trueMs - client.syncedAtMs;
+  if (sinceMs > limitMs) throw new Error(`P-164: a signed session used ${sinceMs} ms after a Sync`);
 }
 
 /** Checks I11: an event ends only the sessions that it covers. */
@@ -104,6 +125,10 @@ export function checkCache(client: CachingClient, partitions: readonly Partition
           `I3: ${snapshot.session.sessionId} is cached below an event that covers it`,
         );
       }
+    }
+    for (const change of client.subjectChanges) {
+      if (changesSession(change, snapshot) && compareRevisions(change.revision, snapshot.asOf) > 0)
+        throw new Error(`P-71: ${snapshot.session.sessionId} is cached below its subject's change`);
     }
   }
   for (const partition of PARTITIONS) {
@@ -137,12 +162,17 @@ export function checkTenantIsolation(
 
 /** True if this event alone ends or changes the session. */
 export function affects(event: RevocationEvent, snapshot: SessionSnapshot): boolean {
-  const { kind, target } = event;
-  const isChange =
-    kind === "changed" &&
-    target.kind === "session" &&
-    target.sessionId === snapshot.session.sessionId;
-  return isChange || endsSession(event, snapshot);
+  return changesSession(event, snapshot) || endsSession(event, snapshot);
+}
+
+/** True if this is a CHANGED event for the session or its subject. */
+function changesSession(event: ChangeEvent, { session, asOf }: SessionSnapshot): boolean {
+  const { kind, target, tenantId, revision } = event;
+  if (kind !== "changed" || revision.partition !== asOf.partition) return false;
+  if (target.kind === "session") return target.sessionId === session.sessionId;
+  return (
+    target.kind === "subject" && target.subject === session.subject && tenantId === session.tenantId
+  );
 }
 
 /** True if this event alone ends the session. */

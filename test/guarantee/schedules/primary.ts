@@ -34,6 +34,8 @@ export class Primary {
   readonly data: MemoryPartition;
   /** The events of all of the partition's primaries, including lost events. */
   readonly committed: CommittedEvent[];
+  /** How far the partition's clock is ahead of the true time, in ms. */
+  readonly aheadMs: number;
   readonly #partition: number;
   readonly #logRetention: number;
   readonly #time: SimulatedTime;
@@ -50,10 +52,12 @@ export class Primary {
       readonly logRetention: number;
       readonly time: SimulatedTime;
       readonly startedAtMs: number;
+      readonly aheadMs?: number;
     },
     committed: CommittedEvent[] = [],
   ) {
     this.committed = committed;
+    this.aheadMs = start.aheadMs ?? 0;
     this.#partition = start.partition;
     this.#logRetention = start.logRetention;
     this.#time = start.time;
@@ -61,7 +65,7 @@ export class Primary {
     this.#reapplyAtMs = start.startedAtMs;
     this.data = new MemoryPartition({
       partition: start.partition,
-      clock: createClock(() => this.#reapplyAtMs ?? start.time.nowMs),
+      clock: createClock(() => (this.#reapplyAtMs ?? start.time.nowMs) + this.aheadMs),
       leaseMaxMs: L_MS,
       logRetention: start.logRetention,
       logRetentionMs: Infinity,
@@ -81,7 +85,7 @@ export class Primary {
   hasEnded(sessionId: string): boolean {
     const record = this.data.records.get(sessionId);
     if (record === undefined) return true;
-    const verdict = this.data.statusOf(record, this.#time.nowMs);
+    const verdict = this.data.statusOf(record, this.#time.nowMs + this.aheadMs);
     return verdict.kind === "dead" && verdict.revision !== undefined;
   }
 
@@ -116,6 +120,7 @@ export class Primary {
         logRetention: this.#logRetention,
         time: this.#time,
         startedAtMs: this.#startedAtMs,
+        aheadMs: this.aheadMs,
       },
       this.committed,
     );
@@ -127,7 +132,7 @@ export class Primary {
     next.#reapplyAtMs = undefined;
     // Exceed every known generation, even if the write that opened it was lost.
     const opened = this.data.log.head.generation + 1;
-    const generation = Math.max(opened, this.#time.nowMs * 1_000);
+    const generation = Math.max(opened, (this.#time.nowMs + this.aheadMs) * 1_000);
     next.change((data) => {
       data.log.fork(generation, 0);
     });

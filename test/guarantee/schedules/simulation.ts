@@ -1,18 +1,17 @@
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
 
-import { Authority } from "./authority.js";
+import { Authority, type StoreOptions } from "./authority.js";
 import { CachingClient, type ClientOptions } from "./caching-client.js";
 import { ClientCalls } from "./client-calls.js";
 import type { Feature } from "./features.js";
 import { Network } from "./network.js";
-import type { Step } from "./steps.js";
+import type { Call, Step } from "./steps.js";
 import { revokeGroup } from "./store-operations.js";
 import type { SimulatedTime } from "./time.js";
 
-export interface SimulationOptions {
+export interface SimulationOptions extends StoreOptions {
   readonly first: ClientOptions;
   readonly second: ClientOptions;
-  readonly logRetention: number;
 }
 
 const START_MS = 10_000;
@@ -20,18 +19,15 @@ const START_MS = 10_000;
 /** Two clients, two authority instances, and the network between them. */
 export class Simulation {
   readonly #seen = new Set<Feature>();
+  readonly #time: SimulatedTime = { nowMs: START_MS };
   readonly #network: Network;
   readonly #authority: Authority;
-  readonly #clients: readonly ClientCalls[];
+  readonly #clients: ClientCalls[];
 
-  constructor({ first, second, logRetention }: SimulationOptions) {
-    const time: SimulatedTime = { nowMs: START_MS };
-    this.#network = new Network(time);
-    this.#authority = new Authority(time, logRetention);
-    const environment = { authority: this.#authority, network: this.#network, seen: this.#seen };
-    this.#clients = [first, second].map(
-      (options) => new ClientCalls(new CachingClient(options, time), environment),
-    );
+  constructor({ first, second, ...store }: SimulationOptions) {
+    this.#network = new Network(this.#time);
+    this.#authority = new Authority(this.#time, store);
+    this.#clients = [first, second].map((options) => this.#startClient(options));
   }
 
   features(): ReadonlySet<Feature> {
@@ -46,7 +42,8 @@ export class Simulation {
 
   /** Performs one step, and then checks every client. */
   async step(step: Step): Promise<void> {
-    if ("client" in step) this.#clients[step.client]?.act(step);
+    if (step.kind === "restart-client") this.#restartClient(step);
+    else if ("client" in step) this.#clients[step.client]?.act(step);
     else await this.#applySystemStep(step);
     for (const client of this.#clients) client.check();
   }
@@ -63,6 +60,12 @@ export class Simulation {
       case "rotate": {
         const session = authority.pick(step.selector);
         if (session) authority.rotate(authority.instance(step.instance), session, step.trigger);
+        return;
+      }
+      case "sign": {
+        const session = authority.pick(step.selector);
+        if (session && authority.sign(authority.instance(step.instance), session))
+          this.#seen.add("a session signed on a replaced primary");
         return;
       }
       case "remove-key":
@@ -96,6 +99,22 @@ export class Simulation {
         });
       }
     }
+  }
+
+  #startClient(options: ClientOptions): ClientCalls {
+    const environment = { authority: this.#authority, network: this.#network, seen: this.#seen };
+    return new ClientCalls(new CachingClient(options, this.#time), environment);
+  }
+
+  /** Replaces a client with one that has an empty cache, and sends that one's first requests. */
+  #restartClient(call: Call): void {
+    const options = this.#clients[call.client]?.client.options;
+    if (options === undefined) return;
+    const started = this.#startClient(options);
+    started.client.isRestarted = true;
+    this.#clients[call.client] = started;
+    started.act({ ...call, kind: "open" });
+    started.act({ ...call, kind: "sync", unreadable: undefined, isTruncated: false, copies: [] });
   }
 
   #restart(instance: number): void {

@@ -34,6 +34,14 @@ export type Step =
   | ({ readonly kind: "revoke"; readonly selector: number } & Call)
   | ({ readonly kind: "change"; readonly selector: number; readonly isQuiet: boolean } & Call)
   | ({
+      readonly kind: "change-subject";
+      readonly selector: number;
+      /** The time between the subject's first event and the updates of its sessions. */
+      readonly gapMs: number;
+    } & Call)
+  | { readonly kind: "sign"; readonly selector: number; readonly instance: number }
+  | { readonly kind: "replay"; readonly client: number; readonly copies: readonly number[] }
+  | ({
       readonly kind: "revoke-subject";
       readonly selector: number;
       readonly isExcepted: boolean;
@@ -52,6 +60,8 @@ export type Step =
       /** The partition whose log reads fail during the Sync. */
       readonly unreadable: number | undefined;
       readonly isTruncated: boolean;
+      /** Picks the signed sessions that arrive right after the response. */
+      readonly copies: readonly number[];
     } & Call)
   | ({ readonly kind: "open" } & Call)
   | {
@@ -62,6 +72,7 @@ export type Step =
       readonly isUnknown: boolean;
     }
   | { readonly kind: "cut"; readonly client: number }
+  | ({ readonly kind: "restart-client" } & Call)
   | { readonly kind: "restart"; readonly instance: number }
   | {
       readonly kind: "fail-over";
@@ -87,6 +98,7 @@ const delayMs = fc.oneof(
 );
 
 const tokens = fc.array(fc.oneof(zeroOrOne, selector), { minLength: 1, maxLength: 2 });
+const copies = fc.array(fc.nat({ max: 63 }), { minLength: 1, maxLength: 4 });
 const trigger = fc.constantFrom("periodic", "periodic", "login");
 
 const rarely = fc.oneof({ weight: 9, arbitrary: fc.constant(false) }, fc.constant(true));
@@ -113,7 +125,7 @@ function sometimes<T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> {
 
 export const SCHEDULE = fc.array(
   fc.oneof(
-    { weight: 16, arbitrary: step("tick", { ms: fc.integer({ min: 1, max: 900 }) }) },
+    { weight: 19, arbitrary: step("tick", { ms: fc.integer({ min: 1, max: 900 }) }) },
     {
       weight: 1,
       arbitrary: step("suspend", { client: zeroOrOne, ms: fc.integer({ min: 100, max: 8_000 }) }),
@@ -134,6 +146,9 @@ export const SCHEDULE = fc.array(
     },
     { weight: 4, arbitrary: step("revoke", { selector, ...call }) },
     { weight: 5, arbitrary: step("change", { selector, isQuiet: fc.boolean(), ...call }) },
+    { weight: 2, arbitrary: step("change-subject", { selector, gapMs: delayMs, ...call }) },
+    { weight: 5, arbitrary: step("sign", { selector, instance: zeroOrOne }) },
+    { weight: 5, arbitrary: step("replay", { client: zeroOrOne, copies }) },
     {
       weight: 2,
       arbitrary: step("revoke-subject", { selector, isExcepted: fc.boolean(), ...call }),
@@ -148,10 +163,11 @@ export const SCHEDULE = fc.array(
       }),
     },
     {
-      weight: 12,
+      weight: 15,
       arbitrary: step("sync", {
         unreadable: fc.option(partition, { nil: undefined, freq: 5 }),
         isTruncated: fc.boolean(),
+        copies: fc.oneof(fc.constant([]), { weight: 2, arbitrary: copies }),
         ...call,
       }),
     },
@@ -161,9 +177,10 @@ export const SCHEDULE = fc.array(
       arbitrary: step("push", { instance: zeroOrOne, responseDelayMs: delayMs, isUnknown: rarely }),
     },
     { weight: 1, arbitrary: step("cut", { client: zeroOrOne }) },
+    { weight: 1, arbitrary: step("restart-client", call) },
     { weight: 1, arbitrary: step("restart", { instance: zeroOrOne }) },
     {
-      weight: 4,
+      weight: 5,
       arbitrary: step("fail-over", {
         partition,
         lost: fc.nat({ max: 6 }),
@@ -180,6 +197,7 @@ export const SIMULATION_OPTIONS = fc.record({
   first: client([["acme"]]),
   second: client([["acme"], ["acme"], ["globex"], ["acme", "globex"]]),
   logRetention: fc.constantFrom(2, 1_000),
+  skew: fc.record({ partition, aheadMs: fc.constantFrom(0, 0, 0, 40, 1_500, 30_000) }),
 });
 
 function client(tenants: readonly (readonly string[])[]): fc.Arbitrary<ClientOptions> {

@@ -5,12 +5,12 @@ import { encodeSessionData } from "#server/store/codec/session-codec.js";
 import type { CreateCommand } from "#server/store/commands/create-session.js";
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
 import type { RotateCommand } from "#server/store/commands/rotate-session.js";
-import type { UpdateResult } from "#server/store/commands/update-session.js";
+import type { AnnounceCommand, UpdateResult } from "#server/store/commands/update-session.js";
 import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
 import { rotateSession } from "#server/store/memory/rotate-session.js";
-import { updateSession } from "#server/store/memory/update-session.js";
+import { announceChange, updateSession } from "#server/store/memory/update-session.js";
 import { validateSession } from "#server/store/memory/validate-session.js";
 import { Session } from "@coatcheck/proto";
 
@@ -136,6 +136,15 @@ export function revokeGroup(
   const { partition } = data;
   const result = revokeScope(data, { partition, scope, cause: CAUSE, request: undefined, eventId });
   return result.kind === "revoked" ? result.revision : undefined;
+}
+
+/** Logs the CHANGED event of a whole subject, and returns its revision. */
+export function announce(
+  data: MemoryPartition,
+  command: Pick<AnnounceCommand, "tenantId" | "subject" | "eventId">,
+): Revision | undefined {
+  const result = announceChange(data, command);
+  return result.kind === "announced" ? result.revision : undefined;
 }
 
 /** Updates a session, with an event unless `isQuiet`. Returns undefined if it has ended. */

@@ -40,12 +40,16 @@ export function issueTokens(
 }
 
 /** Returns a token's `endsAtMs`, given its session's record on the surviving timeline. */
-export function endOf(token: TokenTruth, record: MemoryRecord | undefined, nowMs: number): number {
+export function endOf(
+  token: TokenTruth,
+  record: MemoryRecord | undefined,
+  { nowMs, aheadMs }: { readonly nowMs: number; readonly aheadMs: number },
+): number {
   const { tokenDigest, tokenFamily } = token;
   const { current, previous } = record?.tokens ?? {};
   if (tokenFamily ? isSameRevision(tokenFamily, record?.tokenFamily) : tokenDigest === current)
     return Infinity;
-  if (previous?.digest === tokenDigest && previous.graceEndsAtMs > nowMs)
-    return previous.graceEndsAtMs;
+  if (previous?.digest === tokenDigest && previous.graceEndsAtMs - aheadMs > nowMs)
+    return previous.graceEndsAtMs - aheadMs;
   return Math.min(token.endsAtMs, nowMs);
 }

@@ -5,11 +5,12 @@ import { repetitions } from "../../../kit/random/scale.js";
 import { SEED } from "../../../kit/random/seed.js";
 
 const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? repetitions(40_000));
-/** The minimum share of schedules in which each feature must occur. The rarest has 5 %. */
+/** The minimum share of schedules in which each feature must occur. The rarest has 3 %. */
 const SHARE_MIN = 0.02;
 
 describe("the staleness guarantee", () => {
-  // I1, I2, I3, I4, I10, I11, I12, P-150, P-151, and S-28 for the events that a client receives.
+  // I1, I2, I3, I4, I10, I11, I12, I17, P-150, P-151, and S-28 for the events that a client receives.
+  // They also apply to the entries that replayed signed sessions fill (P-163 to P-165).
   it("holds under every schedule", { timeout: 900_000 }, async () => {
     const { violation, tally } = await runBatch({ seed: SEED, schedules: SCHEDULES });
 
