@@ -177,6 +177,19 @@ describe("a silent failover", () => {
     expect([...play(steps).violations]).toEqual([]);
   });
 
+  it("would let a signed session mislead a cache that starts after an unnoticed one", () => {
+    function violationsOf(before: string, last: string): Violation[] {
+      return [...play(parse(`${before}, logOut B, pull B, startCache B, ${last}`)).violations];
+    }
+    const unnoticed = "logOut A, sign, crash A, failOver";
+    expect(violationsOf(unnoticed, "present")).toEqual([STALE]);
+    // The new cache is safe without signed sessions, without a failover, or if that is noticed.
+    expect(violationsOf(unnoticed, "sync B")).toEqual([]);
+    expect(violationsOf("logOut A, sign, crash A", "present")).toEqual([]);
+    expect(violationsOf("logOut A, sign, failOver", "present")).toEqual([]);
+    expect(violationsOf(`${unnoticed}, changeMarker, pull B`, "present")).toEqual([]);
+  });
+
   it.each(Object.entries(COUNTEREXAMPLES))("does harm unless %s", (rule, [trace, violation]) => {
     expect([...play(parse(trace), [rule as Rule]).violations]).toContain(violation);
     expect([...play(parse(trace)).violations]).toEqual([]);

@@ -12,10 +12,11 @@
  * 4. Without evidence of a loss, a timeline gets at most one generation a minute, and none after
  *    quiescence.
  *
- * Further traces show the unnoticed losses of docs/protocol/enterprise.md. The model leaves out
- * cutoffs, the limits on observations, the one-second exception and the longer waits of P-157, two
- * primaries that serve at once, the expiry of remembered events, the stored progress of a journal's
- * replay, and single validations by a cache.
+ * Further traces show the unnoticed losses of docs/protocol/enterprise.md, and that signed sessions
+ * would extend them to new caches. The model leaves out cutoffs, the limits on observations, the
+ * one-second exception and the longer waits of P-157, two primaries that serve at once, the expiry
+ * of remembered events, the stored progress of a journal's replay, and single validations by a
+ * cache.
  */
 
 export type Rule =
@@ -44,7 +45,8 @@ export const ACTIONS = [
 ];
 
 export interface Step {
-  readonly action: (typeof ACTIONS)[number];
+  /** Random runs take only `ACTIONS`, because the authority signs nothing in this mode (P-160). */
+  readonly action: (typeof ACTIONS)[number] | "sign" | "startCache" | "present";
   readonly name: 0 | 1 | 2;
   /** Selects a snapshot, a message in flight or a cache. */
   readonly choice: number;
@@ -98,6 +100,9 @@ export class World {
   readonly #without: readonly Rule[];
   readonly #instances: Record<Step["name"], Instance>;
   readonly #caches: Feed[] = [0, 1].map(() => ({ ...ORIGIN, log: [] }));
+  /** Each cache's first position in its generation. It has no tombstones up to there. */
+  readonly #floors: Revision[] = [ORIGIN, ORIGIN];
+  #signed: Feed | undefined;
   readonly #inFlight: (() => void)[] = [];
   #data: Data = {
     ...{ ...ORIGIN, log: [], forks: [], marks: [] },
@@ -194,7 +199,31 @@ export class World {
   /** A cache accepts each session without a logout in its `log`. A reset validates all again. */
   sync({ name, choice }: Omit<Step, "action">): void {
     const [instance, cache] = [this.#instances[name], this.#caches[choice % 2]];
-    if (instance.isUp && cache) this.#caches[choice % 2] = follow(cache, instance.feed);
+    if (!instance.isUp || cache === undefined) return;
+    this.#caches[choice % 2] = follow(cache, instance.feed);
+    if (instance.feed.generation > cache.generation) this.#floors[choice % 2] = instance.feed;
+  }
+
+  /** Replaces a cache with a new one, which validates every session. */
+  startCache({ name, choice }: Step): void {
+    const { feed } = this.#instances[name];
+    [this.#caches[choice % 2], this.#floors[choice % 2]] = [feed, feed];
+  }
+
+  /** Signs every session that has no logout yet. */
+  sign(): void {
+    this.#signed = this.#data;
+  }
+
+  /** A cache takes the signed sessions that pass P-62 and P-63, unless it has their tombstones. */
+  present({ choice }: Step): void {
+    const [cache, floor] = [this.#caches[choice % 2], this.#floors[choice % 2] ?? ORIGIN];
+    const signed = this.#signed;
+    if (!cache || signed?.generation !== cache.generation || compare(signed, floor) < 0) return;
+    const log = cache.log.filter(
+      (entry) => compare(entry, floor) > 0 || !lacksLogout(signed.log, [entry]),
+    );
+    this.#caches[choice % 2] = { ...cache, log };
   }
 
   pull({ name }: Pick<Step, "name">): void {
