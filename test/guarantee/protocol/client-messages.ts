@@ -208,9 +208,17 @@ export function parseSync(
     ...parseDeployment(directive),
     resets: resetAt.length === 0 ? [] : [parseReset(resetAt, directive.option("reason"))],
     maxStalenessMs: directive.time("grants") ?? L_MS,
+    delegationKeys: directive.names("keys"),
+    storeTimeMs: storeTimeOf(directive),
   });
   directive.end();
   return answer;
+}
+
+/** Parses `store-time=`, which is an offset from the scenario's start. */
+export function storeTimeOf(directive: Directive): number | undefined {
+  const offsetMs = directive.time("store-time");
+  return offsetMs === undefined ? undefined : STORE_START_MS + offsetMs;
 }
 
 /** Parses a validation response. The outcome defaults to VALID. */
@@ -220,6 +228,8 @@ export function parseValidationReply(
   sessions: SessionTable,
 ): ValidationReply {
   const about = directive.option("about");
+  const described = about === undefined ? input : sessions.find(about);
+  const version = directive.count("version") ?? described.version;
   const hasFamily = !directive.has("no-family");
   const superseded = directive.has("superseded");
   const [outcome = "valid"] = directive.rest();
@@ -228,7 +238,7 @@ export function parseValidationReply(
   const asOf = directive.revision("as-of") ?? { ...parseRevision("0"), ...partitionOf(input) };
   const answer = reply({
     outcome: outcome as ValidationOutcome,
-    session: isValid ? (about === undefined ? input : sessions.find(about)) : undefined,
+    session: isValid ? { ...described, version } : undefined,
     asOf: inPartition(asOf, input),
     issued: inPartition(directive.revision("issued") ?? parseRevision("0"), input),
     validForMs: directive.time("valid-for") ?? 1_800_000,
@@ -239,9 +249,17 @@ export function parseValidationReply(
     tokenFamily: isValid && hasFamily ? inPartition(family, input) : undefined,
     superseded,
     recoverableForMs: directive.time("recoverable-for"),
+    ...parseVerification(directive),
   });
   directive.end();
   return answer;
+}
+
+/** Parses the members that only a response for a delegation token has. */
+function parseVerification(directive: Directive): Partial<ValidationReply> {
+  const delegationValidForMs = directive.time("token-valid-for");
+  if (delegationValidForMs === undefined) return {};
+  return { delegationValidForMs, delegationKey: directive.option("key") ?? "k" };
 }
 
 // A scenario gives a session's partition only where it declares the session.

@@ -12,6 +12,7 @@ import {
   parseValidationReply,
   SessionTable,
   STORE_START_MS,
+  storeTimeOf,
 } from "./client-messages.js";
 import { showChanges, showHit, showRejection, showState, showVerdict } from "./client-output.js";
 import { Directive, parseTime, showPosition, showRevision, showTime } from "./notation.js";
@@ -27,6 +28,7 @@ type Handler = (directive: Directive, body: readonly string[]) => readonly strin
 const UNLIMITED = 1_000;
 /** The largest possible L, which is the default for a client without its own bound. */
 const BOUND_MAX_MS = 60_000;
+const HEADER_LIFETIME_MS = 3_600_000;
 
 export class ClientRunner {
   readonly #sessions = new SessionTable();
@@ -50,6 +52,7 @@ export class ClientRunner {
     validate: (directive) => this.#validate(directive),
     ask: (directive) => this.#ask(directive),
     answer: (directive) => this.#answer(directive),
+    signed: (directive) => this.#signed(directive),
     "join?": (directive) => this.#join(directive),
     "hit?": (directive) => this.#hit(directive),
     "stale?": (directive) => this.#stale(directive),
@@ -197,6 +200,25 @@ export class ClientRunner {
     return [showVerdict(verdict, refusal)];
   }
 
+  #signed(directive: Directive): readonly string[] {
+    const token = this.#tokenOf(directive, "d");
+    const storeTimeMs = storeTimeOf(directive);
+    if (storeTimeMs === undefined) throw directive.error("store-time= is missing");
+    const session = this.#sessions.find(this.#sessions.nameOf(token.sessionId));
+    const reply = {
+      ...{ delegationValidForMs: HEADER_LIFETIME_MS, delegationKey: "k" },
+      ...parseValidationReply(directive, session, this.#sessions),
+      maxStalenessMs: 0,
+    };
+    const now = this.#now();
+    const result = this.#cache.cacheSigned(token, { reply, storeTimeMs }, now);
+    return [
+      typeof result === "string"
+        ? `ignored: ${result}`
+        : `kept, at most ${showTime(ageMs(result.sentAt, now))} old`,
+    ];
+  }
+
   #join(directive: Directive): readonly string[] {
     return [this.#cache.canShareResponse(this.#validationOf(directive).request) ? "yes" : "no"];
   }
@@ -237,9 +259,12 @@ export class ClientRunner {
     return [stale === undefined ? "unavailable" : `stale, ${showTime(stale.ageMs)} old`];
   }
 
-  #tokenOf(directive: Directive): { readonly sessionId: string; readonly digest: string } {
+  #tokenOf(
+    directive: Directive,
+    defaultToken = "t",
+  ): { readonly sessionId: string; readonly digest: string } {
     const name = directive.next("the session");
-    const token = directive.option("token") ?? "t";
+    const token = directive.option("token") ?? defaultToken;
     const { sessionId } = this.#sessions.find(name);
     return { sessionId, digest: digestOf(name, token) };
   }

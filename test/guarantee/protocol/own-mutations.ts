@@ -51,6 +51,17 @@ export function parseOwnMutations(
       return recover(directive, sessions);
     case "update":
       return update(directive, sessions);
+    case "update-subject": {
+      const subject = directive.next("the subject");
+      return [
+        {
+          kind: "subject-uncertain",
+          tenantId: "acme",
+          subject,
+          revision: directive.revision("at"),
+        },
+      ];
+    }
     case "create":
       return updatesAfterCreate(createReply(directive, sessions));
     case "revoke-subject":

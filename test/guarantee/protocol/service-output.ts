@@ -124,8 +124,8 @@ function showFrom(position: readonly Revision[]): string {
 }
 
 // A fake token has its session id after the prefix.
-function sessionIdOf({ followed, token }: ValidationCall["call"]): string {
-  return followed?.sessionId ?? token.slice(4, 28);
+function sessionIdOf({ followed, token, delegationToken }: ValidationCall["call"]): string {
+  return followed?.sessionId ?? delegationToken?.slice(5, 29) ?? token.slice(4, 28);
 }
 
 function showTenant({ tenantId }: ValidationCall["call"]): string {

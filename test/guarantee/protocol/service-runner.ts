@@ -25,6 +25,19 @@
  * - `answer-uses OUTCOME [due-in=]`, `answer-read NAME [revoked]`: Set the response to later
  *   `TouchSessions` and `GetSession` calls respectively. `due-in=` is `touch_due_in`, which is
  *   unset by default.
+ * - `answer-keys KEY… [withheld]`: Later Sync responses list these delegation keys, report the
+ *   store's time, and deliver the keys for signed sessions if the client has others. With
+ *   `withheld`, they deliver none.
+ * - `sign S NAME [token=] [key=] [for=] [version=] [authenticated=]`: Signs a session of partition 0
+ *   now, at revision 0. By default it names the delegation token `d`, has the key `k`, and is
+ *   encrypted for this client.
+ * - `validate C NAME delegated= [signed=] [hint=] [max-auth-age=]`: Presents the named delegation
+ *   token, and a signed session. An unknown name in `signed=` is presented as it is.
+ * - `signed-counts`: Prints how many signed sessions the client has used and ignored.
+ * - `delegate C NAME [stale=]`: Asks for a header token and its signed session, as an adapter does.
+ * - `answer-exchange [revoked] [alone] [as-of=] [version=] [valid-for=]`, `fail-exchange REASON`:
+ *   Complete the oldest pending exchange. The nth response has the token `dn`, which lasts an hour
+ *   and is due for renewal after 30 minutes, and the signed session `sn` unless it is `alone`.
  */
 
 import type { FailureReason } from "#client/base/errors.js";
@@ -32,16 +45,13 @@ import type { WatchMessage } from "#client/base/event.js";
 import type { Revision } from "#client/base/revision.js";
 import type { ValidationOutcome } from "#client/base/session.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import { ADAPTER_REQUEST, type AdapterRequest } from "#client/validation/delegator.js";
 import type { ValidateOptions } from "#client/validation/validate-options.js";
 import type { Validation } from "#client/validation/validation.js";
 
 import { ManualClock } from "../../kit/time/manual-clock.js";
 import { fakeToken } from "../../unit/client/support/fake-token.js";
-import {
-  allPartitionsAt,
-  authorityError,
-  FakeTransport,
-} from "../../unit/client/support/fake-transport.js";
+import { allPartitionsAt, authorityError } from "../../unit/client/support/fake-transport.js";
 import {
   parseMessage,
   parseSync,
@@ -52,6 +62,7 @@ import {
 } from "./client-messages.js";
 import { type Directive, parseTime, showTime } from "./notation.js";
 import { CallLog, showValidation } from "./service-output.js";
+import { delegationTokenOf, SigningTransport } from "./signing-transport.js";
 
 /*
  * Runs a `service` scenario on the whole client, with its timers and loops. The scenario acts as
@@ -64,7 +75,7 @@ type Handler = (directive: Directive, body: readonly string[]) => Output | Promi
 
 export class ServiceRunner {
   readonly #clock = new ManualClock(STORE_START_MS);
-  readonly #transport = new FakeTransport();
+  readonly #transport = new SigningTransport(this.#clock);
   readonly #tokens = new Map<string, string>();
   readonly #sessions = new SessionTable((_, partition) => this.#mint(partition));
   readonly #calls = new CallLog(this.#transport, this.#sessions);
@@ -88,6 +99,21 @@ export class ServiceRunner {
     "answer-reports": (directive) => this.#answerReports(directive),
     follow: (directive) => this.#follow(directive),
     listen: (directive) => this.#listen(directive),
+    "answer-keys": (directive) => {
+      this.#transport.setKeys(directive);
+      return [];
+    },
+    sign: (directive) => this.#sign(directive),
+    "signed-counts": () => this.#signedCounts(),
+    delegate: (directive) => this.#delegate(directive),
+    "answer-exchange": (directive) => {
+      this.#transport.answerExchange(directive);
+      return [];
+    },
+    "fail-exchange": (directive) => {
+      this.#transport.failExchange(directive, failureOf(directive));
+      return [];
+    },
   };
 
   /** `directive` is the scenario's first, `service`. */
@@ -122,7 +148,12 @@ export class ServiceRunner {
     if (output === undefined) throw directive.error("there is no such verb");
     directive.end();
     await this.#clock.advanceAsync(0);
-    const lines = [...output, ...this.#calls.takeNew(), ...this.#results.splice(0)];
+    const lines = [
+      ...output,
+      ...this.#calls.takeNew(),
+      ...this.#transport.takeNew(),
+      ...this.#results.splice(0),
+    ];
     return lines.length === 0 ? ["nothing happens"] : lines;
   }
 
@@ -153,8 +184,14 @@ export class ServiceRunner {
 
   #validate(directive: Directive): Output {
     const caller = directive.next("the caller");
-    const token = directive.has("garbage") ? "garbage" : this.#tokenOf(directive);
-    const options = optionsOf(directive);
+    const delegated = directive.option("delegated");
+    const token = directive.has("garbage") ? "garbage" : this.#tokenOf(directive, delegated);
+    const signed = directive.option("signed");
+    const options = {
+      ...optionsOf(directive),
+      ...(delegated === undefined ? {} : { acceptDelegation: true }),
+      ...(signed === undefined ? {} : { signedSession: this.#transport.signedSession(signed) }),
+    };
     const method = directive.has("any-tenant") ? "validateAnyTenant" : "validate";
     this.#client[method](token, options).then(
       (answer) => this.#results.push(`${caller}: ${showValidation(answer)}`),
@@ -163,9 +200,50 @@ export class ServiceRunner {
     return [];
   }
 
-  #tokenOf(directive: Directive): string {
+  /** Returns the session's own token, or the delegation token with this name. */
+  #tokenOf(directive: Directive, delegated?: string): string {
     const { sessionId } = this.#sessions.find(directive.next("the session"));
+    if (delegated !== undefined) return delegationTokenOf(sessionId, delegated);
     return this.#tokens.get(sessionId) ?? "";
+  }
+
+  #sign(directive: Directive): Output {
+    const name = directive.next("a name");
+    this.#transport.sign(name, this.#sessions.find(directive.next("the session")), directive);
+    return [];
+  }
+
+  #signedCounts(): Output {
+    const { signedSessionsUsed, signedSessionsIgnored } = this.#client.status().counters;
+    return [
+      `used: ${signedSessionsUsed}`,
+      ...Object.entries(signedSessionsIgnored).map(([cause, count]) => `${cause}: ${count}`),
+    ];
+  }
+
+  #delegate(directive: Directive): Output {
+    const caller = directive.next("the caller");
+    const staleMaxMs = directive.time("stale") ?? 0;
+    const request: AdapterRequest = {
+      isHeader: true,
+      staleMaxMs,
+      isStale: false,
+      admitted: undefined,
+    };
+    const options = { audience: ["orders"], [ADAPTER_REQUEST]: request };
+    this.#client.delegate(this.#tokenOf(directive), options).then(
+      (result) => {
+        const signed =
+          request.signedSession === undefined ? "alone" : `with ${request.signedSession.reveal()}`;
+        const shown =
+          result.kind === "delegated"
+            ? `sends ${result.token.reveal()} ${signed}`
+            : showValidation(result);
+        this.#results.push(`${caller}: ${shown}`);
+      },
+      () => this.#results.push(`${caller}: threw`),
+    );
+    return [];
   }
 
   #answer(directive: Directive): Output {
@@ -257,15 +335,22 @@ export class ServiceRunner {
 
 function optionsOf(directive: Directive): ValidateOptions {
   const minAal = directive.count("min-aal");
+  const maxAuthAgeMs = directive.time("max-auth-age");
+  const versionHint = directive.count("hint");
   const ipAddress = directive.option("ip");
   const minRevision = directive.revision("min");
   const tenantId = directive.option("tenant");
+  const requirements = {
+    ...(minAal === undefined ? {} : { minAal }),
+    ...(maxAuthAgeMs === undefined ? {} : { maxAuthAgeMs }),
+  };
   return {
     ...(tenantId === undefined ? {} : { tenantId }),
     touch: !directive.has("peek"),
     ...(minRevision === undefined ? {} : { minRevision }),
     ...(ipAddress === undefined ? {} : { binding: { ipAddress } }),
-    ...(minAal === undefined ? {} : { requirements: { minAal } }),
+    ...(Object.keys(requirements).length === 0 ? {} : { requirements }),
+    ...(versionHint === undefined ? {} : { versionHint }),
     maxStaleOnErrorMs: directive.time("stale") ?? 0,
   };
 }
