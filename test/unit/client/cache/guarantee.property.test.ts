@@ -5,7 +5,7 @@ import { repetitions } from "../../../kit/random/scale.js";
 import { SEED } from "../../../kit/random/seed.js";
 
 const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? repetitions(40_000));
-/** The minimum share of schedules in which each feature must occur. The rarest has 3 %. */
+/** The minimum share of schedules in which each feature must occur. The rarest has 4 %. */
 const SHARE_MIN = 0.02;
 
 describe("the staleness guarantee", () => {
