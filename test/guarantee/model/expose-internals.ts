@@ -11,6 +11,9 @@ const EXPOSED_SOURCES = [
   "server/src/store/memory/",
 ];
 
+/** Its brand check needs a private field, and no state of the model holds a `Token`. */
+const UNCHANGED_SOURCE = "client/src/base/token.ts";
+
 /** Matches the per-message event limits, which a small model would never reach. */
 const LIMITS = /(?<=\b(?:FRAME_EVENTS_MAX|SYNC_EVENTS_MAX) = )\d+/g;
 
@@ -31,7 +34,7 @@ export function exposeInternals(): Plugin {
     enforce: "pre",
     transform(code, id) {
       const isExposed = EXPOSED_SOURCES.some((directory) => id.includes(`/${directory}`));
-      return isExposed
+      return isExposed && !id.includes(`/${UNCHANGED_SOURCE}`)
         ? { code: exposePrivateFields(code).replace(LIMITS, "1"), map: null }
         : undefined;
     },

@@ -22,7 +22,7 @@ const IGNORED_FIELDS = new Set<string>([
 ]);
 
 /** Values of monotonic counters. Only their relative order matters. */
-const COUNTER_FIELDS = new Set(["$lastSequence", "$lastGlobalMutationSequence", "sendSequence"]);
+const COUNTER_FIELDS = new Set(["$lastSequence", "sendSequence"]);
 
 /** A capacity at which the model never evicts anything. */
 export const UNLIMITED = 100;
@@ -133,8 +133,7 @@ class StateWriter {
     this.#tokens.push("(");
     for (const [key, each] of entries) {
       this.write(key, "");
-      // The sequence numbers of completed mutations are the values of a map.
-      this.write(each, "sendSequence");
+      this.write(each, "");
     }
     this.#tokens.push(")");
   }
