@@ -2,9 +2,14 @@ import { BoundedMap } from "../base/bounded-map.js";
 import type { Instant } from "../base/instant.js";
 import { compareRevisions, type Revision } from "../base/revision.js";
 import type { Session, ValidationReply } from "../base/session.js";
-import type { EntryTable, SessionSnapshot } from "./entry-table.js";
+import type { CacheEntry, EntryTable, SessionSnapshot } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
-import { isSentAfter, type MutationOrder, type SendOrder } from "./mutation-order.js";
+import {
+  isSentAfter,
+  type MutationOrder,
+  type SendOrder,
+  SIGNED_SEQUENCE,
+} from "./mutation-order.js";
 import type { PartitionState } from "./partition-state.js";
 import { isOlderThan, type FillRefusal } from "./verdict.js";
 
@@ -73,9 +78,10 @@ interface CacheState {
  * event or response may have arrived while it was in flight.
  */
 export function findFillRefusal(
-  { request, snapshot: { session, asOf }, reply }: AcceptedResponse,
+  { request, snapshot, reply }: AcceptedResponse,
   { state, entries, revocations, order, denial }: CacheState,
 ): FillRefusal | undefined {
+  const { session, asOf } = snapshot;
   if (!reply.cacheable) return "not-cacheable";
   if (state.appliedRevision === undefined) return "no-position";
   if (asOf.generation !== state.appliedRevision.generation) return "other-generation";
@@ -83,9 +89,25 @@ export function findFillRefusal(
   if (laterEvent !== undefined) return laterEvent;
   if (!order.isAfterMutations(request, session.sessionId, session)) return "own-mutation";
   const entry = entries.get(session.sessionId);
-  const cached = entry && { asOf: entry.snapshot.asOf, request: entry };
-  const isOld = isNewer(cached, asOf, request) || isNewer(denial, asOf, request);
+  const isOld =
+    (entry !== undefined && isEntryNewer(entry, snapshot, request)) ||
+    isNewer(denial, asOf, request);
   return isOld ? "newer-answer" : undefined;
+}
+
+/** The time of a signed session is an estimate, so a version orders it more exactly (P-165). */
+function isEntryNewer(
+  entry: CacheEntry,
+  { session, asOf }: SessionSnapshot,
+  request: SendOrder,
+): boolean {
+  const versionLead = entry.snapshot.session.version - session.version;
+  const isSigned = request.sendSequence === SIGNED_SEQUENCE;
+  if (isSigned && versionLead > 0) return true;
+  const hasEstimate = isSigned || entry.sendSequence === SIGNED_SEQUENCE;
+  if (hasEstimate && versionLead !== 0 && compareRevisions(entry.snapshot.asOf, asOf) === 0)
+    return versionLead > 0;
+  return isNewer({ asOf: entry.snapshot.asOf, request: entry }, asOf, request);
 }
 
 /** Returns the record that shows that a session may have changed after `asOf` (P-63, P-64). */

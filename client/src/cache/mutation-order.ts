@@ -39,7 +39,11 @@ export class MutationOrder {
   constructor(capacity: number) {
     this.#completions = new BoundedMap(capacity, (completion) => {
       // After a completion is evicted, conservatively assume that it applied to every session.
-      if (completion.sendSequence > this.#lastForAll.sendSequence) this.#lastForAll = completion;
+      const { sendSequence, sentAt } = this.#lastForAll;
+      this.#lastForAll = {
+        sendSequence: Math.max(sendSequence, completion.sendSequence),
+        sentAt: { monotonicMs: Math.max(sentAt.monotonicMs, completion.sentAt.monotonicMs) },
+      };
     });
   }
 
@@ -59,7 +63,10 @@ export class MutationOrder {
     this.#completions.set(keyOf(owner), this.#lastForAnySubject);
   }
 
-  /** Records a completed mutation that may affect any session. */
+  /**
+   * Records a completed mutation that may affect any session. Without `now`, it only disqualifies the
+   * requests in flight.
+   */
   recordCompletionForAll(now: SendOrder["sentAt"] = this.#lastForAll.sentAt): void {
     this.#lastForAll = { sendSequence: this.nextSequence(), sentAt: now };
   }

@@ -34,6 +34,7 @@ export function earliestSigningTime(
   const syncAgeMs = ageMs(lease.sentAt, now);
   // The store's times are rounded down to whole ms.
   const estimateMs = lease.storeTimeMs + 1 + syncAgeMs - storeTimeMs;
-  // The store's clock has jumped forward, which shows only that the signing followed the Sync.
-  return instantBefore(now, estimateMs < 0 ? syncAgeMs : estimateMs);
+  // The clock may have jumped forward since the Sync, so a later time shows only that the signing
+  // followed it.
+  return instantBefore(now, Math.max(estimateMs, syncAgeMs));
 }

@@ -387,13 +387,10 @@ export class ValidationCache {
     if (ageMs(sentAt, now) >= Math.min(validForMs, delegationValidForMs)) return "expired";
     if (this.#revocations.tombstoneOf(sessionId) !== undefined) return "revoked";
     if (this.#revocations.cutoffEndOf(session, issued) !== undefined) return "revoked";
-    const entry = this.#entries.get(sessionId);
-    if (this.#deniedTokens.has(digest) || entry?.isContradicted) return "rejected";
+    if (this.#deniedTokens.has(digest) || this.#entries.get(sessionId)?.isContradicted)
+      return "rejected";
     const signed = { request: { sentAt, sendSequence: SIGNED_SEQUENCE }, snapshot, reply };
-    const hasHigherVersion =
-      entry !== undefined && entry.snapshot.session.version > session.version;
-    const refusal =
-      this.#findFillRefusal(digest, signed) ?? (hasHigherVersion ? "newer-answer" : undefined);
+    const refusal = this.#findFillRefusal(digest, signed);
     if (refusal === undefined || refusal === "newer-answer")
       this.#recordVerification(digest, signed);
     return refusal ?? this.#put(digest, signed, 0);
