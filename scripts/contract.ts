@@ -79,7 +79,7 @@ function takeMessages(folder: string): string {
 /** A released program may compare a message with a literal that lacks these members. */
 const OMITTED_IF_UNSET = [
   "forHeader|renewIn|delegationKey|wantsProof|tokenProof",
-  "wantsSignedSession|signedSession|signedSessionKeysId|signedSessionKeys|storeTime",
+  "wantsSignedSession|signedSession|signedSessionKeysId|signedSessionKeys|storeTime|partitionLags",
 ].join("|");
 
 /** Keeps `decode` and `create` from adding those members with the value `undefined`. */

@@ -170,6 +170,8 @@ export interface SyncReply {
   readonly signedSessionKeys?: SignedSessionKeys | undefined;
   /** The latest time of any partition when `heads` were read, in ms since the Unix epoch. */
   readonly storeTimeMs?: number | undefined;
+  /** How far each partition's time is behind that, in ms, if the difference matters. */
+  readonly partitionLagsMs?: readonly number[] | undefined;
 }
 
 /** The keys with which a client opens signed sessions. */

@@ -195,6 +195,6 @@ function base62DigitValue(charCode: number): number {
  * string alive, so a session id sliced from a token and stored as a key would keep the token in the
  * heap (S-20).
  */
-function copyString(text: string): string {
+export function copyString(text: string): string {
   return Buffer.from(text, "latin1").toString("latin1");
 }

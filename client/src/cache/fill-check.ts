@@ -25,8 +25,8 @@ interface ResponseOrder {
 }
 
 /**
- * The authority's latest rejection of each token, by digest. It keeps an older "valid" response
- * that is still in flight from being cached. Evicting a rejection is safe: such a response then
+ * The authority's latest rejections, by token digest or by session id. They keep an older "valid"
+ * response in flight, or a signed session, from being cached. Evicting a rejection is safe: such a response then
  * stays cached only until the revocation event arrives.
  */
 export class Denials {
@@ -35,19 +35,30 @@ export class Denials {
     () => undefined,
   );
 
-  get(digest: string): ResponseOrder | undefined {
-    const denial = this.#denials.get(digest);
+  get(key: string): ResponseOrder | undefined {
+    const denial = this.#denials.get(key);
     return denial === "unordered" ? undefined : denial;
   }
 
-  has(digest: string): boolean {
-    return this.#denials.get(digest) !== undefined;
+  has(key: string): boolean {
+    return this.#denials.get(key) !== undefined;
   }
 
-  /** Records a rejection. One without a revision stops only the token's signed sessions. */
-  record(digest: string, asOf: Revision | undefined, request: SendOrder): void {
-    if (asOf !== undefined) this.#denials.set(digest, { asOf, request });
-    else if (!this.has(digest)) this.#denials.set(digest, "unordered");
+  /** True if a rejection may have followed the signing of a session. */
+  mayFollow(key: string, asOf: Revision, signed: SendOrder): boolean {
+    const denial = this.#denials.get(key);
+    return denial === "unordered" || isNewer(denial, asOf, signed);
+  }
+
+  /** Records a rejection. One without a revision stops only signed sessions. */
+  record(key: string, asOf: Revision | undefined, { sendSequence, sentAt }: SendOrder): void {
+    // The request itself would keep its token in the heap, through its session id (S-20).
+    if (asOf !== undefined) this.#denials.set(key, { asOf, request: { sendSequence, sentAt } });
+    else if (!this.has(key)) this.recordUnordered(key);
+  }
+
+  recordUnordered(key: string): void {
+    this.#denials.set(key, "unordered");
   }
 
   clear(): void {

@@ -118,7 +118,6 @@ export class LogFollower {
    */
   applySync(request: PendingSync, reply: SyncReply, grant: LeaseGrant): SyncResult {
     const { leaseDurationMs, now } = grant;
-    const lease = { sentAt: request.sentAt, leaseDurationMs, storeTimeMs: reply.storeTimeMs };
     const changes = noChanges();
     for (const reset of reply.resets) this.#applyReset(reset, changes);
     this.#applyRanges(reply.ranges, reply.events, changes);
@@ -130,6 +129,8 @@ export class LogFollower {
       const isCurrentHead =
         partitionState.recordHead(head) && isAtOrAfterPosition(head, request.position);
       if (isCurrentHead && partitionState.hasReached(head)) {
+        const storeTimeMs = partitionTimeMs(reply, head.partition);
+        const lease = { sentAt: request.sentAt, leaseDurationMs, storeTimeMs };
         this.#renewLease(partitionState, lease);
         if (leaseHolds(lease, now)) renewedLeaseCount += 1;
       } else if (isCurrentHead) {
@@ -210,6 +211,13 @@ export class LogFollower {
       changes.resets.push({ partition: range.through.partition, cause });
     }
   }
+}
+
+function partitionTimeMs(
+  { storeTimeMs, partitionLagsMs }: SyncReply,
+  partition: number,
+): number | undefined {
+  return storeTimeMs === undefined ? undefined : storeTimeMs - (partitionLagsMs?.[partition] ?? 0);
 }
 
 function rangeContains(range: RevisionRange, revision: Revision): boolean {

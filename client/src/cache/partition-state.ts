@@ -8,7 +8,7 @@ export interface Lease {
   readonly sentAt: Instant;
   /** The authority's staleness bound L, or this client's own bound if that is smaller, in ms. */
   readonly leaseDurationMs: number;
-  /** The store's time in the Sync response that granted the lease, in ms (P-162). */
+  /** The partition's time in the Sync response that granted the lease, in ms (P-162). */
   readonly storeTimeMs?: number | undefined;
 }
 

@@ -34,6 +34,7 @@ import type { SyncReply, WatchMessage } from "../base/event.js";
 import { ageMs, type Instant } from "../base/instant.js";
 import { compareRevisions, isSameRevision, partitionOf, type Revision } from "../base/revision.js";
 import type { Session, ValidationReply } from "../base/session.js";
+import { copyString } from "../base/token.js";
 import { type CacheEntry, EntryTable } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
 import { type AcceptedResponse, Denials, findFillRefusal, findLaterEvent } from "./fill-check.js";
@@ -90,6 +91,8 @@ export class ValidationCache {
   readonly #mutationOrder: MutationOrder;
   readonly #mutationApplier: MutationApplier;
   readonly #deniedTokens = new Denials();
+  /** The rejections that may also apply to the other tokens of a session, by session id. */
+  readonly #deniedSessions = new Denials();
   /** The verified delegation tokens, by digest. */
   readonly #verifications: BoundedMap<string, Verification>;
   #logFollower: LogFollower;
@@ -238,16 +241,14 @@ export class ValidationCache {
     return { entry, ageMs: leaseAgeMs };
   }
 
-  /** Returns a token's entry if it lacks at most a lease, which a signed session cannot give it. */
-  coveredEntry(
-    token: TokenLookup & { readonly staleMaxMs: number },
-    now: Instant,
-  ): CacheEntry | undefined {
+  /** Returns a token's entry if it lacks at most a recent Sync, which no signed session replaces. */
+  coveredEntry(token: TokenLookup, now: Instant): CacheEntry | undefined {
     const entry = this.#entryOf(token.sessionId, now);
     if (entry === undefined) return undefined;
     const { asOf } = entry.snapshot;
     const isCovered = this.#logFollower.partition(asOf.partition).covers(asOf);
-    const matchesForMs = this.#matchesForMs(entry, token.digest, { ...token, now });
+    const staleMaxMs = Number.MAX_SAFE_INTEGER;
+    const matchesForMs = this.#matchesForMs(entry, token.digest, { now, staleMaxMs });
     return isCovered && matchesForMs > 0 && !entry.isInDoubt ? entry : undefined;
   }
 
@@ -355,9 +356,10 @@ export class ValidationCache {
     if (isDenied) this.#verifications.delete(digest);
     if (isRejection && this.#leaseHistory && isAboutEntry) entry.isContradicted = true;
     if (verdict.kind === "deny") {
-      if (isAboutEntry) this.drop(request.sessionId);
+      if (isAboutEntry) this.#entries.drop(request.sessionId);
       this.#deniedTokens.record(digest, reply.asOf, request);
     } else if (isRejection) this.#deniedTokens.record(digest, undefined, request);
+    if (isRejection) this.#recordSessionDenial(request, reply);
     if (verdict.kind !== "accept") return undefined;
     const accepted = { request, snapshot: verdict.snapshot, reply };
     const notCachedReason = this.#findFillRefusal(digest, accepted);
@@ -380,20 +382,27 @@ export class ValidationCache {
     const { delegationValidForMs } = reply;
     if (snapshot?.session.sessionId !== sessionId || delegationValidForMs === undefined)
       return "malformed";
-    const { session, issued, validForMs } = snapshot;
+    const { session, asOf, issued, validForMs } = snapshot;
     const { lease } = this.#logFollower.partition(partitionOf(sessionId));
     const sentAt = earliestSigningTime(storeTimeMs, lease, now);
     if (sentAt === undefined || this.#stoppedAtMs !== undefined) return "no-lease";
     if (ageMs(sentAt, now) >= Math.min(validForMs, delegationValidForMs)) return "expired";
     if (this.#revocations.tombstoneOf(sessionId) !== undefined) return "revoked";
     if (this.#revocations.cutoffEndOf(session, issued) !== undefined) return "revoked";
-    if (this.#deniedTokens.has(digest) || this.#entries.get(sessionId)?.isContradicted)
-      return "rejected";
     const signed = { request: { sentAt, sendSequence: SIGNED_SEQUENCE }, snapshot, reply };
-    const refusal = this.#findFillRefusal(digest, signed);
+    if (this.#deniedTokens.has(digest)) return "rejected";
+    if (this.#deniedSessions.mayFollow(sessionId, asOf, signed.request)) return "rejected";
+    // The user's own token must not lose its entry, which may be all that it has in an outage.
+    const entry = this.#entryOf(sessionId, now);
+    const losesDigest =
+      entry?.digest !== undefined && this.#currentDigestAt(entry, asOf) === undefined;
+    const refusal =
+      this.#findFillRefusal(digest, signed) ?? (losesDigest ? "newer-answer" : undefined);
     if (refusal === undefined || refusal === "newer-answer")
       this.#recordVerification(digest, signed);
-    return refusal ?? this.#put(digest, signed, 0);
+    if (refusal !== undefined) return refusal;
+    this.listedKeys.recordSigningKey(reply.delegationKey);
+    return this.#put(digest, signed, 0);
   }
 
   /** Applies a message of the stream, which arrived at `now`. It renews no lease. */
@@ -431,8 +440,9 @@ export class ValidationCache {
     return { events: event === undefined ? [] : [event], resets: [] };
   }
 
-  /** Drops a session's entry, for example after the authority reported that it has ended. */
+  /** Drops a session's entry after the authority has rejected it. No signed session refills it. */
   drop(sessionId: string): void {
+    this.#deniedSessions.recordUnordered(sessionId);
     this.#entries.drop(sessionId);
   }
 
@@ -445,6 +455,7 @@ export class ValidationCache {
     this.#entries.clear();
     this.#revocations.clear();
     this.#deniedTokens.clear();
+    this.#deniedSessions.clear();
     this.#verifications.clear();
     this.listedKeys.forgetSignedSessionKeys();
     this.#leaseHistory &&= new LeaseHistory();
@@ -454,6 +465,12 @@ export class ValidationCache {
 
   #createLogFollower(): LogFollower {
     return new LogFollower((event) => this.#eventApplier.apply(event));
+  }
+
+  #recordSessionDenial(request: PendingValidation, { asOf, ended }: ValidationReply): void {
+    const sessionId = copyString(request.sessionId);
+    if (ended !== undefined) this.#deniedSessions.recordUnordered(sessionId);
+    else if (asOf !== undefined) this.#deniedSessions.record(sessionId, asOf, request);
   }
 
   /** The holder of a leaked key may have forged them, and genuine tokens would go on using them. */

@@ -29,16 +29,23 @@ const NO_KEYS: SignedSessionKeys = { id: "", keys: [] };
 
 /** The delegation keys that the latest Sync has listed, and the keys for signed sessions (P-162). */
 export class ListedKeys {
-  signedSessionKeys = NO_KEYS;
+  #signedSessionKeys = NO_KEYS;
+  /** The listed keys whose signed sessions have filled entries. */
+  readonly #signingKeys = new Set<string>();
   #keys: readonly string[] = [];
   #sentAt: Instant | undefined;
 
-  /** Returns true if a key is no longer listed. */
+  get signedSessionKeys(): SignedSessionKeys {
+    return this.#signedSessionKeys;
+  }
+
+  /** Returns true if a key is no longer listed whose signed sessions have filled entries. */
   record(sentAt: Instant, { delegationKeys = [], signedSessionKeys }: SyncReply): boolean {
-    const hasLostKey = this.#keys.some((key) => !delegationKeys.includes(key));
+    const hasLostKey = [...this.#signingKeys].some((key) => !delegationKeys.includes(key));
+    if (hasLostKey) this.#signingKeys.clear();
     this.#keys = delegationKeys;
     this.#sentAt = sentAt;
-    this.signedSessionKeys = signedSessionKeys ?? this.signedSessionKeys;
+    this.#signedSessionKeys = signedSessionKeys ?? this.#signedSessionKeys;
     return hasLostKey;
   }
 
@@ -46,8 +53,12 @@ export class ListedKeys {
     return this.#keys.includes(key);
   }
 
+  recordSigningKey(key = ""): void {
+    this.#signingKeys.add(key);
+  }
+
   forgetSignedSessionKeys(): void {
-    this.signedSessionKeys = NO_KEYS;
+    this.#signedSessionKeys = NO_KEYS;
   }
 
   /** Returns how much longer a token is unexpired and its key may be relied on, in ms. */

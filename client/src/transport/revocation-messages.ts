@@ -48,7 +48,7 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
 
 /** Decodes a Sync response. A response without a staleness bound grants no lease. */
 export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncReply {
-  const { nextSyncMs, delegationKeys, signedSessionKeys, storeTime } = response;
+  const { nextSyncMs, delegationKeys, signedSessionKeys, storeTime, partitionLags } = response;
   return {
     ranges: response.ranges.map(fromRange),
     events: response.events.map(fromEvent),
@@ -61,6 +61,7 @@ export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncRe
     delegationKeys,
     ...(signedSessionKeys && { signedSessionKeys: fromSignedSessionKeys(signedSessionKeys) }),
     ...(storeTime && { storeTimeMs: fromTimestamp(storeTime) }),
+    ...(partitionLags && { partitionLagsMs: partitionLags.millis.map(Number) }),
   };
 }
 

@@ -291,8 +291,7 @@ export class Delegator {
       signedSession && new SignedSessionCopy(signedSession, sentAt, this.#issued.get(key)?.signed);
     this.#issued.set(key, {
       ...{ token, validForMs, sentAt, reuseForMs, key: delegationKey, signed },
-      // A signed session that is about to expire would not last through an outage.
-      renewInMs: Math.min(renewInMs, (signedSession?.validForMs ?? Infinity) / 2),
+      renewInMs: Math.min(renewInMs, signed?.renewInMs ?? Infinity),
     });
     return { kind: "delegated", token, validForMs };
   }

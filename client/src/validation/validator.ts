@@ -195,8 +195,10 @@ export class Validator {
   }
 
   #fromCacheWithHint(input: ValidationInput): ValidationResult | undefined {
-    const version = this.#context.cache.findById(input.sessionId)?.snapshot.session.version ?? 0;
-    return version < input.versionHint ? undefined : this.#fromCache(input, instantOf(this.#clock));
+    const version = this.#context.cache.findById(input.sessionId)?.snapshot.session.version;
+    // Without an entry, a tombstone may still decide.
+    if (version !== undefined && version < input.versionHint) return undefined;
+    return this.#fromCache(input, instantOf(this.#clock));
   }
 
   #onCacheMiss(input: ValidationInput): Promise<ValidationResult> {

@@ -3200,8 +3200,17 @@ export interface SyncRevocationsResponse extends Added<{
    * if the request has `signed_session_keys_id`, and the caller has such keys.
    */
   storeTime?: Timestamp | undefined;
+  /** Set with `store_time` if the partitions' times differ by more than a second. */
+  partitionLags?: PartitionLags | undefined;
 }
 export const SyncRevocationsResponse = coatcheck_v1_revocation_service.SyncRevocationsResponse as MessageFns<SyncRevocationsResponse>;
+
+/** How far each partition's time is behind `store_time`. */
+export interface PartitionLags {
+  /** In milliseconds, indexed by partition. */
+  millis: bigint[];
+}
+export const PartitionLags = coatcheck_v1_revocation_service.PartitionLags as MessageFns<PartitionLags>;
 
 /** The keys with which one caller opens signed sessions. They can neither sign nor make tokens. */
 export interface SignedSessionKeys {

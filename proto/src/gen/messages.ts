@@ -5479,7 +5479,17 @@ export interface SyncRevocationsResponse {
    * The latest time of any partition, no earlier than the times at which `heads` were read. Set only
    * if the request has `signed_session_keys_id`, and the caller has such keys.
    */
-  storeTime?: Timestamp | undefined;
+  storeTime?:
+    | Timestamp
+    | undefined;
+  /** Set with `store_time` if the partitions' times differ by more than a second. */
+  partitionLags?: PartitionLags | undefined;
+}
+
+/** How far each partition's time is behind `store_time`. */
+export interface PartitionLags {
+  /** In milliseconds, indexed by partition. */
+  millis?: bigint[] | undefined;
 }
 
 /** The keys with which one caller opens signed sessions. They can neither sign nor make tokens. */
@@ -7090,6 +7100,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     if (message.storeTime !== undefined) {
       Timestamp.encode(message.storeTime, writer.uint32(98).fork()).join();
     }
+    if (message.partitionLags !== undefined) {
+      PartitionLags.encode(message.partitionLags, writer.uint32(106).fork()).join();
+    }
     return writer;
   },
 
@@ -7217,6 +7230,14 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
             message.storeTime = Timestamp.decode(reader, reader.uint32());
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.partitionLags = PartitionLags.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7254,6 +7275,81 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     if (object.storeTime !== undefined) message.storeTime = (object.storeTime !== undefined && object.storeTime !== null)
       ? Timestamp.fromPartial(object.storeTime)
       : undefined;
+    if (object.partitionLags !== undefined) message.partitionLags = (object.partitionLags !== undefined && object.partitionLags !== null)
+      ? PartitionLags.fromPartial(object.partitionLags)
+      : undefined;
+    return message;
+  },
+};
+
+function createBasePartitionLags(): PartitionLags {
+  return { millis: [] };
+}
+
+export const PartitionLags: MessageFns<PartitionLags> = {
+  encode(message: PartitionLags, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.millis !== undefined && message.millis.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.millis) {
+        if (BigInt.asUintN(64, v) !== v) {
+          throw new globalThis.Error("a value provided in array field millis of type uint64 is too large");
+        }
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PartitionLags {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePartitionLags();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.millis!.push(reader.uint64() as bigint);
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.millis!.push(reader.uint64() as bigint);
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PartitionLags>): PartitionLags {
+    return PartitionLags.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PartitionLags>): PartitionLags {
+    const message = createBasePartitionLags();
+    message.millis = object.millis?.map((e) => BigInt(e)) || [];
     return message;
   },
 };

@@ -21,6 +21,7 @@ import { LoginMarkers } from "../rpc/session/login-markers.js";
 import type { SessionContext } from "../rpc/session/session-context.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
 import { SessionSigner } from "../rpc/session/session-signer.js";
+import { SignedSessionKeyring } from "../rpc/session/signed-session-keyring.js";
 import { createStreamMethods } from "../rpc/session/stream-methods.js";
 import { catchDecodeErrors } from "../rpc/validation/decode-errors.js";
 import { encryptingStore } from "../store/codec/encrypting-store.js";
@@ -52,8 +53,13 @@ export function createGrpcServer(context: AuthorityContext, options: InternalOpt
 function addServices(server: Server, context: AuthorityContext, options: AuthorityOptions): void {
   const { pipeline, store, counters, propagation } = context;
   const sessions = sessionContext(context);
-  const { delegationSigner, sessionSigner } = sessions;
-  const revocations = { ...revocationContext(context, options), delegationSigner, sessionSigner };
+  const { delegationSigner } = sessions;
+  const signedSessionKeyring = sessions.sessionSigner.keyring;
+  const revocations = {
+    ...revocationContext(context, options),
+    delegationSigner,
+    signedSessionKeyring,
+  };
   const streams = {
     pipeline,
     streams: context.itemStreams,
@@ -101,6 +107,12 @@ function longestRetentionMs({ limits, settings }: AuthorityContext): number {
 export function sessionContext(context: AuthorityContext): SessionContext {
   const { settings, pipeline } = context;
   const delegationSigner = new DelegationSigner(() => settings.current, context);
+  const signedSessionKeyring = new SignedSessionKeyring({
+    isConfigured: () => settings.current.delegation.signsSessions,
+    delegationSigner,
+    store: context.store,
+    log: context.log,
+  });
   return {
     store: encryptingStore(context.store.sessions, () => settings.current.keyring),
     get keyring() {
@@ -117,7 +129,7 @@ export function sessionContext(context: AuthorityContext): SessionContext {
     tenantRules: (tenantId: string) => settings.current.tenants.get(tenantId),
     rateLimits: context.overloadControl.rates,
     delegationSigner,
-    sessionSigner: new SessionSigner(() => settings.current, delegationSigner, context),
+    sessionSigner: new SessionSigner(() => settings.current, signedSessionKeyring, context),
     loginMarkers: new LoginMarkers(context.store, context.hub),
     propagation: context.propagation,
     incidents: context.incidents,
@@ -133,7 +145,7 @@ export function sessionContext(context: AuthorityContext): SessionContext {
 function revocationContext(
   context: AuthorityContext,
   options: AuthorityOptions,
-): Omit<RevocationContext, "delegationSigner" | "sessionSigner"> {
+): Omit<RevocationContext, "delegationSigner" | "signedSessionKeyring"> {
   return {
     hub: context.hub,
     watchers: context.watchers,

@@ -51,10 +51,10 @@ export interface Store {
    */
   now(): number;
   /**
-   * Returns the latest time of any partition. Unlike `now`, it is never before the time at which the
-   * store computed a reply that has arrived.
+   * Returns each partition's time, or undefined before its first reply. Unlike `now`, it is never
+   * before the time at which that partition computed a reply that has arrived.
    */
-  latestTimeMs(): number;
+  partitionTimesMs(): readonly (number | undefined)[];
   /**
    * Waits at most `withinMs` until every online Redis replica has all writes up to the given
    * revisions. It never rejects.

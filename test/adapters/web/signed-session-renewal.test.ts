@@ -7,7 +7,7 @@ import { SessionAuthorityError } from "@coatcheck/client";
 import { delegationHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { CALLERS, createUser, createUsers, gateOf } from "../../kit/deployment/delegation.js";
+import { ADA, CALLERS, createUser, createUsers, gateOf } from "../../kit/deployment/delegation.js";
 import { CHAIN, SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.js";
 
 const MINUTE = 60_000;
@@ -178,6 +178,19 @@ describe("a gateway", () => {
       true,
     ]);
     expect(state.count - before).toBe(3);
+  });
+
+  it("stops renewing in the background if the deadline does not move", async () => {
+    const { signed, state, clock, settle, gateway } = await start();
+    const { token } = await gateway.create({ ...ADA, absoluteTimeoutMs: 2 * MINUTE });
+
+    for (let second = 0; second < 115; second += 5) {
+      expect(await signed(token)).toMatch(/^ccs1_/);
+      await settle();
+      await clock.advance(5_000);
+    }
+
+    expect(state.count).toBe(1 + 2);
   });
 
   it("renews in the background after half of the idle timeout, and never by a timer", async () => {

@@ -249,6 +249,21 @@ describe("a signed session is ignored", () => {
     }
   });
 
+  it("for a tenant whose events the receiver no longer gets", async () => {
+    const { headersOf, connect, reconfigure, clock, session } = await startSigning();
+    const headers = await headersOf();
+    reconfigure(undefined, [CALLERS.gateway, { ...CALLERS.orders, tenants: ["globex"] }]);
+    const client = await connect("orders", { tenantId: undefined, tenantIds: "*" });
+    await clock.advance(SYNC_MS);
+
+    const result = await client
+      .tenant(session.tenantId)
+      .validate(tokenOf(headers), optionsOf(headers));
+
+    expect(result).toMatchObject({ kind: "unavailable", reason: "caller-not-allowed" });
+    expect(usageOf(client)).toEqual({ used: 0, misses: 1, "other-tenant": 1 });
+  });
+
   it("without acceptDelegation, and with the user's own token", async () => {
     const { headersOf, orders, token } = await startSigning();
     const headers = await headersOf();
@@ -401,6 +416,30 @@ describe("a receiver that has only seen the signed session", () => {
     await clock.advance(SYNC_MS);
 
     expect(signal.aborted).toBe(true);
+  });
+
+  it("rejects its replays after a logout without opening them", async () => {
+    const { headersOf, replica, clock, gateway, token } = await startSigning();
+    const { client, admit } = await replica();
+    const headers = await headersOf();
+    await gateway.revoke({ token });
+    await clock.advance(SYNC_MS);
+
+    await expect((await admit(headers)).require()).rejects.toMatchObject({ code: "revoked" });
+
+    expect(usageOf(client)).toEqual({ used: 0, misses: 0 });
+  });
+
+  it("verifies it once in an outage that outlasts the trust in its key", async () => {
+    const { headersOf, replica, clock, authority } = await startSigning();
+    const { client, admit } = await replica();
+    const headers = await headersOf();
+    authority.startOutage();
+    await clock.advance(2 * MINUTE);
+
+    for (let count = 0; count < 3; count += 1) await admit(headers);
+
+    expect(usageOf(client)).toEqual({ used: 1, misses: 3 });
   });
 
   it("verifies it once in an outage", async () => {

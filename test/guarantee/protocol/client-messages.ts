@@ -210,6 +210,7 @@ export function parseSync(
     maxStalenessMs: directive.time("grants") ?? L_MS,
     delegationKeys: directive.names("keys"),
     storeTimeMs: storeTimeOf(directive),
+    partitionLagsMs: directive.names("lags").map(parseTime),
   });
   directive.end();
   return answer;

@@ -84,7 +84,7 @@ export class SyncService {
       ...dependencies,
       counters: { syncs: 0, staleAccepts: 0 },
       delegationSigner: { keysFor: (): string[] => [] },
-      sessionSigner: { grant: () => ({}) },
+      signedSessionKeyring: { grant: () => ({}) },
       syncClients: new SyncClientRegistry(dependencies.clock, () => false),
       deploymentId: async () => await Promise.resolve(this.deploymentId),
     } as RevocationContext;

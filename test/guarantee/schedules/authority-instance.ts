@@ -18,13 +18,12 @@ import {
   type StreamState,
 } from "#server/revocations/stream/stream-state.js";
 import { buildSyncResult } from "#server/revocations/sync/sync-result.js";
-import { encodeSyncResponse, eventCodec } from "#server/rpc/wire/event-codec.js";
+import { encodeSyncResponse, eventCodec, toWireTimes } from "#server/rpc/wire/event-codec.js";
 import {
   encodeRejection,
   encodeValidateReply,
   validationAfterUpdate,
 } from "#server/rpc/wire/validate-reply.js";
-import { millisToTimestamp } from "#server/session/codec/convert.js";
 import type { RevocationEvent } from "#server/session/event.js";
 import type { Revision } from "#server/session/revision.js";
 import { sessionOf } from "#server/store/codec/session-codec.js";
@@ -147,12 +146,11 @@ export class AuthorityInstance {
       { hub: this, clock: this.#clock, maxStalenessMs: L_MS },
       { identity: { caller: "" }, position: byPartition(position), filter },
     );
-    const latestTimeMs = Math.max(...this.#primaries.map(({ data }) => data.now()));
     const bytes = encodeSyncResponse(response, {
       deploymentId: DEPLOYMENT,
       maxStalenessMs: L_MS,
       delegationKeys: this.#delegationKeys,
-      signedSessions: { storeTime: millisToTimestamp(latestTimeMs) },
+      signedSessions: toWireTimes(this.#primaries.map(({ data }) => data.now())),
     });
     const reply = fromSyncResponse(SyncRevocationsResponse.decode(bytes));
     return isTruncated ? truncate(reply) : reply;

@@ -39,7 +39,7 @@ export function boundStore(store: Store): Store {
     health: () => store.health(),
     takeMinLatencyMs: () => store.takeMinLatencyMs(),
     now: () => store.now(),
-    latestTimeMs: () => store.latestTimeMs(),
+    partitionTimesMs: () => store.partitionTimesMs(),
     mayReuseRevisions: store.mayReuseRevisions,
     replicate: (revisions, withinMs) => store.replicate(revisions, withinMs),
     stalePrimaryWindowMs: () => store.stalePrimaryWindowMs(),

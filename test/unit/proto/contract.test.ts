@@ -26,7 +26,7 @@ const MESSAGES = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, DESC
 /** These would make a message differ from a released program's literal. */
 const OMITTED_IF_UNSET = [
   ...["forHeader", "renewIn", "delegationKey", "wantsProof", "tokenProof", "wantsSignedSession"],
-  ...["signedSession", "signedSessionKeysId", "signedSessionKeys", "storeTime"],
+  ...["signedSession", "signedSessionKeysId", "signedSessionKeys", "storeTime", "partitionLags"],
 ];
 
 describe("a message literal with missing fields", () => {

@@ -30,7 +30,7 @@ export interface RevocationContext {
   /** The source of expiries, or undefined if the audit trail is switched off. */
   readonly expiryTrail: Pick<AuditTrail, "readExpiries"> | undefined;
   readonly delegationSigner: { keysFor(caller: Caller): string[] };
-  readonly sessionSigner: {
+  readonly signedSessionKeyring: {
     grant(caller: Caller, deploymentId: string, heldKeysId: string): SignedSessionGrant;
   };
   readonly deploymentId: () => Promise<string>;

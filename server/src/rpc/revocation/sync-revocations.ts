@@ -72,7 +72,7 @@ export async function serveSync(
     signedSessions:
       keysId === undefined
         ? undefined
-        : context.sessionSigner.grant(call.caller, sync.deploymentId, keysId),
+        : context.signedSessionKeyring.grant(call.caller, sync.deploymentId, keysId),
   });
 }
 

@@ -41,6 +41,9 @@ const BATCH_FIELD = 2;
 const RANGES_FIELD = 1;
 const LENGTH_DELIMITED = 2;
 
+/** A Sync lists each partition's time only if the partitions differ by more than this, in ms. */
+const LAG_IGNORED_MS = 1_000;
+
 const EVENT = asField(EVENTS_FIELD, WireEvent);
 const RANGE = asField(RANGES_FIELD, WireRange);
 
@@ -89,8 +92,22 @@ export function codecWithCurrentBound(maxStalenessMs: () => number): WatchCodec 
 
 /** The members of a Sync response that let its caller use signed sessions. */
 export type SignedSessionGrant = Partial<
-  Pick<SyncRevocationsResponse, "signedSessionKeys" | "storeTime">
+  Pick<SyncRevocationsResponse, "signedSessionKeys" | "storeTime" | "partitionLags">
 >;
+
+/**
+ * Converts the partitions' times for a Sync response (P-162).
+ *
+ * A partition's time never goes back. Without the lags, one forward jump of one node's clock would
+ * make the signed sessions of all other nodes look expired for weeks.
+ */
+export function toWireTimes(timesMs: readonly (number | undefined)[]): SignedSessionGrant {
+  const latestMs = Math.max(0, ...timesMs.filter((timeMs) => timeMs !== undefined));
+  const lagsMs = timesMs.map((timeMs = latestMs) => Math.floor(latestMs - timeMs));
+  const storeTime = millisToTimestamp(latestMs);
+  if (lagsMs.every((lagMs) => lagMs <= LAG_IGNORED_MS)) return { storeTime };
+  return { storeTime, partitionLags: { millis: lagsMs.map(BigInt) } };
+}
 
 /** Encodes a Sync response. Its events are already encoded and are only copied. */
 export function encodeSyncResponse(
@@ -119,6 +136,7 @@ export function encodeSyncResponse(
     delegationKeys: grant.delegationKeys ?? [],
     signedSessionKeys: grant.signedSessions?.signedSessionKeys,
     storeTime: grant.signedSessions?.storeTime,
+    partitionLags: grant.signedSessions?.partitionLags,
   });
   return Buffer.concat([rest, ...response.events]);
 }

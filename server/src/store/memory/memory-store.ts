@@ -229,11 +229,11 @@ class InProcessStore implements MemoryStore {
   }
 
   now(): number {
-    return Math.min(...this.#partitions.map((partition) => partition.now()));
+    return Math.min(...this.partitionTimesMs());
   }
 
-  latestTimeMs(): number {
-    return Math.max(...this.#partitions.map((partition) => partition.now()));
+  partitionTimesMs(): readonly number[] {
+    return this.#partitions.map((partition) => partition.now());
   }
 
   async measure(): Promise<readonly PartitionSize[]> {

@@ -287,8 +287,8 @@ class RedisStore implements Store {
     return this.#connections.calls.state.now();
   }
 
-  latestTimeMs(): number {
-    return this.#connections.calls.state.latestTimeMs();
+  partitionTimesMs(): readonly (number | undefined)[] {
+    return this.#connections.calls.state.partitionTimesMs();
   }
 
   async measure(): Promise<readonly PartitionSize[]> {

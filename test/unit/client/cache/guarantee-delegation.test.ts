@@ -47,6 +47,35 @@ function hasStale(cache: ValidationCache, atMs: number, digest = DELEGATED): boo
   return cache.lookupStale(input, at(atMs)) !== undefined;
 }
 
+describe("a signed session (P-165)", () => {
+  const ended = { reason: "admin", atMs: 0, initiatingEntity: "admin", reasonUser: "" } as const;
+
+  it.each<[string, (cache: ValidationCache) => void]>([
+    [
+      "a response",
+      (cache) => {
+        respond(cache, { outcome: "revoked", ended, asOf: undefined }, { digest: DIGEST });
+      },
+    ],
+    [
+      "a poll or a touch",
+      (cache) => {
+        cache.drop(SESSION_ID);
+      },
+    ],
+  ])("does not bring back a session whose end %s has reported", (_, report) => {
+    const cache = openedCache();
+    cache.applySync(cache.beginSync(at(0)), syncReply(rev(0), { storeTimeMs: 0 }), at(0));
+    const token = { sessionId: SESSION_ID, digest: DELEGATED };
+    const opened = { reply: reply(VERIFIED), storeTimeMs: 0 };
+    expect(cache.cacheSigned(token, opened, at(0))).toHaveProperty("snapshot");
+
+    report(cache);
+
+    expect(cache.cacheSigned(token, opened, at(0))).toBe("rejected");
+  });
+});
+
 describe("a delegation token (P-150)", () => {
   it("shares one entry with the session token, but not with an unverified token", () => {
     const cache = sharedCache();

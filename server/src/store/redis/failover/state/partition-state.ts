@@ -211,20 +211,16 @@ export class PartitionState {
 
   /** Returns the earliest time of all partitions, or this machine's time before the first reply. */
   now(): number {
-    return Math.min(...this.#partitionTimesMs());
+    const timesMs = this.partitionTimesMs().filter((timeMs) => timeMs !== undefined);
+    return timesMs.length === 0 ? this.#clock.wallMs() : Math.min(...timesMs);
   }
 
-  /** Returns the latest time of any partition, or this machine's time before the first reply. */
-  latestTimeMs(): number {
-    return Math.max(...this.#partitionTimesMs());
-  }
-
-  #partitionTimesMs(): readonly number[] {
+  /** Returns each partition's time, or undefined before its first reply. */
+  partitionTimesMs(): readonly (number | undefined)[] {
     const monotonicMs = this.#clock.monotonicMs();
-    const partitionTimesMs = this.#partitions
+    return this.#partitions
       .map(({ timeFloor }) => timeFloor.at(monotonicMs))
-      .filter(Number.isFinite);
-    return partitionTimesMs.length === 0 ? [this.#clock.wallMs()] : partitionTimesMs;
+      .map((timeMs) => (Number.isFinite(timeMs) ? timeMs : undefined));
   }
 
   /**
