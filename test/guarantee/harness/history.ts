@@ -28,6 +28,8 @@ export interface TokenRef {
   readonly delegatedAtLeastMs?: number;
   /** The fingerprint of a delegation token's key. */
   readonly key?: string;
+  /** True for a header token that is presented with the signed session that it was issued with. */
+  readonly isSigned?: boolean;
 }
 
 /** The calls that a service makes besides validations. */
@@ -186,6 +188,22 @@ interface KeyRemoved {
   readonly key: string;
 }
 
+/** A validation of this token filled the cache from its signed session. */
+interface SignedSessionUsed {
+  readonly kind: "signed-used";
+  readonly ticket: string;
+  readonly atMs: number;
+}
+
+/** An SDK client's counters of signed sessions since it started. */
+export interface SignedSessionCounts {
+  readonly kind: "signed-counts";
+  readonly atMs: number;
+  readonly used: number;
+  /** By cause. */
+  readonly ignored: Readonly<Record<string, number>>;
+}
+
 /** A service's calls of one kind since it started, by transport. */
 export interface CallCounts {
   /** The results that arrived on a stream. */
@@ -213,26 +231,46 @@ type Entry =
   | ResetRead
   | StreamBroken
   | KeyRemoved
+  | SignedSessionUsed
+  | SignedSessionCounts
   | ({ readonly kind: "carried"; readonly atMs: number } & TransportCounts);
 
 /** A record with the name of the process that wrote it. */
 export type HistoryRecord<Record extends Entry = Entry> = Record & { readonly by: string };
 
+export interface History {
+  write(entry: Entry): void;
+}
+
 const EXTENSION = ".jsonl";
 
 /** Writes synchronously, so that the file is complete even if the process is killed. */
-export class HistoryWriter {
+export class HistoryWriter implements History {
+  readonly #name: string;
   readonly #file: number;
   #isOpen = true;
 
   /** A restarted process gets a new file. */
   constructor(folder: string, name: string) {
-    this.#file = openSync(join(folder, `${name}-${String(process.pid)}${EXTENSION}`), "a");
+    this.#name = `${name}-${String(process.pid)}`;
+    this.#file = openSync(join(folder, this.#name + EXTENSION), "a");
   }
 
   /** Drops records that arrive after `close`. */
-  write(entry: Entry): void {
+  write(entry: Entry | HistoryRecord): void {
     if (this.#isOpen) writeSync(this.#file, `${JSON.stringify(entry)}\n`);
+  }
+
+  /**
+   * Returns the history of a further SDK client, which the checks treat as another process. It
+   * shares the file, because a fault can leave this process without free file descriptors.
+   */
+  forClient(name: string): History {
+    return {
+      write: (entry) => {
+        this.write({ ...entry, by: `${this.#name}-${name}` });
+      },
+    };
   }
 
   close(): void {

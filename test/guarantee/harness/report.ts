@@ -4,7 +4,7 @@ import { findStaleAccepts } from "./checks/staleness.js";
 import type { Violation } from "./checks/violation.js";
 import { type Episode, episodeAt } from "./faults/fault.js";
 import { type Family, filterFaults } from "./faults/faults.js";
-import type { CallCounts, TransportCounts, HistoryRecord } from "./history.js";
+import type { CallCounts, TransportCounts, HistoryRecord, SignedSessionCounts } from "./history.js";
 
 const COLUMNS = ["fault", "times", "max staleness", "max recovery", "violations"];
 
@@ -91,6 +91,45 @@ export function countDelegations({ history, lifetimes, boundMs, mayBeLost }: Evi
     if (isTrial && accepted.has(ticket)) checked.add(ticket);
   }
   return { accepted: accepted.size, checked: checked.size };
+}
+
+/**
+ * Sums the SDK clients' counters of signed sessions. It also counts the cases that could show a
+ * violation, as pairs of a client and a token that it validated more than L after the token's
+ * invalidation: `checked` if the signed session had filled its cache, and `replayed` if that was
+ * its first validation of the token.
+ */
+export function countSignedSessions({ history, lifetimes, boundMs, mayBeLost }: Evidence) {
+  const counts = new Map<string, SignedSessionCounts>();
+  const [signed, seen, filled] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  const [checked, replayed] = [new Set<string>(), new Set<string>()];
+  for (const record of history) {
+    if (record.kind === "signed-counts") counts.set(record.by, record);
+    if (record.kind === "signed-used") filled.add(`${record.by} ${record.ticket}`);
+    if (record.kind === "returned" && record.ticket?.isSigned) signed.add(record.ticket.id);
+    if (record.kind !== "validated" || !signed.has(record.ticket)) continue;
+    const pair = `${record.by} ${record.ticket}`;
+    const endedMs = lifetimes.endOf(record.ticket);
+    const lateMs = mayBeLost(endedMs) ? Infinity : endedMs + boundMs;
+    if (record.lastMs > lateMs && filled.has(pair)) checked.add(pair);
+    if (record.firstMs > lateMs && !seen.has(pair)) replayed.add(pair);
+    seen.add(pair);
+  }
+  const ignored: Record<string, number> = {};
+  for (const [cause, count] of [...counts.values()].flatMap((each) => Object.entries(each.ignored)))
+    ignored[cause] = (ignored[cause] ?? 0) + count;
+  const used = [...counts.values()].reduce((sum, each) => sum + each.used, 0);
+  return { clients: counts.size, used, ignored, checked: checked.size, replayed: replayed.size };
+}
+
+export function formatSignedSessions(counts: ReturnType<typeof countSignedSessions>): string {
+  const { clients, used, ignored, checked, replayed } = counts;
+  const causes = Object.entries(ignored).map(([cause, count]) => `${cause} ${count}`);
+  return (
+    `Signed sessions: ${used} used by ${clients} SDK clients; more than L after their invalidation, ` +
+    `${checked} of them checked and ${replayed} replayed to a client that had not seen them\n` +
+    `Signed sessions ignored: ${causes.sort().join(", ") || "none"}`
+  );
 }
 
 /**

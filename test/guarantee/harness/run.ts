@@ -20,8 +20,10 @@ import {
   countDelegations,
   countKeyRemovals,
   countKinds,
+  countSignedSessions,
   outOf,
   formatReach,
+  formatSignedSessions,
   formatTable,
   totalTransportCounts,
 } from "./report.js";
@@ -104,6 +106,8 @@ async function main(plan: Run): Promise<void> {
   print(
     `Delegation tokens: ${accepted} accepted from a cache, ${checked} of them checked more than L after their invalidation`,
   );
+  const signed = countSignedSessions(evidence);
+  print(formatSignedSessions(signed));
   const { removals, probed, latestMs } = countKeyRemovals(evidence);
   print(
     `Key removals: ${removals}, with ${probed} tokens accepted from a cache and probed past the bound; ` +
@@ -121,15 +125,16 @@ async function main(plan: Run): Promise<void> {
   if (violations.length === 0) {
     print(`Violations per invalidated token: ${outOf(0, evidence.trials.length)}`);
     rmSync(folder, { recursive: true });
-    for (const kind of unstreamed) print(`NOT TESTED: streams of ${kind}`);
     const isIncomplete = seconds === undefined && episodes.length < countKinds(plan.families);
-    if (isIncomplete) print("NOT TESTED: the skipped kinds of faults");
-    if (checked === 0) print("NOT TESTED: delegation tokens");
-    const missesRemovals = removesKeys && probed === 0;
-    if (missesRemovals) print("NOT TESTED: key removals");
-    if (checked === 0 || missesRemovals || unstreamed.length > 0 || isIncomplete) {
-      process.exitCode = EXIT.inconclusive;
-    }
+    const untested = [
+      ...unstreamed.map((kind) => `streams of ${kind}`),
+      isIncomplete && "the skipped kinds of faults",
+      checked === 0 && "delegation tokens",
+      Math.min(signed.used, signed.checked, signed.replayed) === 0 && "signed sessions",
+      removesKeys && probed === 0 && "key removals",
+    ].filter((subject) => subject !== false);
+    for (const subject of untested) print(`NOT TESTED: ${subject}`);
+    if (untested.length > 0) process.exitCode = EXIT.inconclusive;
     return;
   }
   print(formatViolations(violations));

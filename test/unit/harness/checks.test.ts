@@ -14,7 +14,11 @@ import type {
   TokenRef,
   ValidationRun,
 } from "../../guarantee/harness/history.js";
-import { countDelegations, countKeyRemovals } from "../../guarantee/harness/report.js";
+import {
+  countDelegations,
+  countKeyRemovals,
+  countSignedSessions,
+} from "../../guarantee/harness/report.js";
 
 const SESSION_ID = "00aaaaaaaaaaaaaaaaaaaaaa";
 const OTHER_ID = "00bbbbbbbbbbbbbbbbbbbbbb";
@@ -369,6 +373,46 @@ describe("a delegation token", () => {
     const evidence = gatherEvidence(history, QUIET, { maxStalenessMs: 1_000, maxLagMs: 3_000 });
 
     expect(countDelegations(evidence)).toEqual({ accepted: 1, checked });
+  });
+});
+
+describe("a signed session", () => {
+  const result = { ticket: { ...ticket("d1"), delegatedForMs: 10_000, isSigned: true } };
+  const issued = [...CREATED, ...call("delegate", 20, { result })];
+  const filled: HistoryRecord[] = [
+    { by: "a", kind: "signed-used", ticket: "d1", atMs: 30 },
+    validated("d1", "valid from memory", 30),
+  ];
+
+  function count(history: readonly HistoryRecord[]) {
+    const bounds = { maxStalenessMs: 1_000, maxLagMs: 3_000 };
+    return countSignedSessions(gatherEvidence([...issued, ...history], QUIET, bounds));
+  }
+
+  it("violates the bound if a new client accepts its replay", () => {
+    const replay = { ...validated("d1", "valid from memory", 2_000), by: "new" };
+
+    expect(violations([...issued, ...revoked(100), replay])).toEqual(["I1", "R1"]);
+  });
+
+  it.each([
+    ["a", 1_000, { checked: 0, replayed: 0 }],
+    ["a", 1_200, { checked: 1, replayed: 0 }],
+    ["new", 1_000, { checked: 0, replayed: 0 }],
+    ["new", 1_200, { checked: 0, replayed: 1 }],
+  ])("that the client %s rejects at %i ms counts as %o", (by, atMs, counts) => {
+    const rejection = { ...validated("d1", "revoked", atMs), by };
+
+    expect(count([...filled, ...revoked(100), rejection])).toMatchObject(counts);
+  });
+
+  it("is counted from the latest counters of each client", () => {
+    const counters = ["a", "a", "b"].map((by, used): HistoryRecord => {
+      return { by, kind: "signed-counts", atMs: used, used, ignored: { marked: 2 * used } };
+    });
+
+    expect(count([])).toMatchObject({ used: 0 });
+    expect(count(counters)).toMatchObject({ clients: 2, used: 3, ignored: { marked: 6 } });
   });
 });
 

@@ -97,7 +97,8 @@ export class AuthorityInstance extends RestartableProcess {
   }
 
   #configuration(keys: Keys): object {
-    return { policies: POLICIES, delegation: keysSection(this.#options.owner, keys) };
+    const delegation = { ...keysSection(this.#options.owner, keys), signed_sessions: true };
+    return { policies: POLICIES, delegation };
   }
 
   async #start(): Promise<void> {

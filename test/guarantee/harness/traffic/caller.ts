@@ -1,11 +1,18 @@
 import { machineNowMs } from "#server/base/clock.js";
 import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
-import { delegationHeaders, SessionGate, SessionRefusal } from "@coatcheck/client/http";
 
 import { pick, shuffled } from "../../../kit/random/seeded-random.js";
 import { type HistoryWriter, type Operation, OPERATIONS } from "../history.js";
 import type { IssuedToken, RevokedToken } from "./messages.js";
-import { delegated, type Outcome, PLANS, snapshotOf, type Target } from "./operations.js";
+import {
+  delegated,
+  delegateAsGateway,
+  type Outcome,
+  PLANS,
+  snapshotOf,
+  type Target,
+  TERMS,
+} from "./operations.js";
 import type { ProbedToken, Prober } from "./prober.js";
 
 /** Enough live sessions that every call has a target. */
@@ -23,10 +30,8 @@ const BRIEF_MS = 4_000;
 const ANONYMOUS_FRACTION = 0.2;
 /** The calls that do not apply to an anonymous session. */
 const SUBJECT_OPERATIONS: ReadonlySet<Operation> = new Set(["revoke-subject", "list"]);
-/** The terms of the exempt tokens, and the range of lifetimes that `delegationHeaders` may get. */
-const EXEMPT_TERMS = { audience: ["services"] };
+/** The lifetime of an exempt token that is not a header token. */
 const EXEMPT_MS = 600_000;
-const HEADER_LIFETIME = { delegatedAtLeastMs: 180_000, delegatedForMs: 3_600_000 };
 
 interface CallerContext {
   readonly name: string;
@@ -137,15 +142,14 @@ export class Caller {
     const ticket = created?.ticket;
     if (ticket === undefined) return;
     await this.#record("delegate", { ticket }, async (id) => {
-      const result = await client.delegate(token, { ...EXEMPT_TERMS, lifetimeMs: EXEMPT_MS });
+      const result = await client.delegate(token, { ...TERMS, lifetimeMs: EXEMPT_MS });
       if (result.kind === "invalid") return { outcome: "declined" };
       const exempt = { ...ticket, id, delegatedForMs: EXEMPT_MS };
       return this.#issue(delegated(exempt, result.token.reveal()));
     });
     await this.#record("delegate", { ticket }, async (id) => {
-      const header = await headerTokenOf(client, token);
-      if (header === undefined) return { outcome: "declined" };
-      return this.#issue(delegated({ ...ticket, id, ...HEADER_LIFETIME }, header));
+      const issued = await delegateAsGateway(client, { ticket: { ...ticket, id }, token });
+      return issued === undefined ? { outcome: "declined" } : this.#issue(issued);
     });
   }
 
@@ -209,23 +213,5 @@ export class Caller {
       history.write({ kind: "returned", call, atMs: machineNowMs(), outcome, reason });
       return undefined;
     }
-  }
-}
-
-/** Gets a delegation token as a gateway does. Returns undefined if the gate refuses the request. */
-async function headerTokenOf(client: SessionClient, token: string): Promise<string | undefined> {
-  const { coatcheck } = await new SessionGate(client).open({
-    native: undefined,
-    method: "GET",
-    ipAddress: undefined,
-    header: (name) => (name === "authorization" ? `Bearer ${token}` : undefined),
-    onEnd: () => undefined,
-  });
-  try {
-    const headers = await delegationHeaders(coatcheck, EXEMPT_TERMS);
-    return headers["authorization"]?.replace("Bearer ", "");
-  } catch (error) {
-    if (error instanceof SessionRefusal) return undefined;
-    throw error;
   }
 }

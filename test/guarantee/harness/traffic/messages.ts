@@ -21,6 +21,8 @@ export interface ListenerOptions {
 export interface IssuedToken {
   readonly ticket: TokenRef;
   readonly token: string;
+  /** It is never renewed, so every later validation replays an old one. */
+  readonly signedSession?: string | undefined;
 }
 
 /** An acknowledged revocation. */

@@ -1,4 +1,5 @@
 import type { Revocation, Session, SessionClient, SubjectRevocation } from "@coatcheck/client";
+import { delegationHeaders, SessionGate, SessionRefusal } from "@coatcheck/client/http";
 
 import { pick } from "../../../kit/random/seeded-random.js";
 import type { Operation, CallReturned, CallSent, SessionSnapshot, TokenRef } from "../history.js";
@@ -24,6 +25,10 @@ type Plan = (issued: IssuedToken, context: PlanContext) => PlannedCall;
 
 /** Some delegation tokens expire before their session ends. */
 const DELEGATION_LIFETIMES_MS = [3_000, 300_000];
+export const TERMS = { audience: ["services"] };
+/** The fraction of delegations that return a header token, and the range of its lifetime. */
+const HEADER_FRACTION = 0.6;
+const HEADER_LIFETIME = { delegatedAtLeastMs: 180_000, delegatedForMs: 3_600_000 };
 
 /** The calls on an existing session. A call with several variants picks one at random. */
 export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Plan>> = {
@@ -78,8 +83,12 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
   delegate: ({ ticket, token }, { client, random, issue }) => ({
     about: { ticket },
     send: async (id) => {
+      if (random() < HEADER_FRACTION) {
+        const issued = await delegateAsGateway(client, { ticket: { ...ticket, id }, token });
+        return issued === undefined ? { outcome: "declined" } : issue(issued);
+      }
       const lifetimeMs = pick(random, DELEGATION_LIFETIMES_MS);
-      const result = await client.delegate(token, { audience: ["services"], lifetimeMs });
+      const result = await client.delegate(token, { ...TERMS, lifetimeMs });
       if (result.kind === "invalid") return { outcome: "declined" };
       return issue(delegated({ ...ticket, id, delegatedForMs: lifetimeMs }, result.token.reveal()));
     },
@@ -115,6 +124,29 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
 /** Adds the fingerprint of a delegation token's key to its ticket. */
 export function delegated(ticket: TokenRef, token: string): IssuedToken {
   return { ticket: { ...ticket, key: token.slice(29, 37) }, token };
+}
+
+/** Gets a header token and its signed session. Returns undefined if the gate refuses the request. */
+export async function delegateAsGateway(
+  client: SessionClient,
+  { ticket, token }: IssuedToken,
+): Promise<IssuedToken | undefined> {
+  const { coatcheck } = await new SessionGate(client).open({
+    native: undefined,
+    method: "GET",
+    ipAddress: undefined,
+    header: (name) => (name === "authorization" ? `Bearer ${token}` : undefined),
+    onEnd: () => undefined,
+  });
+  try {
+    const headers = await delegationHeaders(coatcheck, TERMS);
+    const { authorization = "", "coatcheck-signed-session": signedSession } = headers;
+    const header = { ...ticket, ...HEADER_LIFETIME, isSigned: signedSession !== undefined };
+    return { ...delegated(header, authorization.replace("Bearer ", "")), signedSession };
+  } catch (error) {
+    if (error instanceof SessionRefusal) return undefined;
+    throw error;
+  }
 }
 
 /** An update's value is its session's id, because a login copies attributes to a new session. */

@@ -1,7 +1,7 @@
 import { machineNowMs } from "#server/base/clock.js";
-import type { SessionClient, Validation } from "@coatcheck/client";
+import type { SessionClient, ValidateOptions, Validation } from "@coatcheck/client";
 
-import type { HistoryWriter, ValidationRun } from "../history.js";
+import type { History, ValidationRun } from "../history.js";
 import type { IssuedToken, RevokedToken } from "./messages.js";
 
 /** The pause before the next validation after a cache miss. */
@@ -18,8 +18,7 @@ const KEYLESS_RETENTION_MS = 90_000;
 const RECORD_MS = 1_000;
 /** The fraction of validations that are repeated with a requirement that no session meets. */
 const UNMET_FRACTION = 0.002;
-const ANY_TOKEN = { acceptDelegation: true };
-const UNMET_REQUIREMENT = { ...ANY_TOKEN, requirements: { minAal: 3 } };
+const UNMET_REQUIREMENT = { requirements: { minAal: 3 } };
 
 /** A token that this service validates continuously. */
 export interface ProbedToken extends IssuedToken {
@@ -36,7 +35,7 @@ export interface ProbedToken extends IssuedToken {
 
 interface ProberContext {
   readonly client: SessionClient;
-  readonly history: HistoryWriter;
+  readonly history: History;
   readonly random: () => number;
   readonly onSuccess: () => void;
 }
@@ -45,6 +44,7 @@ interface ProberContext {
 export class Prober {
   readonly #context: ProberContext;
   readonly #tokens = new Map<string, ProbedToken>();
+  #countedMs = 0;
 
   constructor(context: ProberContext) {
     this.#context = context;
@@ -72,12 +72,12 @@ export class Prober {
 
   /** Validates a session's tokens with its revocation's revision, which no older entry satisfies. */
   probeMinRevision({ sessionId, revision, revokedMs }: RevokedToken): void {
-    const { client, history } = this.#context;
+    const { history } = this.#context;
     for (const [ticket, probed] of this.#tokens) {
       if (probed.ticket.sessionId !== sessionId) continue;
       const atMs = machineNowMs();
       runInBackground(async () => {
-        const answer = await client.validate(probed.token, { ...ANY_TOKEN, minRevision: revision });
+        const answer = await this.#validate(probed, { minRevision: revision });
         history.write({ kind: "asked-since", ticket, revokedMs, atMs, answer: outcomeOf(answer) });
       });
     }
@@ -85,6 +85,7 @@ export class Prober {
 
   probeDueTokens(): void {
     const nowMs = machineNowMs();
+    if (nowMs - this.#countedMs > RECORD_MS) this.#countSignedSessions();
     for (const probed of this.#tokens.values()) {
       const { endedMs = nowMs, keylessMs = nowMs } = probed;
       if (nowMs - endedMs > RETENTION_MS || nowMs - keylessMs > KEYLESS_RETENTION_MS) {
@@ -101,24 +102,48 @@ export class Prober {
 
   finish(): void {
     for (const probed of this.#tokens.values()) this.#flush(probed);
+    this.#countSignedSessions();
   }
 
-  #probeRequirement({ token, ticket: { id: ticket } }: ProbedToken): void {
+  #countSignedSessions(): void {
     const { client, history } = this.#context;
+    const { signedSessionsUsed: used, signedSessionsIgnored: ignored } = client.status().counters;
+    this.#countedMs = machineNowMs();
+    history.write({ kind: "signed-counts", atMs: this.#countedMs, used, ignored });
+  }
+
+  /** Validates a token with its signed session, and records if that fills the cache at first. */
+  #validate(probed: ProbedToken, more?: ValidateOptions): Promise<Validation> {
+    const { client, history } = this.#context;
+    const { token, signedSession, ticket, isWarm } = probed;
+    const options = { acceptDelegation: true, signedSession, ...more };
+    // `status()` costs too much for every cache hit.
+    if (signedSession === undefined || isWarm) return client.validate(token, options);
+    const usedBefore = client.status().counters.signedSessionsUsed;
+    // The SDK opens a signed session synchronously, so no other call can change the counter.
+    const result = client.validate(token, options);
+    if (client.status().counters.signedSessionsUsed > usedBefore)
+      history.write({ kind: "signed-used", ticket: ticket.id, atMs: machineNowMs() });
+    return result;
+  }
+
+  #probeRequirement(probed: ProbedToken): void {
+    const { history } = this.#context;
+    const ticket = probed.ticket.id;
     const atMs = machineNowMs();
     runInBackground(async () => {
-      const answer = await client.validate(token, UNMET_REQUIREMENT);
+      const answer = await this.#validate(probed, UNMET_REQUIREMENT);
       history.write({ kind: "asked-too-much", ticket, atMs, answer: outcomeOf(answer) });
     });
   }
 
   async #probe(probed: ProbedToken): Promise<void> {
-    const { client, onSuccess } = this.#context;
+    const { onSuccess } = this.#context;
     probed.isInFlight = true;
     const startedMs = machineNowMs();
     // On a cache miss, two callers share one request.
-    const other = probed.isWarm ? undefined : client.validate(probed.token, ANY_TOKEN);
-    const answer = await client.validate(probed.token, ANY_TOKEN);
+    const other = probed.isWarm ? undefined : this.#validate(probed);
+    const answer = await this.#validate(probed);
     if (other !== undefined) {
       this.#record(probed, await other, { startedMs, answeredMs: machineNowMs() });
     }

@@ -1,18 +1,24 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { machineNowMs } from "#server/base/clock.js";
-import { createSessionClient } from "@coatcheck/client";
+import {
+  createSessionClient,
+  type SessionClient,
+  type SessionClientOptions,
+} from "@coatcheck/client";
 
 import { seededRandom } from "../../../kit/random/seeded-random.js";
 import { HistoryWriter } from "../history.js";
 import { Caller } from "./caller.js";
-import type { ServiceMessage, ServiceOptions, Command, Success } from "./messages.js";
+import type { IssuedToken, ServiceMessage, ServiceOptions, Command, Success } from "./messages.js";
 import { Prober } from "./prober.js";
+import { Receiver } from "./receiver.js";
 import { tapStreams } from "./stream-tap.js";
 
 /*
  * A service process with the SDK. It continuously validates its own and the other services' tokens,
- * makes every other call in random order, and records the results.
+ * makes every other call in random order, and records the results. A `Receiver` shares the process
+ * and its proxies, and so its faults.
  */
 
 const PROBE_INTERVAL_MS = 8;
@@ -27,13 +33,7 @@ const { name, target, watchTarget } = options;
 const random = seededRandom(options.seed);
 const history = new HistoryWriter(options.folder, name);
 const transportCounts = tapStreams();
-const client = createSessionClient({
-  target,
-  watchTarget,
-  tenantId: "acme",
-  clientName: name,
-  credentials: "plaintext",
-});
+const client = connect({ clientName: name });
 const succeeded = new Set<Success>();
 const prober = new Prober({
   client,
@@ -48,7 +48,7 @@ const caller = new Caller({
   history,
   random,
   onIssued: (issued) => {
-    prober.add(issued);
+    add(issued);
     send({ kind: "issued", issued });
   },
   onRevoked: (revoked) => {
@@ -57,6 +57,22 @@ const caller = new Caller({
   onSuccess: (operation) => succeeded.add(operation),
 });
 let isStopping = false;
+const receiver = new Receiver({
+  connect: (more) => connect({ clientName: `${name}-receiver`, ...more }),
+  history,
+  random: seededRandom(random() * 2 ** 32),
+  isStopping: () => isStopping,
+});
+
+function connect(more: Partial<SessionClientOptions> & { clientName: string }): SessionClient {
+  const credentials = "plaintext";
+  return createSessionClient({ target, watchTarget, tenantId: "acme", credentials, ...more });
+}
+
+function add(issued: IssuedToken): void {
+  prober.add(issued);
+  receiver.add(issued);
+}
 
 function send(serviceMessage: ServiceMessage): void {
   process.send?.(serviceMessage);
@@ -85,8 +101,9 @@ client.onRevoked(({ eventId, kind, target: about, cutoff, revision }) => {
   history.write({ kind: "heard", atMs: machineNowMs(), eventId, event: kind, ...fields });
 });
 process.on("message", (command: Command) => {
-  if (command.kind === "issued") prober.add(command.issued);
-  else if (command.kind === "revoked") prober.probeMinRevision(command.revoked);
+  if (command.kind === "issued") add(command.issued);
+  else if (command.kind === "revoked")
+    for (const each of [prober, receiver]) each.probeMinRevision(command.revoked);
   else if (command.kind === "issue-exempt") caller.issueExemptTokens();
   else isStopping = true;
 });
@@ -125,6 +142,7 @@ await Promise.all([
   keepProbing(),
   keepReporting(),
   keepCounting(),
+  receiver.run(),
   ...Array.from({ length: CALLS_AT_ONCE }, keepCalling),
 ]);
 prober.finish();

@@ -1,0 +1,88 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { machineNowMs } from "#server/base/clock.js";
+import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
+
+import type { History, HistoryWriter } from "../history.js";
+import type { IssuedToken, RevokedToken } from "./messages.js";
+import { Prober } from "./prober.js";
+
+const PROBE_INTERVAL_MS = 25;
+/** How long a client runs after its cache first became fresh. */
+const LIFETIME_MS = { min: 3_000, spread: 9_000 };
+/** The number of recent tokens that each new client gets again, even if they have ended. */
+const REPLAYED_MAX = 48;
+/** Some tokens are withheld, so that their session can end before the client first sees them. */
+const WITHHELD_FRACTION = 0.5;
+const WITHHELD_MS_MAX = 6_000;
+/** Every second client forgets revocations within seconds, which leaves only its floor (P-63). */
+const FORGETFUL = { cacheEntriesMax: 16 };
+
+interface ReceiverContext {
+  readonly connect: (options: Partial<SessionClientOptions>) => SessionClient;
+  readonly history: HistoryWriter;
+  readonly random: () => number;
+  readonly isStopping: () => boolean;
+}
+
+/**
+ * A service behind a gateway, which sees only header tokens and their signed sessions. Every few
+ * seconds, it replaces its SDK client with one that has an empty cache.
+ */
+export class Receiver {
+  readonly #context: ReceiverContext;
+  #recent: readonly IssuedToken[] = [];
+  /** The time at which the current client gets each token that it has not seen yet. */
+  readonly #dueMs = new Map<IssuedToken, number>();
+  #prober: Prober | undefined;
+
+  constructor(context: ReceiverContext) {
+    this.#context = context;
+  }
+
+  add(issued: IssuedToken): void {
+    if (issued.signedSession === undefined) return;
+    this.#recent = [...this.#recent, issued].slice(-REPLAYED_MAX);
+    this.#schedule(issued);
+  }
+
+  probeMinRevision(revoked: RevokedToken): void {
+    this.#prober?.probeMinRevision(revoked);
+  }
+
+  async run(): Promise<void> {
+    const { connect, history, isStopping } = this.#context;
+    for (let number = 0; !isStopping(); number += 1) {
+      const client = connect(number % 2 === 0 ? {} : FORGETFUL);
+      // A client connects at its first use. The loop below outlasts a fault that makes this reject.
+      client.ready().catch(() => undefined);
+      // Before its first Sync, a client has no keys, and would ignore every replay for that reason.
+      while (!isStopping() && client.status().state !== "fresh") await sleep(PROBE_INTERVAL_MS);
+      await this.#probe(client, history.forClient(`receiver-${number}`));
+      await client.close();
+    }
+  }
+
+  async #probe(client: SessionClient, history: History): Promise<void> {
+    const { random, isStopping } = this.#context;
+    const prober = new Prober({ client, history, random, onSuccess: () => undefined });
+    this.#prober = prober;
+    this.#dueMs.clear();
+    for (const issued of this.#recent) this.#schedule(issued);
+    const endsAtMs = machineNowMs() + LIFETIME_MS.min + LIFETIME_MS.spread * random();
+    while (!isStopping() && machineNowMs() < endsAtMs) {
+      for (const [issued, dueMs] of this.#dueMs)
+        if (dueMs <= machineNowMs() && this.#dueMs.delete(issued)) prober.add(issued);
+      prober.probeDueTokens();
+      await sleep(PROBE_INTERVAL_MS);
+    }
+    this.#prober = undefined;
+    prober.finish();
+  }
+
+  #schedule(issued: IssuedToken): void {
+    const { random } = this.#context;
+    const withheldMs = random() < WITHHELD_FRACTION ? WITHHELD_MS_MAX * random() : 0;
+    this.#dueMs.set(issued, machineNowMs() + withheldMs);
+  }
+}
