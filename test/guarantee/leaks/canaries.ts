@@ -7,7 +7,7 @@
 
 const WINDOW = 20;
 const RUN = /[0-9A-Za-z_-]{20,}/g;
-const TOKEN_SHAPE = /cc[rd]?1_[0-9A-Za-z]{30,}/g;
+const TOKEN_SHAPE = /cc[rd]?1_[0-9A-Za-z]{30,}|ccs1_[\w-]{30,}/g;
 const FOUND_MAX = 20;
 
 /** The offsets of a token's secret or MAC from its end, which is the checksum. */
@@ -24,6 +24,19 @@ export class Canaries {
   /** A session, recovery or delegation token. */
   addToken(token: string): void {
     this.addText("a secret", token.slice(...SECRET));
+  }
+
+  /** Adds both ends of a signed session, which are random, without its prefix. */
+  addSignedSession(value: string): void {
+    this.addText("a signed session", value.slice("ccs1_".length));
+    this.addText("a signed session", value.slice(-WINDOW));
+  }
+
+  /** Adds a key as `addBytes` does, and also as the SDK stores it and as JSON prints its bytes. */
+  addKey(name: string, key: Uint8Array): void {
+    const bytes = Buffer.from(key);
+    this.addBytes(name, bytes);
+    this.#raw.push(Buffer.from(bytes.toString("base64")), Buffer.from(bytes.join(",")));
   }
 
   /** `text` must have at least 20 base64url characters. */

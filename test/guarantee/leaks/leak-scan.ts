@@ -16,7 +16,7 @@ import { type OtlpReceiver, startOtlpReceiver } from "../../kit/telemetry/otlp-r
 import { scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { Canaries } from "./canaries.js";
-import { exerciseSession, serialize, type TrafficRecord } from "./traffic.js";
+import { addDecryptionKeys, exerciseSession, serialize, type TrafficRecord } from "./traffic.js";
 
 /*
  * Sends thousands of requests to an authority at debug level, on a Redis with all logging and
@@ -40,6 +40,7 @@ export interface ScanResult {
   readonly secrets: number;
   /** The number of delegation tokens among the secrets. */
   readonly delegations: number;
+  readonly signedSessions: number;
   /** The number of exported spans that were searched. */
   readonly spans: number;
   readonly places: readonly Location[];
@@ -81,14 +82,23 @@ export async function leakScan(options: ScanOptions): Promise<ScanResult> {
     hasTokenInMetadata,
     requests: 0,
     delegations: 0,
+    signedSessions: 0,
     failures: 0,
   };
   await scanner.sendTraffic(traffic, requests);
   if (planted !== undefined) await scanner.plant(traffic, planted);
   const places = await scanner.search(traffic);
-  const { requests: sent, failures, secrets, delegations } = traffic;
+  const { requests: sent, failures, secrets, delegations, signedSessions } = traffic;
   const spans = receiver.spans().length;
-  return { requests: sent, failures, secrets: secrets.size, delegations, spans, places };
+  return {
+    requests: sent,
+    failures,
+    secrets: secrets.size,
+    delegations,
+    signedSessions,
+    spans,
+    places,
+  };
 }
 
 class LeakScanner {
@@ -121,7 +131,10 @@ class LeakScanner {
     const { child, api } = await this.#owner.startAuthorityProcess({
       redisUrl: this.#redis.url,
       configuration: {
-        delegation: keysSection(this.#owner, { ids: ["one"], write: "one" }),
+        delegation: {
+          ...keysSection(this.#owner, { ids: ["one"], write: "one" }),
+          signed_sessions: true,
+        },
         limits: { store_wait_max: "10s", event_loop_delay_max: "0s" },
       },
       env: {
@@ -145,6 +158,10 @@ class LeakScanner {
   async sendTraffic(traffic: TrafficRecord, requests: number): Promise<void> {
     const api = this.#api;
     if (api === undefined) throw new Error("Cannot send traffic before open()");
+    await eventually(async () => {
+      await addDecryptionKeys(api, traffic.secrets);
+      return true;
+    });
     let index = 0;
     while (traffic.requests < requests) {
       const sessions = Array.from({ length: CONCURRENCY }, async (_, offset) => {
@@ -154,6 +171,7 @@ class LeakScanner {
       index += CONCURRENCY;
       if (index % SLOWLOG_EVERY < CONCURRENCY) await this.#emptySlowlog();
     }
+    if (traffic.signedSessions === 0) throw new Error("The authority issued no signed session");
     await this.#emptySlowlog();
     await eventually(() => this.#receiver.spans().length > 0);
     this.#metrics = (await scrape(this.#metricsAddress)).text;

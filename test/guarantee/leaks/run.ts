@@ -13,10 +13,10 @@ const TRACED_REQUESTS = 1_000;
 let leaks = 0;
 
 function show(title: string, result: ScanResult): void {
-  const { requests, failures, secrets, delegations, spans, places } = result;
+  const { requests, failures, secrets, delegations, signedSessions, spans, places } = result;
   print(
     `Result: ${title}, ${requests} requests, ${failures} of them refused, ${secrets} secrets, ` +
-      `${delegations} of them delegation tokens, ${spans} exported spans`,
+      `${delegations} of them delegation tokens, ${signedSessions} signed sessions, ${spans} exported spans`,
   );
   for (const { name, bytes, secrets: found, digests } of places) {
     const isControl = name.startsWith("control");
@@ -47,7 +47,8 @@ show(
 const heap = await searchHeap({ sessions: 1_000, validations: 10_000 });
 print(
   `The heap of a service after 10,000 validations: ${(heap.bytes / 1e6).toFixed(2)} MB, ` +
-    `${heap.secrets.length} secrets, ${heap.sessionIds} session ids, ${heap.hits} cache hits`,
+    `${heap.secrets.length} secrets, ${heap.sessionIds} session ids, ${heap.hits} cache hits, ` +
+    `${heap.signedSessionsUsed} signed sessions used`,
 );
 if (heap.secrets.length > 0 || heap.sessionIds === 0) leaks += 1;
 

@@ -24,6 +24,7 @@ export interface TrafficRecord {
   readonly hasTokenInMetadata: boolean;
   requests: number;
   delegations: number;
+  signedSessions: number;
   failures: number;
 }
 
@@ -31,7 +32,7 @@ export interface TrafficRecord {
 const RAW_SECRETS_MAX = 100;
 
 /**
- * Creates a session and sends about 40 valid and invalid requests for it. The invalid ones carry
+ * Creates a session and sends about 45 valid and invalid requests for it. The invalid ones carry
  * the token in the wrong field, as a caller might by mistake.
  */
 export async function exerciseSession(
@@ -84,6 +85,17 @@ export async function exerciseSession(
     await recorder.misuse(delegationToken);
   }
 
+  const { token: headerToken = "", signedSession } =
+    (await recorder.issue(() => delegateForHeader(api, token))) ?? {};
+  if (signedSession !== undefined) {
+    traffic.signedSessions += 1;
+    await recorder.call(() => api.validate("", { delegationToken: headerToken }));
+    await recorder.call(() => api.validate(signedSession));
+    await recorder.call(() => api.validate("", { delegationToken: signedSession }));
+    await recorder.call(() => api.sync({ signedSessionKeysId: signedSession }));
+    await recorder.call(() => api.get(signedSession));
+  }
+
   const next = await recorder.issue(() =>
     api.rotate({ token, trigger: RotationTrigger.PERIODIC, requestId: `rotate-${index}` }),
   );
@@ -105,8 +117,24 @@ export async function delegate(api: SessionApi, token: string, caller = "orders"
   return { token: response.delegationToken };
 }
 
-interface Issued {
+/** Gets a header token and its signed session, as a gateway does. */
+export async function delegateForHeader(api: SessionApi, token: string): Promise<Issued> {
+  const terms = { audience: ["orders"], forHeader: true, wantsSignedSession: true };
+  const request = DelegateSessionRequest.create({ tenantId: "acme", token, ...terms });
+  const response = await invoke(api.client.delegateSession.bind(api.client), request);
+  return { token: response.delegationToken, signedSession: response.signedSession?.value };
+}
+
+/** Adds the keys with which this caller decrypts signed sessions. Throws if it gets none. */
+export async function addDecryptionKeys(api: SessionApi, secrets: Canaries): Promise<void> {
+  const { keys = [] } = (await api.sync({ signedSessionKeysId: "" })).signedSessionKeys ?? {};
+  if (keys.length === 0) throw new Error("The Sync delivered no keys for signed sessions");
+  for (const { decryptionKey } of keys) secrets.addKey("a decryption key", decryptionKey);
+}
+
+export interface Issued {
   readonly token: string;
+  readonly signedSession?: string | undefined;
   readonly recoveryToken?: string;
 }
 
@@ -127,6 +155,8 @@ class CallRecorder {
       this.#traffic.secrets.addToken(token);
       this.#traffic.digests.addText("a digest", tokenDigest(token));
     }
+    if (response?.signedSession !== undefined)
+      this.#traffic.secrets.addSignedSession(response.signedSession);
     return response;
   }
 
