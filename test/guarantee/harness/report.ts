@@ -106,7 +106,8 @@ export function countSignedSessions({ history, lifetimes, boundMs, mayBeLost }: 
   for (const record of history) {
     if (record.kind === "signed-counts") counts.set(record.by, record);
     if (record.kind === "signed-used") filled.add(`${record.by} ${record.ticket}`);
-    if (record.kind === "returned" && record.ticket?.isSigned) signed.add(record.ticket.id);
+    if (record.kind === "returned" && record.ticket?.isSigned === true)
+      signed.add(record.ticket.id);
     if (record.kind !== "validated" || !signed.has(record.ticket)) continue;
     const pair = `${record.by} ${record.ticket}`;
     const endedMs = lifetimes.endOf(record.ticket);
@@ -128,7 +129,7 @@ export function formatSignedSessions(counts: ReturnType<typeof countSignedSessio
   return (
     `Signed sessions: ${used} used by ${clients} SDK clients; more than L after their invalidation, ` +
     `${checked} of them checked and ${replayed} replayed to a client that had not seen them\n` +
-    `Signed sessions ignored: ${causes.sort().join(", ") || "none"}`
+    `Signed sessions ignored: ${causes.length === 0 ? "none" : causes.sort().join(", ")}`
   );
 }
 
