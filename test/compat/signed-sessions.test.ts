@@ -112,7 +112,7 @@ it.each(FLEET)(
       ).toEqual(isSigned);
       expect([atFirst.result, atSecond.result]).toEqual(
         [first, second].map(({ isCurrent }, hop) => {
-          return { subject, role: "admin", calls: isCurrent && isSigned[hop] ? 0 : 1 };
+          return { subject, role: "admin", calls: isCurrent && isSigned[hop] === true ? 0 : 1 };
         }),
       );
       await gateway.client.revoke({ token });

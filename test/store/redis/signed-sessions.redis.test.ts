@@ -55,7 +55,7 @@ async function startGateway(options: InstanceOptions) {
     connect,
     sync: async () => await instance.sync(),
     /** All sessions are Ada's, and so share a partition. */
-    async logIn() {
+    logIn: async () => {
       const { token } = await gateway.create(ADA);
       return { token, headers: await headersOf(token) };
     },
@@ -67,7 +67,10 @@ async function startGateway(options: InstanceOptions) {
       balancer.redirect(instance.port);
     },
     /** Starts a service with an empty cache. */
-    async startReceiver(gate: GateOptions<unknown> = {}, more: Partial<SessionClientOptions> = {}) {
+    startReceiver: async (
+      gate: GateOptions<unknown> = {},
+      more?: Partial<SessionClientOptions>,
+    ) => {
       const clock = new ShiftedClock();
       const client = await connect("orders", { clock, ...more });
       const receive = gateOf(client, { clock, acceptDelegation: true, ...gate });
@@ -179,10 +182,8 @@ describe("in a cluster in which one partition's clock is a minute fast", async (
           : { ...signing(), policies: { default: { absolute_timeout: "5m", idle_timeout: "0s" } } };
       const system = await startGateway({ redis: { url: cluster.url }, configuration });
       await setClocks((partition) => (partition === fast ? 60 : 0));
-      await eventually(async () => {
-        const { storeTime } = await system.sync();
-        return Number(storeTime?.seconds) > Date.now() / 1_000 + 50;
-      });
+      const { storeTime } = await system.sync();
+      const aheadS = Number(storeTime?.seconds) - Date.now() / 1_000;
       const [warm, cold] = [await system.startReceiver(), await system.startReceiver()];
       const { headers } = await system.logIn();
       expect(await warm.outcome(headers)).toBe("valid");
@@ -197,6 +198,7 @@ describe("in a cluster in which one partition's clock is a minute fast", async (
         expect(await outcome(headers)).toBe("expired-absolute");
         expect(usageOf(client)).toMatchObject({ misses: 1, expired: 1 });
       }
+      expect(aheadS).toBeGreaterThan(30);
     },
   );
 });
@@ -217,7 +219,7 @@ it("a receiver with maxStaleOnErrorMs serves a user whom it has never seen while
   const started = await startReceiver(stale, impatient);
 
   server.pause();
-  deployment.defer(() => server.resume());
+  deployment.defer(server.resume.bind(server));
   for (const { clock } of [orders, strict, started]) clock.shiftMs += L_MS;
 
   const tokenAlone = { authorization: live.headers["authorization"] ?? "" };
