@@ -38,6 +38,8 @@ interface ProberContext {
   readonly history: History;
   readonly random: () => number;
   readonly onSuccess: () => void;
+  /** Multiplies every pause after a result that is not a cache hit. @default 1 */
+  readonly pauseFactor?: number;
 }
 
 /** Validates every token that the service holds, without a pause after a cache hit. */
@@ -138,7 +140,7 @@ export class Prober {
   }
 
   async #probe(probed: ProbedToken): Promise<void> {
-    const { onSuccess } = this.#context;
+    const { onSuccess, pauseFactor = 1 } = this.#context;
     probed.isInFlight = true;
     const startedMs = machineNowMs();
     // On a cache miss, two callers share one request.
@@ -158,7 +160,7 @@ export class Prober {
     if (answer.kind === "valid") probed.keylessMs = undefined;
     if (answer.kind === "unavailable" && answer.reason === "key-unavailable") {
       probed.keylessMs ??= answeredMs;
-      probed.nextMs = answeredMs + KEYLESS_PAUSE_MS;
+      probed.nextMs = answeredMs + KEYLESS_PAUSE_MS * pauseFactor;
       return;
     }
     // Keep validating, to detect a token that becomes valid again.
@@ -167,7 +169,7 @@ export class Prober {
       probed.endedMs === undefined
         ? MISS_PAUSE_MS
         : Math.max(ENDED_PAUSE_MS, (answeredMs - probed.endedMs) * ENDED_PAUSE_FRACTION);
-    probed.nextMs = answeredMs + pauseMs;
+    probed.nextMs = answeredMs + pauseMs * pauseFactor;
   }
 
   #record(

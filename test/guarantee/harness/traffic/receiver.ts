@@ -8,6 +8,8 @@ import type { IssuedToken, RevokedToken } from "./messages.js";
 import { Prober } from "./prober.js";
 
 const PROBE_INTERVAL_MS = 25;
+/** A new client misses on all of its tokens during an outage, and that load would delay the recovery. */
+const PAUSE_FACTOR = 8;
 /** How long a client runs after its cache first became fresh. */
 const LIFETIME_MS = { min: 3_000, spread: 9_000 };
 /** The number of recent tokens that each new client gets again, even if they have ended. */
@@ -65,7 +67,13 @@ export class Receiver {
 
   async #probe(client: SessionClient, history: History): Promise<void> {
     const { random, isStopping } = this.#context;
-    const prober = new Prober({ client, history, random, onSuccess: () => undefined });
+    const prober = new Prober({
+      client,
+      history,
+      random,
+      onSuccess: () => undefined,
+      pauseFactor: PAUSE_FACTOR,
+    });
     this.#prober = prober;
     this.#dueMs.clear();
     for (const issued of this.#recent) this.#schedule(issued);
