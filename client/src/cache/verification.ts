@@ -39,6 +39,11 @@ export class ListedKeys {
     return this.#signedSessionKeys;
   }
 
+  /** True if a Sync has withdrawn the keys. Before the first Sync, the client cannot tell. */
+  get areSignedSessionsOff(): boolean {
+    return this.#signedSessionKeys !== NO_KEYS && this.#signedSessionKeys.id === "";
+  }
+
   /** Returns true if a key is no longer listed whose signed sessions have filled entries. */
   record(sentAt: Instant, { delegationKeys = [], signedSessionKeys }: SyncReply): boolean {
     const hasLostKey = [...this.#signingKeys].some((key) => !delegationKeys.includes(key));

@@ -155,7 +155,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "{session}",
     label: "result",
     meaning:
-      "Signed sessions that came with a cache miss. `used` means that one filled a cache entry. Any other result is the cause for which one was ignored, as the runbook explains",
+      "Signed sessions whose token had no usable cache entry. `used` means that one filled a cache entry. Any other result is the cause for which one was ignored, as the runbook explains",
     read: ({ counters }) => [
       [counters.signedSessionsUsed, "used"],
       ...each(counters.signedSessionsIgnored),

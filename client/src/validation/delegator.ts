@@ -147,6 +147,7 @@ export class Delegator {
     const reused = this.#reuse(key, isForImmediateUse && isStale, isStale ? undefined : call);
     let result = reused ?? (await this.#exchangeOrReuse(key, call));
     if (!forHeader || result.kind !== "delegated") return result;
+    if (this.#context.cache.listedKeys.areSignedSessionsOff) return result;
     request.signedSession = this.#signedSessionOf(key, result, session);
     if (request.signedSession !== undefined || reused === undefined || isStale) return result;
     result = (await this.#renewSignedSession(key, call, session)) ?? result;
@@ -273,7 +274,7 @@ export class Delegator {
   }
 
   async #exchange(key: string, call: DelegateCall): Promise<Delegation> {
-    const { transport, options } = this.#context;
+    const { transport, options, cache } = this.#context;
     if (transport.delegate === undefined) throw unsupported("delegate");
     const sentAt = instantOf(options.clock);
     const reply = await transport.delegate(call, { deadlineMs: options.deadlineMs });
@@ -287,8 +288,11 @@ export class Delegator {
         ? Math.min(validForMs / 2, KEY_TRUST_MS)
         : validForMs - Math.min(HEADER_RESERVE_MS, 0.75 * (validForMs - renewInMs));
     const { signedSession } = reply;
+    const isExpected = call.forHeader === true && cache.listedKeys.signedSessionKeys.id !== "";
     const signed =
-      signedSession && new SignedSessionCopy(signedSession, sentAt, this.#issued.get(key)?.signed);
+      signedSession !== undefined || isExpected
+        ? new SignedSessionCopy(signedSession, sentAt, this.#issued.get(key)?.signed)
+        : undefined;
     this.#issued.set(key, {
       ...{ token, validForMs, sentAt, reuseForMs, key: delegationKey, signed },
       renewInMs: Math.min(renewInMs, signed?.renewInMs ?? Infinity),

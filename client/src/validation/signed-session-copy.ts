@@ -10,28 +10,30 @@ const RENEWAL_MIN_MS = 10_000;
 const PAUSE_MIN_MS = 1_000;
 const PAUSE_MAX_MS = 300_000;
 
-/** An issuer's copy of a signed session, and its backoff between exchanges for a newer one (P-167). */
+/** The signed session of an issuer's last exchange, and when to exchange for another (P-167). */
 export class SignedSessionCopy {
-  /** The age from which a request renews it in the background, so that it lasts through an outage. */
+  /** The age from which a request renews it without waiting, in ms. */
   readonly renewInMs: number;
-  readonly #signed: SignedSessionReply;
+  /** Undefined if the token came alone, although the authority issues signed sessions. */
+  readonly #signed: SignedSessionReply | undefined;
   readonly #sentAt: Instant;
   #pauseMs: number;
   #pausedUntilMs = -Infinity;
 
-  constructor(signed: SignedSessionReply, sentAt: Instant, replaced?: SignedSessionCopy) {
+  constructor(
+    signed: SignedSessionReply | undefined,
+    sentAt: Instant,
+    replaced: SignedSessionCopy | undefined,
+  ) {
     this.#signed = signed;
     this.#sentAt = sentAt;
     this.#pauseMs = replaced === undefined ? 0 : replaced.#pauseMs;
-    // A deadline that has not moved is the absolute one, or that of an idle user.
-    const gainMs = signed.validForMs - (replaced === undefined ? 0 : replaced.#leftMs(sentAt));
-    const wasDue = replaced !== undefined && ageMs(replaced.#sentAt, sentAt) >= replaced.renewInMs;
-    const isInVain = wasDue && gainMs < EXPIRY_MARGIN_MS;
-    this.renewInMs = isInVain ? Infinity : Math.max(RENEWAL_MIN_MS, signed.validForMs / 2);
+    this.renewInMs = this.#renewalAgeMs(replaced);
   }
 
   /** Returns the signed session, unless this client knows that receivers would ignore it. */
   valueFor(session: Session, cache: ValidationCache, now: Instant): Token | undefined {
+    if (this.#signed === undefined) return undefined;
     const { value, asOf, version } = this.#signed;
     if (version < session.version || cache.isOutdated(session, asOf)) return undefined;
     if (this.#leftMs(now) <= EXPIRY_MARGIN_MS) return undefined;
@@ -39,8 +41,9 @@ export class SignedSessionCopy {
     return value;
   }
 
+  /** True if a request should wait for an exchange, which is then likely to return a newer copy. */
   mayRenew(now: Instant): boolean {
-    return now.monotonicMs >= this.#pausedUntilMs;
+    return this.#signed !== undefined && now.monotonicMs >= this.#pausedUntilMs;
   }
 
   /** Call this after an exchange that has failed or gained nothing. */
@@ -51,7 +54,24 @@ export class SignedSessionCopy {
     this.#pausedUntilMs = now.monotonicMs + this.#pauseMs;
   }
 
+  #renewalAgeMs(replaced: SignedSessionCopy | undefined): number {
+    if (this.#signed === undefined) {
+      // The cause may pass: an incident ends, or the session shrinks.
+      const lastMs =
+        replaced !== undefined && replaced.#signed === undefined ? replaced.renewInMs : 0;
+      return Math.min(Math.max(RENEWAL_MIN_MS, 2 * lastMs), PAUSE_MAX_MS);
+    }
+    // An early renewal lets the copy last through an outage. It is in vain if the deadline is the
+    // absolute one, or that of an idle user.
+    const { validForMs } = this.#signed;
+    const isInVain =
+      replaced !== undefined &&
+      ageMs(replaced.#sentAt, this.#sentAt) >= replaced.renewInMs &&
+      validForMs - replaced.#leftMs(this.#sentAt) < EXPIRY_MARGIN_MS;
+    return isInVain ? Infinity : Math.max(RENEWAL_MIN_MS, validForMs / 2);
+  }
+
   #leftMs(now: Instant): number {
-    return this.#signed.validForMs - ageMs(this.#sentAt, now);
+    return (this.#signed?.validForMs ?? 0) - ageMs(this.#sentAt, now);
   }
 }

@@ -20,7 +20,7 @@ export interface ValidationCounters {
   discarded: Partial<Record<"too-old" | "behind" | "unusable", number>>;
   /** The number of signed sessions that filled a cache entry. */
   signedSessionsUsed: number;
-  /** The number of signed sessions that a cache miss could not use, by cause. */
+  /** The number of signed sessions that were ignored, by cause. */
   signedSessionsIgnored: Partial<Record<string, number>>;
   /** The number of session activity records that were sent to the authority. */
   touchesReported: number;

@@ -123,7 +123,7 @@ describe("a gateway", () => {
     expect(state.count).toBe(2 + 4);
   });
 
-  it("makes no further exchange for a session that has become too large", async () => {
+  it("waits for no further exchange for a session that has become too large", async () => {
     const { signed, change, state, gateway, session } = await start();
     await gateway.update(session.sessionId, { set: { notes: "x".repeat(2_000) } });
 
@@ -135,13 +135,49 @@ describe("a gateway", () => {
     expect(state.count).toBe(2);
   });
 
-  it("makes no exchange after a change if the setting is off", async () => {
-    const { signed, change, state, gateway, reconfigure } = await start();
+  it("asks again in the background, ever more rarely, until a large session has shrunk", async () => {
+    const { signed, change, state, gateway, session, clock, settle } = await start();
+    await gateway.update(session.sessionId, { set: { notes: "x".repeat(2_000) } });
+    await change();
+    async function browse(seconds: number) {
+      for (let second = 0; second < seconds; second += 5) {
+        await signed();
+        await settle();
+        await clock.advance(5_000);
+      }
+    }
+
+    // The exchanges are at 0, 10, 30 and 70 s, and the next at 150 s.
+    await browse(100);
+    expect(state.count).toBe(1 + 4);
+    await gateway.update(session.sessionId, { remove: ["notes"] });
+    await browse(55);
+
+    expect(await signed()).toMatch(/^ccs1_/);
+    expect(state.count).toBe(1 + 5);
+  });
+
+  it("stops sending signed sessions at its next Sync if the setting is turned off", async () => {
+    const { signed, first, state, clock, reconfigure } = await start();
+
     reconfigure(undefined, undefined, { signed_sessions: false });
+    await clock.advance(1_500);
+    expect(await signed()).toBeUndefined();
+
+    reconfigure();
+    await clock.advance(1_500);
+    expect([await signed(), state.count]).toEqual([first, 1]);
+  });
+
+  it("makes no exchange after a change if the setting is off", async () => {
+    const { signed, change, state, gateway, reconfigure, clock } = await start();
+    reconfigure(undefined, undefined, { signed_sessions: false });
+    await clock.advance(1_500);
     const { token, session } = await createUser(gateway);
     await signed(token);
 
     await change(session);
+    await clock.advance(MINUTE);
 
     expect([await signed(token), state.count]).toEqual([undefined, 2]);
   });
