@@ -58,12 +58,18 @@ describe("a signed session (P-165)", () => {
       },
     ],
     [
+      "a late rejection of the token without a revision",
+      (cache) => {
+        respond(cache, { outcome: "expired-absolute", asOf: undefined }, { atMs: LATE_MS });
+      },
+    ],
+    [
       "a poll or a touch",
       (cache) => {
         cache.drop(SESSION_ID);
       },
     ],
-  ])("does not bring back a session whose end %s has reported", (_, report) => {
+  ])("is ignored after an end that %s has reported", (_, report) => {
     const cache = openedCache();
     cache.applySync(cache.beginSync(at(0)), syncReply(rev(0), { storeTimeMs: 0 }), at(0));
     const token = { sessionId: SESSION_ID, digest: DELEGATED };
