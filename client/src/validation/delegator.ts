@@ -145,7 +145,7 @@ export class Delegator {
     const call = { tenantId, audience, lifetimeMs, forHeader, ...credential };
     const isStale = validation.kind === "stale";
     const reused = this.#reuse(key, isForImmediateUse && isStale, isStale ? undefined : call);
-    let result = reused ?? (await this.#exchangeOrReuse(key, call));
+    let result = reused ?? (await this.#exchangeOrReuse(key, call, isForImmediateUse));
     if (!forHeader || result.kind !== "delegated") return result;
     if (this.#context.cache.listedKeys.areSignedSessionsOff) return result;
     request.signedSession = this.#signedSessionOf(key, result, session);
@@ -215,13 +215,16 @@ export class Delegator {
   }
 
   /** Exchanges the user's token. During an outage, it falls back to an older delegation token. */
-  async #exchangeOrReuse(key: string, call: DelegateCall): Promise<Delegation> {
+  async #exchangeOrReuse(
+    key: string,
+    call: DelegateCall,
+    isForImmediateUse: boolean,
+  ): Promise<Delegation> {
     try {
       return await this.#joinOrStart(key, call);
     } catch (thrown) {
       const error = toSessionAuthorityError(thrown);
-      const isOutage = call.lifetimeMs === undefined && STALE_ALLOWED_REASONS.has(error.reason);
-      const older = this.#reuse(key, isOutage);
+      const older = this.#reuse(key, isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason));
       if (older === undefined) throw error;
       return older;
     }
