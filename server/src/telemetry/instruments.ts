@@ -70,7 +70,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: ["result"],
     meaning:
       "Exchanges for a header token while `delegation.signed_sessions` is on. The result is `signed`, or why the token came alone: `too-long`, `no-recipient`, `caching-stopped` or `failed`",
-    read: ({ signedSessions }) => byLabel(signedSessions),
+    read: ({ signedSessions }) => byLabel(new Map([["signed", 0], ...signedSessions])),
   },
   {
     name: "coatcheck_sessions_created_total",

@@ -188,7 +188,7 @@ describe("a token comes alone", () => {
     const response = await exchange();
     expect(response).toEqual(ALONE);
     expect(response.delegationToken).toMatch(/^ccd1_/);
-    expect(await results()).toEqual({ failed: 1 });
+    expect(await results()).toEqual({ signed: 0, failed: 1 });
   });
 
   it("while caching is stopped", async () => {
@@ -203,7 +203,7 @@ describe("a token comes alone", () => {
     await eventually(async () => (await sync("orders")).maxStaleness?.seconds === 0n);
 
     expect(await exchange()).toEqual(ALONE);
-    expect(await results()).toEqual({ "caching-stopped": 1 });
+    expect(await results()).toEqual({ signed: 0, "caching-stopped": 1 });
   });
 });
 
