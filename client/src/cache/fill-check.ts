@@ -26,8 +26,8 @@ interface ResponseOrder {
 
 /**
  * The authority's latest rejections, by token digest or by session id. They keep an older "valid"
- * response in flight, or a signed session, from being cached. Evicting a rejection is safe: such a response then
- * stays cached only until the revocation event arrives.
+ * response in flight, or a signed session, from being cached. Evicting a rejection is safe: such a
+ * response then stays cached only until the revocation event arrives.
  */
 export class Denials {
   readonly #denials = new BoundedMap<string, ResponseOrder | "unordered">(
@@ -129,7 +129,11 @@ export function findLaterEvent(
 ): FillRefusal | undefined {
   if (isOlderThan(asOf, state.minCacheableRevision)) return "below-floor";
   if (isOlderThan(asOf, revocations.lastChangeRevisionOf(session.sessionId))) return "marked";
-  if (isOlderThan(asOf, revocations.lastSubjectChangeOf(session, asOf.partition))) return "marked";
+  // Most responses follow the changes of all subjects, which saves building a key.
+  const isSubjectMarked =
+    isOlderThan(asOf, state.minShareableRevision) &&
+    isOlderThan(asOf, revocations.lastSubjectChangeOf(session, asOf.partition));
+  if (isSubjectMarked) return "marked";
   if (isOlderThan(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
     return "below-cutoff";
   return undefined;

@@ -76,8 +76,11 @@ export class MutationOrder {
    * unknown, a mutation of any subject counts.
    */
   isAfterMutations(request: SendOrder, sessionId: string, owner?: Owner): boolean {
+    // Most requests follow the mutations of all subjects, which saves building a key.
     const ofSubject =
-      owner === undefined ? this.#lastForAnySubject : this.#completions.get(keyOf(owner));
+      owner === undefined || isSentAfter(request, this.#lastForAnySubject)
+        ? this.#lastForAnySubject
+        : this.#completions.get(keyOf(owner));
     return [this.#lastForAll, ofSubject, this.#completions.get(sessionId)].every(
       (completion) => completion === undefined || isSentAfter(request, completion),
     );
