@@ -204,9 +204,12 @@ export class Validator {
   #onCacheMiss(input: ValidationInput): Promise<ValidationResult> {
     const { cache, counters } = this.#context;
     counters.misses += 1;
-    const entry = input.conditions && cache.findById(input.sessionId);
-    if (entry && failsOnEstimate(entry, input, instantOf(this.#clock)))
-      countOne(counters.signedSessionsIgnored, "authentication-age");
+    if (input.conditions?.maxAuthAgeMs !== undefined && !input.skipsCache) {
+      const now = instantOf(this.#clock);
+      const entry = cache.coveredEntry(input, now);
+      if (entry !== undefined && failsOnEstimate(entry, input, now))
+        countOne(counters.signedSessionsIgnored, "authentication-age");
+    }
     const { tracer } = this.#context.options;
     if (tracer !== undefined) return traceMiss(tracer, () => this.#fromAuthority(input));
     return this.#fromAuthority(input);
