@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
+import { AuthorityRunner } from "./authority-runner.js";
 import { ClientRunner } from "./client-runner.js";
 import { Directive } from "./notation.js";
 import {
@@ -37,8 +38,10 @@ async function startRunner(directive: Directive): Promise<Runner> {
       return new ServiceRunner(directive);
     case "replica":
       return await ServerRunner.start(directive);
+    case "authority":
+      return new AuthorityRunner(directive);
     default:
-      throw directive.error("a scenario begins with client, service or replica");
+      throw directive.error("a scenario begins with client, service, replica or authority");
   }
 }
 
