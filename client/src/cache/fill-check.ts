@@ -44,17 +44,19 @@ export class Denials {
     return this.#denials.get(key) !== undefined;
   }
 
-  /** True if a rejection may have followed the signing of a session. */
-  mayFollow(key: string, asOf: Revision, signed: SendOrder): boolean {
+  /** True if a rejection may have followed a response, or the signing of a session. */
+  mayFollow(key: string, asOf: Revision, request: SendOrder): boolean {
     const denial = this.#denials.get(key);
-    return denial === "unordered" || isNewer(denial, asOf, signed);
+    return denial === "unordered" || isNewer(denial, asOf, request);
   }
 
-  /** Records a rejection. One without a revision stops only signed sessions. */
+  /** Records the newest rejection. One without a revision stops only signed sessions. */
   record(key: string, asOf: Revision | undefined, { sendSequence, sentAt }: SendOrder): void {
     // The request itself would keep its token in the heap, through its session id (S-20).
-    if (asOf !== undefined) this.#denials.set(key, { asOf, request: { sendSequence, sentAt } });
-    else if (!this.has(key)) this.recordUnordered(key);
+    const request = { sendSequence, sentAt };
+    if (asOf === undefined) {
+      if (!this.has(key)) this.recordUnordered(key);
+    } else if (!isNewer(this.get(key), asOf, request)) this.#denials.set(key, { asOf, request });
   }
 
   recordUnordered(key: string): void {

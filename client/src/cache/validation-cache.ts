@@ -35,7 +35,7 @@ import { ageMs, type Instant } from "../base/instant.js";
 import { compareRevisions, isSameRevision, partitionOf, type Revision } from "../base/revision.js";
 import type { Session, ValidationReply } from "../base/session.js";
 import { copyString } from "../base/token.js";
-import { type CacheEntry, EntryTable } from "./entry-table.js";
+import { type CacheEntry, EntryTable, type SessionSnapshot } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
 import { type AcceptedResponse, Denials, findFillRefusal, findLaterEvent } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
@@ -392,12 +392,10 @@ export class ValidationCache {
     const signed = { request: { sentAt, sendSequence: SIGNED_SEQUENCE }, snapshot, reply };
     if (this.#deniedTokens.has(digest)) return "rejected";
     if (this.#deniedSessions.mayFollow(sessionId, asOf, signed.request)) return "rejected";
-    // The user's own token must not lose its entry, which may be all that it has in an outage.
     const entry = this.#entryOf(sessionId, now);
-    const losesDigest =
-      entry?.digest !== undefined && this.#currentDigestAt(entry, asOf) === undefined;
+    const keepsEntry = entry !== undefined && this.#isWorthMore(entry, snapshot, lease);
     const refusal =
-      this.#findFillRefusal(digest, signed) ?? (losesDigest ? "newer-answer" : undefined);
+      this.#findFillRefusal(digest, signed) ?? (keepsEntry ? "newer-answer" : undefined);
     if (refusal === undefined || refusal === "newer-answer")
       this.#recordVerification(digest, signed);
     if (refusal !== undefined) return refusal;
@@ -440,7 +438,7 @@ export class ValidationCache {
     return { events: event === undefined ? [] : [event], resets: [] };
   }
 
-  /** Drops a session's entry after the authority has rejected it. No signed session refills it. */
+  /** Drops the entry of a session that the authority reports as ended. No signed session refills it. */
   drop(sessionId: string): void {
     this.#deniedSessions.recordUnordered(sessionId);
     this.#entries.drop(sessionId);
@@ -467,10 +465,24 @@ export class ValidationCache {
     return new LogFollower((event) => this.#eventApplier.apply(event));
   }
 
+  /**
+   * True if a signed session would take the digest or the newest lease from an entry, which may be
+   * all that its tokens have in an outage.
+   */
+  #isWorthMore(entry: CacheEntry, signed: SessionSnapshot, syncLease: Lease | undefined): boolean {
+    if (entry.digest !== undefined && this.#currentDigestAt(entry, signed.asOf) === undefined)
+      return true;
+    const hasNewerLease =
+      entry.sendSequence !== SIGNED_SEQUENCE &&
+      entry.sentAt.monotonicMs > (syncLease?.sentAt.monotonicMs ?? -Infinity);
+    return hasNewerLease && entry.snapshot.session.version >= signed.session.version;
+  }
+
   #recordSessionDenial(request: PendingValidation, { asOf, ended }: ValidationReply): void {
     const sessionId = copyString(request.sessionId);
     if (ended !== undefined) this.#deniedSessions.recordUnordered(sessionId);
-    else if (asOf !== undefined) this.#deniedSessions.record(sessionId, asOf, request);
+    else if (asOf !== undefined && !this.#deniedSessions.mayFollow(sessionId, asOf, request))
+      this.#deniedSessions.record(sessionId, asOf, request);
   }
 
   /** The holder of a leaked key may have forged them, and genuine tokens would go on using them. */

@@ -33,6 +33,7 @@ export class ListedKeys {
   /** The listed keys whose signed sessions have filled entries. */
   readonly #signingKeys = new Set<string>();
   #keys: readonly string[] = [];
+  #hasStoreTime = false;
   #sentAt: Instant | undefined;
 
   get signedSessionKeys(): SignedSessionKeys {
@@ -44,11 +45,18 @@ export class ListedKeys {
     return this.#signedSessionKeys !== NO_KEYS && this.#signedSessionKeys.id === "";
   }
 
+  /** True if the latest Sync's instance signs sessions. An older one would not withdraw the keys. */
+  get areSignedSessionsExpected(): boolean {
+    return this.#hasStoreTime;
+  }
+
   /** Returns true if a key is no longer listed whose signed sessions have filled entries. */
-  record(sentAt: Instant, { delegationKeys = [], signedSessionKeys }: SyncReply): boolean {
+  record(sentAt: Instant, reply: SyncReply): boolean {
+    const { delegationKeys = [], signedSessionKeys, storeTimeMs } = reply;
     const hasLostKey = [...this.#signingKeys].some((key) => !delegationKeys.includes(key));
     if (hasLostKey) this.#signingKeys.clear();
     this.#keys = delegationKeys;
+    this.#hasStoreTime = storeTimeMs !== undefined;
     this.#sentAt = sentAt;
     this.#signedSessionKeys = signedSessionKeys ?? this.#signedSessionKeys;
     return hasLostKey;

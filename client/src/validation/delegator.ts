@@ -291,7 +291,7 @@ export class Delegator {
         ? Math.min(validForMs / 2, KEY_TRUST_MS)
         : validForMs - Math.min(HEADER_RESERVE_MS, 0.75 * (validForMs - renewInMs));
     const { signedSession } = reply;
-    const isExpected = call.forHeader === true && cache.listedKeys.signedSessionKeys.id !== "";
+    const isExpected = call.forHeader === true && cache.listedKeys.areSignedSessionsExpected;
     const signed =
       signedSession !== undefined || isExpected
         ? new SignedSessionCopy(signedSession, sentAt, this.#issued.get(key)?.signed)

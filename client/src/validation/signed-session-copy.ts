@@ -17,6 +17,8 @@ export class SignedSessionCopy {
   /** Undefined if the token came alone, although the authority issues signed sessions. */
   readonly #signed: SignedSessionReply | undefined;
   readonly #sentAt: Instant;
+  /** True if an early renewal returned it, and did not move the deadline. */
+  readonly #isInVain: boolean;
   #pauseMs: number;
   #pausedUntilMs = -Infinity;
 
@@ -28,6 +30,12 @@ export class SignedSessionCopy {
     this.#signed = signed;
     this.#sentAt = sentAt;
     this.#pauseMs = replaced === undefined ? 0 : replaced.#pauseMs;
+    this.#isInVain =
+      signed !== undefined &&
+      replaced !== undefined &&
+      replaced.#signed !== undefined &&
+      ageMs(replaced.#sentAt, sentAt) >= replaced.renewInMs &&
+      signed.validForMs - replaced.#leftMs(sentAt) < EXPIRY_MARGIN_MS;
     this.renewInMs = this.#renewalAgeMs(replaced);
   }
 
@@ -62,13 +70,10 @@ export class SignedSessionCopy {
       return Math.min(Math.max(RENEWAL_MIN_MS, 2 * lastMs), PAUSE_MAX_MS);
     }
     // An early renewal lets the copy last through an outage. It is in vain if the deadline is the
-    // absolute one, or that of an idle user.
-    const { validForMs } = this.#signed;
-    const isInVain =
-      replaced !== undefined &&
-      ageMs(replaced.#sentAt, this.#sentAt) >= replaced.renewInMs &&
-      validForMs - replaced.#leftMs(this.#sentAt) < EXPIRY_MARGIN_MS;
-    return isInVain ? Infinity : Math.max(RENEWAL_MIN_MS, validForMs / 2);
+    // absolute one, or that of an idle user. One such renewal proves neither, because the exchange
+    // of a user who returns from a pause overtakes that request's touch.
+    const isDeadlineFixed = this.#isInVain && replaced !== undefined && replaced.#isInVain;
+    return isDeadlineFixed ? Infinity : Math.max(RENEWAL_MIN_MS, this.#signed.validForMs / 2);
   }
 
   #leftMs(now: Instant): number {

@@ -157,7 +157,11 @@ export class TouchReporter {
       for (const [index, { sessionId }] of items.entries()) {
         const entry = entries[index];
         const dueInMs = outcomes.touchDueInMs?.[index] ?? 0;
-        if (outcomes[index] !== "valid") cache.drop(sessionId);
+        const outcome = outcomes[index];
+        // The session may be live with another token, so a later signed session must be usable.
+        if (outcome === "rotated" || outcome === "not-found")
+          cache.applyOwnMutation({ kind: "uncertain", sessionId }, instantOf(clock));
+        else if (outcome !== "valid") cache.drop(sessionId);
         // Unlike `ageMs`, the monotonic clock never overstates the entry's age.
         else if (entry && dueInMs > 0)
           entry.touchDueAtAgeMs = now.monotonicMs - entry.sentAt.monotonicMs + dueInMs;

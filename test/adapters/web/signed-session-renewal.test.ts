@@ -49,6 +49,7 @@ async function start(gateOptions = {}, clientOptions = {}) {
   return {
     ...started,
     admit,
+    transport,
     state,
     signed,
     change,
@@ -226,7 +227,43 @@ describe("a gateway", () => {
       await clock.advance(5_000);
     }
 
-    expect(state.count).toBe(1 + 2);
+    // After its first exchange, the copy is renewed in vain at 60 and 90 s, and not at 105 s.
+    expect(state.count).toBe(1 + 3);
+  });
+
+  it("goes on renewing for a user who has returned from a pause", async () => {
+    const { signed, state, clock, settle, gateway } = await start();
+    const { token } = await gateway.create({ ...ADA, idleTimeoutMs: 10 * MINUTE });
+    await signed(token);
+    await clock.advance(5 * MINUTE);
+
+    for (let second = 0; second < 270; second += 30) {
+      await clock.advance(30_000);
+      await signed(token);
+      await settle();
+    }
+
+    // No exchange could now replace a copy that had expired at the first idle deadline.
+    state.exchange = () => Promise.reject(OVERLOADED);
+    await clock.advance(40_000);
+    expect(await signed(token)).toMatch(/^ccs1_/);
+  });
+
+  it("expects no signed session after a rollback, which withdraws no keys", async () => {
+    const { signed, state, clock, settle, gateway, transport } = await start();
+    const sync = transport.sync.bind(transport);
+    transport.sync = async (...given) => ({ ...(await sync(...given)), storeTimeMs: undefined });
+    state.exchange = async (real) => ({ ...(await real()), signedSession: undefined });
+    await clock.advance(1_500);
+    const { token } = await createUser(gateway);
+
+    for (let second = 0; second < 40; second += 5) {
+      expect(await signed(token)).toBeUndefined();
+      await settle();
+      await clock.advance(5_000);
+    }
+
+    expect(state.count).toBe(1 + 1);
   });
 
   it("renews in the background after half of the idle timeout, and never by a timer", async () => {

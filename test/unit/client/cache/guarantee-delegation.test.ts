@@ -64,6 +64,13 @@ describe("a signed session (P-165)", () => {
       },
     ],
     [
+      "a poll before an older rejection",
+      (cache) => {
+        cache.drop(SESSION_ID);
+        respond(cache, { outcome: "rotated", asOf: rev(0) }, { digest: DIGEST });
+      },
+    ],
+    [
       "a poll or a touch",
       (cache) => {
         cache.drop(SESSION_ID);
@@ -73,7 +80,7 @@ describe("a signed session (P-165)", () => {
     const cache = openedCache();
     cache.applySync(cache.beginSync(at(0)), syncReply(rev(0), { storeTimeMs: 0 }), at(0));
     const token = { sessionId: SESSION_ID, digest: DELEGATED };
-    const opened = { reply: reply(VERIFIED), storeTimeMs: 0 };
+    const opened = { reply: reply({ ...VERIFIED, asOf: rev(1) }), storeTimeMs: 0 };
     expect(cache.cacheSigned(token, opened, at(0))).toHaveProperty("snapshot");
 
     report(cache);
