@@ -3,6 +3,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
 import { ROOT } from "../../kit/process/child.js";
+import { onExit } from "../../kit/process/on-exit.js";
 
 /** Enough random schedules to kill each mutant that depends on them many times over. */
 const SCHEDULES = "2000";
@@ -104,10 +105,19 @@ async function runVitest(
         COATCHECK_TEST_SCHEDULES: SCHEDULES,
       },
       stdio: ["ignore", "ignore", "pipe"],
-      timeout: timeoutMs,
-      killSignal: "SIGKILL",
+      // A worker in an endless loop would outlive vitest, so the whole process group is killed.
+      detached: true,
     },
   );
+  function killGroup(): void {
+    if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
+  }
+  const timer = setTimeout(killGroup, timeoutMs);
+  const forget = onExit(killGroup);
+  child.once("exit", () => {
+    clearTimeout(timer);
+    forget();
+  });
   let stderr = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => {
     stderr = (stderr + text).slice(-10_000);
