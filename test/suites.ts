@@ -87,6 +87,7 @@ const HEAVY = [
   ...within("store/redis/", "certificate-renewal provider-logout doctor"),
   ...within("store/redis/", "single-node store-state memory-pressure-order"),
   ...within("store/redis/enterprise/", "contract failover"),
+  ...within("store/redis/topologies/", "switch-over host-disks"),
   ...within("guarantee/fault/", "lost-redis killed-watcher login-marker full-pipe subset"),
   ...within("guarantee/", "fault/profile-refresh fault/hostile-authority fleet/ leaks/heap"),
   ...within("api/", "rpc/flood rpc/heap rpc/limits rpc/health rpc/changed-grpc sdk/commonjs"),

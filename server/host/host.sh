@@ -3,6 +3,11 @@
 # and run it as root or as the owner of data/. It needs redis-cli and coatcheck on the PATH.
 set -eu
 
+# The longest pause of writes. It is below the vote window and down-after-milliseconds, both 5 s.
+PAUSE_MS=4000
+# A failover starts only this early in a pause, so that the promotion ends within it.
+CATCH_UP_MS=2000
+
 usage() {
   cat >&2 <<'END'
 Usage: sh host.sh <command>
@@ -11,6 +16,7 @@ Usage: sh host.sh <command>
   step-down        wait until this host may stop, and move the Redis primary to another host
   join             before a replacement's first start, make its Redis node a replica
   sentinel <args>  send SENTINEL <args> to this host's Sentinel
+  admin <command>  send a command to this host's Redis node, with admin's password in REDISCLI_AUTH
 END
   exit 2
 }
@@ -27,18 +33,18 @@ port_in() { { setting port "$1" && setting tls-port "$1"; } | grep '^[1-9]' | ta
 
 # cli <user> <password> <host> <port> <command...>: other users cannot see the password.
 cli() (
-  user=$1 host=$3 port=$4
-  export REDISCLI_AUTH="$2"
+  user=$1 secret=$2 host=$3 port=$4
   shift 4
   if grep -q '^tls-replication yes' "$redis_conf"; then
     set -- --tls --cacert "$(setting tls-ca-cert-file "$redis_conf")" \
       --cert "$(setting tls-cert-file "$redis_conf")" --key "$(setting tls-key-file "$redis_conf")" "$@"
   fi
-  timeout 15 redis-cli -e --raw -h "$host" -p "$port" --user "$user" "$@"
+  REDISCLI_AUTH=$secret timeout "$reply_seconds" redis-cli -e --raw -h "$host" -p "$port" --user "$user" "$@"
 )
 
 as_sentinel() { cli sentinel "$(setting 'sentinel auth-pass main' "$sentinel_conf")" "$@"; }
 sentinel() { as_sentinel "$address" "$(port_in "$sentinel_conf")" SENTINEL "$@"; }
+node() { as_sentinel "$address" "$(port_in "$redis_conf")" "$@"; }
 as_backup() { cli backup "$password" "$address" "$(port_in "$redis_conf")" "$@"; }
 
 # await <seconds> <error> <command...>: repeats the command until it succeeds.
@@ -49,6 +55,24 @@ await() {
     [ "$(date +%s)" -lt "$end" ] || fail "$error $output"
     sleep 1
   done
+}
+
+now_ms() { echo $(($(date +%s%N) / 1000000)); }
+
+# before <time in ms> <command...>: repeats the command quickly, and fails once that time has passed.
+before() {
+  deadline=$1
+  shift
+  until "$@"; do
+    [ "$(now_ms)" -lt "$deadline" ] || return 1
+    sleep 0.01
+  done
+  [ "$(now_ms)" -lt "$deadline" ]
+}
+
+# version_of <host> <port>: prints "7.2.". Valkey's own version follows the one that it is compatible with.
+version_of() {
+  as_sentinel "$@" INFO server | sed -En 's/^(redis|valkey)_version:([0-9]+\.[0-9]+\.).*/\2/p' | tail -n 1
 }
 
 is_saved() { as_backup INFO persistence | grep -q '^rdb_bgsave_in_progress:0'; }
@@ -72,32 +96,122 @@ backup() {
   mv -T -- "$partial" "$1"
 }
 
-is_redundant() {
-  primary=$(sentinel GET-MASTER-ADDR-BY-NAME main | paste -sd ' ')
-  online=$(as_sentinel "${primary% *}" "${primary#* }" INFO replication | grep -c state=online) || true
-  echo "Redis replicas in sync: $online of 2."
-  report=$(coatcheck doctor --env "$variables" 2>&1) || true
-  printf '%s\n' "$report" | grep -v '^ok ' || true
-  [ "$online" -ge 2 ] && printf '%s\n' "$report" | grep -q '^ok  *single-loss'
+find_primary() { primary=$(sentinel GET-MASTER-ADDR-BY-NAME main | paste -sd ' '); }
+is_primary() { find_primary && [ "${primary% *}" = "$address" ]; }
+
+# Such a node may be unable to load a full copy until it is upgraded, for which it has to stop.
+is_older_replica() {
+  node ROLE | grep -qx slave && ours=$(version_of "$address" "$(port_in "$redis_conf")") &&
+    theirs=$(version_of "${primary% *}" "${primary#* }") && [ -n "$ours" ] &&
+    ! printf '%s\n' "$theirs" "$ours" | sort -CV
 }
 
-is_replica() { as_sentinel "$address" "$(port_in "$redis_conf")" ROLE | grep -qx connected; }
+is_redundant() {
+  find_primary
+  online=$(as_sentinel "${primary% *}" "${primary#* }" INFO replication | grep state=online) || true
+  echo "Redis replicas in sync: $(printf %s "$online" | grep -c .) of 2."
+  report=$(coatcheck doctor --env "$variables" 2>&1) || true
+  printf '%s\n' "$report" | grep -v '^ok ' || true
+  printf '%s\n' "$report" | grep -q '^ok  *single-loss' || return 1
+  [ "$(printf %s "$online" | grep -c .)" -ge 2 ] ||
+    { is_older_replica && printf %s "$online" | grep -qvF "ip=$address,"; }
+}
+
+is_replica() { ! is_primary && { node ROLE | grep -qx connected || is_older_replica; }; }
+
+# Redis checks the permissions when it queues a command. Without EXEC, it runs none.
+lacks_pause() { printf '%s\n' MULTI 'CLIENT PAUSE 0 WRITE' 'CLIENT UNPAUSE' | node 2>&1 | grep -q NOPERM; }
 
 # Sentinel rejects the command during a failover, and does not repeat a failover that failed.
-hand_over() {
-  if [ "$(sentinel GET-MASTER-ADDR-BY-NAME main | head -n 1)" = "$address" ]; then
+fail_over_without_pause() {
+  if is_primary; then
     sentinel FAILOVER main
     return 1
   fi
   is_replica
 }
 
+have_offset() {
+  printf '%s\n' "$replicas" | while read -r host port _; do
+    reached=$(as_sentinel "$host" "$port" ROLE | sed -n 5p)
+    [ "${reached:--1}" -ge "$offset" ] || exit 1
+  done
+}
+
+# catch_up <time in ms>: waits until each replica has what the primary has written so far.
+catch_up() {
+  role=$(node ROLE) || return 1
+  offset=$(printf '%s\n' "$role" | sed -n 2p)
+  replicas=$(printf '%s\n' "$role" | tail -n +3 | paste - - -)
+  [ "$(printf %s "$replicas" | grep -c .)" -ge 2 ] && before "$1" have_offset
+}
+
+# Asks the replicas, because Sentinel names the new primary a second later. Even a paused primary
+# pings its replicas every ten seconds, and a ping after the promotion forces a full copy.
+follow_successor() {
+  printf '%s\n' "$replicas" | {
+    while read -r host port _; do
+      # The promotion closes the replica's connections.
+      [ "$(as_sentinel "$host" "$port" ROLE 2>/dev/null | head -n 1)" != master ] || break
+    done
+    [ -n "$host" ] && node REPLICAOF "$host" "$port"
+  } >/dev/null || return 1
+  node CLIENT UNPAUSE >/dev/null
+  node CONFIG REWRITE >/dev/null || echo "Warning: Redis could not save its new role in $redis_conf." >&2
+}
+
+resume_and_fail() {
+  node CLIENT UNPAUSE >/dev/null
+  fail "$@"
+}
+
+# Pauses writes for one failover. No trap ends the pause, because writes after the FAILOVER would be
+# lost. If the script is killed, Redis ends the pause by itself.
+switch_over() (
+  reply_seconds=2
+  # In TILT mode, Sentinel accepts a failover, but starts it up to 30 s later.
+  as_sentinel "$address" "$(port_in "$sentinel_conf")" INFO sentinel | grep -q '^sentinel_tilt:0' ||
+    fail "This host's Sentinel is down or in TILT mode."
+  catch_up $(($(now_ms) + CATCH_UP_MS)) || fail "A Redis replica lags behind the primary."
+  start=$(now_ms)
+  node CLIENT PAUSE "$PAUSE_MS" WRITE >/dev/null || resume_and_fail "Redis did not pause writes."
+  catch_up $((start + CATCH_UP_MS)) || resume_and_fail "A Redis replica lags behind the primary."
+  # After a timeout (124), Sentinel may still start the failover.
+  reply=$(sentinel FAILOVER main 2>&1) || [ $? = 124 ] || resume_and_fail "Sentinel refused the failover: $reply"
+  before $((start + PAUSE_MS)) follow_successor ||
+    fail "The failover did not end within the pause. If it ends later, the last writes can be lost."
+)
+
+hand_over() {
+  for try in 1 2 3; do
+    if ! is_primary || switch_over; then return; fi
+    [ "$try" = 3 ] || { echo "Trying again in 30 s." >&2 && sleep 30; }
+  done
+  fail "Do not stop this host yet. It could not hand over the Redis primary in three tries."
+}
+
 step_down() {
   echo "Waiting until the other two hosts can serve alone."
   await 120 "Do not stop this host yet." is_redundant
-  await 300 "Do not stop this host yet. Its Redis node is not a replica in sync." hand_over
+  not_in_sync="Do not stop this host yet. Its Redis node is not a replica in sync."
+  if lacks_pause; then
+    cat >&2 <<'END'
+Warning: the Redis user sentinel may not pause writes, so moving the primary can lose the last ones.
+To allow it, run this on each host, with the password of the Redis user admin in REDISCLI_AUTH:
+  sh host.sh admin ACL SETUSER sentinel '+client|pause' '+client|unpause' && sh host.sh admin ACL SAVE
+END
+    await 300 "$not_in_sync" fail_over_without_pause
+  else
+    hand_over
+    await 300 "$not_in_sync" is_replica
+  fi
   await 120 "Do not stop this host yet." is_redundant
   echo "This host may stop now."
+}
+
+admin() {
+  [ -n "${REDISCLI_AUTH-}" ] || fail "Export REDISCLI_AUTH with the password of the Redis user admin."
+  cli admin "$REDISCLI_AUTH" "$address" "$(port_in "$redis_conf")" "$@"
 }
 
 join() {
@@ -115,9 +229,7 @@ join() {
   if [ -z "$primary" ] || [ "${primary% *}" = "$address" ]; then
     fail "Both other Sentinels must name another host as the primary, but they name: ${named:-none}"
   fi
-  # Valkey's own version follows the one that it is compatible with.
-  theirs=$(as_sentinel "${primary% *}" "${primary#* }" INFO server |
-    sed -En 's/^(redis|valkey)_version:([0-9]+\.[0-9]+\.).*/\2/p' | tail -n 1)
+  theirs=$(version_of "${primary% *}" "${primary#* }")
   redis-server --version | grep -qF " v=$theirs" ||
     echo "Warning: the primary runs version ${theirs}x. An older node may be unable to follow a newer one." >&2
   sed -i -e "1i replicaof $primary" -e '/^replicaof /d' "$redis_conf"
@@ -126,7 +238,7 @@ join() {
   echo "This host will start as a replica of $primary."
 }
 
-case ${1-}:$# in backup:2 | step-down:1 | join:1 | sentinel:[2-9]) ;; *) usage ;; esac
+case ${1-}:$# in backup:2 | step-down:1 | join:1 | sentinel:[2-9] | admin:[2-9] | admin:[1-9][0-9]) ;; *) usage ;; esac
 
 command -v redis-cli >/dev/null || fail "redis-cli is not on the PATH. With Valkey, link it to valkey-cli."
 home=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd)
@@ -136,10 +248,12 @@ redis_conf=$data/redis.conf
 sentinel_conf=$data/sentinel.conf
 [ -r "$redis_conf" ] || fail "Cannot read $redis_conf. Run this in a host's directory, as root."
 address=$(setting replica-announce-ip "$redis_conf")
+reply_seconds=15
 
 case $1 in
   backup) backup "$2" ;;
   step-down) step_down ;;
   join) join ;;
   sentinel) shift && sentinel "$@" ;;
+  admin) shift && admin "$@" ;;
 esac

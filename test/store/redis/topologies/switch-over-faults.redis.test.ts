@@ -1,0 +1,54 @@
+// How `host.sh step-down` ends if it lacks a permission or is killed. The tests share one setup.
+
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../../kit/time/eventually.js";
+import { AcknowledgedWrites } from "./acknowledged-writes.js";
+import { HAS_THREE_HOSTS, type Host, on, STEP_DOWN, ThreeHosts } from "./three-hosts.js";
+
+const [PAUSE, FAILOVER] = ["CLIENT PAUSE 4000 WRITE", "SENTINEL FAILOVER"];
+const TIMEOUT_MS = 300_000;
+
+describe.runIf(HAS_THREE_HOSTS)("step-down", { timeout: TIMEOUT_MS }, () => {
+  let setup: ThreeHosts;
+  let primary: Host;
+
+  beforeAll(async () => {
+    setup = new ThreeHosts();
+    await setup.init();
+    await setup.start();
+  }, TIMEOUT_MS);
+  beforeEach(async () => {
+    primary = await setup.untilSettled();
+  }, TIMEOUT_MS);
+  afterAll(() => setup.close());
+
+  it.each([PAUSE, `${FAILOVER} main`])("loses nothing if it is killed after %s", async (step) => {
+    const writes = new AcknowledgedWrites(setup.connect());
+    await writes.untilServed();
+
+    const { code } = await setup.run(primary, STEP_DOWN, { after: on(step, "kill -9 -$GROUP") });
+
+    expect(code).toBeNull();
+    if (step !== PAUSE) await eventually(async () => (await setup.primary()) !== primary);
+    expect(await writes.findLost()).toEqual([]);
+    expect((await setup.untilSettled()) === primary).toBe(step === PAUSE);
+  });
+
+  it("fails over without a pause if a permission is missing, and prints how to grant it", async () => {
+    await primary.redis.acl("SETUSER", "sentinel", "-client|unpause");
+    await primary.redis.acl("SAVE");
+
+    const { code, output, steps } = await setup.run(primary, STEP_DOWN);
+
+    expect(new Set(steps)).toEqual(new Set([FAILOVER]));
+    expect(code).toBe(0);
+    expect(await setup.primary()).not.toBe(primary);
+
+    const [grant = ""] = /sh host\.sh admin .*/.exec(output) ?? [];
+    expect((await setup.run(primary, grant)).output).toContain("Export REDISCLI_AUTH");
+    await setup.run(primary, `export REDISCLI_AUTH='${setup.adminPassword}' && ${grant}`);
+    await primary.redis.acl("LOAD");
+    expect(await primary.redis.acl("DRYRUN", "sentinel", "client", "unpause")).toBe("OK");
+  });
+});
