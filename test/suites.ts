@@ -50,7 +50,7 @@ const SLOW = [
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
   ...within("api/rpc/", "otlp-start changed-grpc limits health archive error-canary environment"),
   ...within("api/rpc/", "admin callers backpressure watch-backpressure privacy provider-logout"),
-  ...within("api/rpc/", "connection-failure connection-age analytics delegation"),
+  ...within("api/rpc/", "connection-failure connection-age analytics delegation key-file-reload"),
   ...within("api/", "cli/ console/ sdk/commonjs sdk/sdk-context edge/configuration edge/health"),
   ...within("api/sdk/", "sdk-subset"),
   ...within("adapters/", "web/tabs oidc/refresh-processes oidc/provider-logout rpc/recipes"),

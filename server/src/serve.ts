@@ -17,7 +17,11 @@ import {
   readEnvironmentWarnings,
 } from "./configuration/environment/read-environment.js";
 import { ConfigurationFileError } from "./configuration/read-file.js";
-import { PasswordFileError, redisCredentials } from "./configuration/redis-credentials.js";
+import {
+  type LiveRedisCredentials,
+  PasswordFileError,
+  redisCredentials,
+} from "./configuration/redis-credentials.js";
 import { UnsafeRedisError } from "./store/redis/doctor/preflight.js";
 import { createRedisStore } from "./store/redis/redis-store.js";
 import { createProcessLog, stopOnUncaught } from "./telemetry/logging.js";
@@ -53,9 +57,11 @@ async function main(): Promise<void> {
   for (const warning of readEnvironmentWarnings()) {
     log.warn({ doubt: warning }, "an environment variable has an invalid value and is ignored");
   }
+  let credentials: LiveRedisCredentials;
   let authority: RunningAuthority;
   try {
-    authority = await createAuthority({ ...authorityOptions(config, log), log });
+    credentials = redisCredentials(config.redisLogin, log, new ExpiryMonitor(log, systemClock));
+    authority = await createAuthority({ ...authorityOptions(config, credentials, log), log });
   } catch (error) {
     exitWithError(
       error instanceof Error ? error.message : "Cannot start the authority",
@@ -65,6 +71,7 @@ async function main(): Promise<void> {
   stopOnSignals(authority, log);
   process.on("SIGHUP", () => {
     authority.reload();
+    credentials.reload();
   });
   const bannerInfo = {
     address: authority.address,
@@ -79,9 +86,12 @@ async function main(): Promise<void> {
   stdout.write(formatBanner(bannerInfo));
 }
 
-function authorityOptions(config: EnvironmentSettings, log: Log): InternalOptions {
+function authorityOptions(
+  config: EnvironmentSettings,
+  credentials: LiveRedisCredentials,
+  log: Log,
+): InternalOptions {
   const { redisUrl, namespace } = config;
-  const credentials = redisCredentials(config.redisLogin, log, new ExpiryMonitor(log, systemClock));
   return {
     listen: config.listen,
     maxStalenessMs: config.maxStalenessMs,

@@ -11,11 +11,14 @@ const SETTLE_MS = 250;
 interface ReloadOptions<Value> {
   /** Returns the files to poll. */
   readonly paths?: () => readonly (string | undefined)[];
-  /** Returns the new value, or undefined if it has not changed. Throws to reject the files. */
-  readonly read: (previous: Value) => Value | undefined;
+  /**
+   * Returns the new value, or undefined if it has not changed. Throws to reject the files.
+   * `isRequested` is true in a `reload`, and false in a `refresh`.
+   */
+  readonly read: (previous: Value, isRequested: boolean) => Value | undefined;
   /** Called synchronously after the value has been replaced. */
   readonly onChange?: (value: Value) => void;
-  /** `isRepeat` is true if the last reload failed in the same way, and no polled file has changed. */
+  /** `isRepeat` is true if a `refresh` fails like the last attempt, and no polled file has changed. */
   readonly onError?: (error: unknown, isRepeat: boolean) => void;
 }
 
@@ -33,6 +36,8 @@ export class Reloadable<Value> {
   readonly #options: ReloadOptions<Value>;
   #current: Value;
   #lastFailure: string | undefined;
+  /** The state of the files just before the last attempt to load them. */
+  #attemptedState = "";
   #timer: Timer | undefined;
 
   constructor(initial: Value, options: ReloadOptions<Value>) {
@@ -47,25 +52,36 @@ export class Reloadable<Value> {
   /** Starts polling, and loads any change since the initial value was read. */
   start(): void {
     this.watch();
-    this.reload();
+    this.refresh();
   }
 
   /** Starts polling for later changes. It does not keep the process alive. */
   watch(): void {
     if (this.#timer !== undefined || this.#paths().length === 0) return;
-    const state = stateOf(this.#paths());
-    this.#poll(POLL_MS, state, state);
+    this.#attemptedState = stateOf(this.#paths());
+    this.#poll(POLL_MS, this.#attemptedState);
   }
 
   stop(): void {
     this.#timer?.cancel();
   }
 
-  /** Reloads the files now. Never throws. */
+  /** Reloads the files at the operator's request, so a failure is always reported. Never throws. */
   reload(): void {
+    this.#lastFailure = undefined;
+    this.#load(true);
+  }
+
+  /** Reloads the files as a routine check. Never throws. */
+  refresh(): void {
+    this.#load(false);
+  }
+
+  #load(isRequested: boolean): void {
     const { read, onChange, onError } = this.#options;
+    this.#attemptedState = stateOf(this.#paths());
     try {
-      const next = read(this.#current);
+      const next = read(this.#current, isRequested);
       this.#lastFailure = undefined;
       if (next === undefined) return;
       this.#current = next;
@@ -78,13 +94,12 @@ export class Reloadable<Value> {
     }
   }
 
-  /** `seen` is the state of the files at the last poll, and `loaded` at the last reload. */
-  #poll(delayMs: number, seen: string, loaded: string): void {
+  /** `seen` is the state of the files at the last poll. */
+  #poll(delayMs: number, seen: string): void {
     this.#timer = systemClock.setTimer(delayMs, () => {
       const state = stateOf(this.#paths());
-      if (state === seen) this.#poll(POLL_MS, state, state);
-      else this.#poll(SETTLE_MS, state, loaded);
-      if (state === seen && state !== loaded) this.reload();
+      this.#poll(state === seen ? POLL_MS : SETTLE_MS, state);
+      if (state === seen && state !== this.#attemptedState) this.refresh();
     });
   }
 
@@ -93,12 +108,13 @@ export class Reloadable<Value> {
   }
 }
 
-/** Returns a fingerprint that changes when any of the files is written to or replaced. */
+/** Returns a fingerprint that changes with the content, inode or permissions of any of the files. */
 export function stateOf(paths: readonly string[]): string {
   const states = paths.map((path) => {
     try {
-      const { ino, size, ctimeMs } = statSync(path);
-      return `${ino} ${size} ${ctimeMs}`;
+      const file = statSync(path);
+      // A pipe, a terminal or a directory is never read, and its times change whenever it is used.
+      return file.isFile() ? `${file.ino} ${file.size} ${file.ctimeMs}` : `${file.ino}`;
     } catch {
       // The code that reads the file reports the error.
       return "";

@@ -44,12 +44,29 @@ export function delegationLifetimes(set?: z.output<typeof delegationSchema>): De
   return { lifetimeMaxMs, headerLifetimeMs };
 }
 
+type KeySection = z.output<typeof encryptionSchema>;
+
+/** Returns the paths of all key files that the configuration file at `path` names. */
+export function keyFilesOf(
+  sections: Readonly<Partial<Record<"encryption" | "delegation", KeySection | undefined>>>,
+  path: string,
+): string[] {
+  const { encryption, delegation } = sections;
+  const keys = [...(encryption?.keys ?? []), ...resolveKeys(delegation?.keys ?? [], path)];
+  return keys.map(({ file }) => file);
+}
+
+/** Resolves the files of delegation keys against the directory of the configuration file. */
+function resolveKeys(keys: KeySection["keys"], path: string): KeySection["keys"] {
+  return keys.map(({ id, file }) => ({ id, file: resolve(dirname(path), file) }));
+}
+
 /**
  * Reads the keys of a section. Throws a `RangeError` that names the invalid entry. The error omits
  * the file's content and also its path, because the key itself may have been entered as the path.
  */
 export function readKeyring(
-  section: z.output<typeof encryptionSchema> | undefined,
+  section: KeySection | undefined,
   previous: Keyring = NO_KEYS,
   sectionName = "encryption",
 ): Keyring {
@@ -61,8 +78,12 @@ export function readKeyring(
     }
     const key = readKey(`${entry}.file`, file);
     if (previous.keys.get(id)?.equals(key) === false) {
+      const ifLeaked =
+        sectionName === "delegation"
+          ? ". Or, if the old key has leaked, change this id and write_key: it stays in use until then"
+          : "";
       throw new RangeError(
-        `${entry}.id: the key file has changed, but the id has not. Restore the old key, and add the new key under a new id`,
+        `${entry}.id: the key file has changed, but the id has not. Restore the old key, and add the new key under a new id${ifLeaked}`,
       );
     }
     keys.set(id, key);
@@ -83,11 +104,11 @@ export function readKeyring(
  * and deployment scripts that do not know of it neither copy it nor make it readable.
  */
 export function readDelegationKeys(
-  section: z.output<typeof encryptionSchema> = { keys: [] },
+  section: KeySection = { keys: [] },
   previous: Keyring = NO_KEYS,
   path = ".",
 ): Keyring & { readonly notices?: readonly string[] } {
-  const keys = section.keys.map(({ id, file }) => ({ id, file: resolve(dirname(path), file) }));
+  const keys = resolveKeys(section.keys, path);
   try {
     return readKeyring({ ...section, keys }, previous, "delegation");
   } catch (error) {

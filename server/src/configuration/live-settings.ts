@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { Log } from "../base/log.js";
 import { Reloadable } from "../base/reloadable.js";
+import { keyFilesOf } from "./encryption.js";
 import { openLiveFile } from "./live-file.js";
 import type { PolicyOverrides } from "./policies.js";
 import { parseConfigurationFile } from "./read-file.js";
@@ -31,8 +32,9 @@ export function openSettings(source: SettingsSource): Reloadable<Settings> {
   if (path !== undefined) {
     return openLiveFile<Settings>({
       path,
-      build: (text, previousSettings) => {
+      build: (text, previousSettings, watchFile) => {
         const file = parseConfigurationFile(text);
+        for (const keyFile of keyFilesOf(file, path)) watchFile(keyFile);
         const settings = buildSettings(file, previousSettings, path);
         logWarnings(settings.delegation.notices ?? [], source);
         logWarnings([...noticesOf(file), ...warningsOf(file, text)], source);
@@ -44,6 +46,7 @@ export function openSettings(source: SettingsSource): Reloadable<Settings> {
         }
         return settings;
       },
+      isIncomplete: ({ delegation }) => delegation.notices !== undefined,
       log,
       onChange,
     });

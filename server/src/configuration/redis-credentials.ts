@@ -28,6 +28,13 @@ export interface RedisCredentialFiles {
   readonly sentinelPasswordPath?: string | undefined;
 }
 
+/** Returns the current credentials. */
+export interface LiveRedisCredentials {
+  (): RedisCredentials;
+  /** Reads the files, and logs each unusable one even if it has been logged before. */
+  reload(): void;
+}
+
 /** An unreadable or invalid password file. The message names the file and never its content. */
 export class PasswordFileError extends Error {
   override readonly name = "PasswordFileError";
@@ -48,10 +55,20 @@ export function redisCredentials(
   files: RedisCredentialFiles,
   log: Log,
   expiry?: ExpiryMonitor,
-): () => RedisCredentials {
+): LiveRedisCredentials {
   const { passwordPath, caPath, certPath, keyPath, sentinelPasswordPath } = files;
+  const opened: Pick<Reloadable<unknown>, "reload">[] = [];
+  /** Calls `read` now and on every use. After a failure, it returns the last result. */
+  function reloadOnUse<Value>(paths: string[], read: () => Value): () => Value {
+    const value = openFiles(paths, read, log);
+    opened.push(value);
+    return () => {
+      value.refresh();
+      return value.current;
+    };
+  }
   function passwordsIn(path: string | undefined, variable: string): () => readonly string[] {
-    return path === undefined ? () => [] : reloadOnUse(() => readPasswords(path, variable), log);
+    return path === undefined ? () => [] : reloadOnUse([path], () => readPasswords(path, variable));
   }
   const passwords = passwordsIn(passwordPath, "COATCHECK_REDIS_PASSWORD_FILE");
   const sentinelPasswords = passwordsIn(
@@ -59,13 +76,13 @@ export function redisCredentials(
     "COATCHECK_REDIS_SENTINEL_PASSWORD_FILE",
   );
   const caCertificates =
-    caPath === undefined ? undefined : reloadOnUse(cached([caPath], readCertificates), log);
+    caPath === undefined ? undefined : reloadOnUse([caPath], cached([caPath], readCertificates));
   const identity =
     certPath === undefined || keyPath === undefined
       ? undefined
-      : reloadOnUse(cached([certPath, keyPath], readIdentity), log);
+      : reloadOnUse([certPath, keyPath], cached([certPath, keyPath], readIdentity));
   expiry?.start(() => fileChains([certPath, identity?.().cert], [caPath, caCertificates?.()]));
-  return () => {
+  function current(): RedisCredentials {
     const [password, ...others] = passwords();
     return {
       password,
@@ -77,12 +94,17 @@ export function redisCredentials(
       sentinelUser: files.sentinelUser,
       ...(sentinelPasswordPath !== undefined && { sentinelPasswords: sentinelPasswords() }),
     };
-  };
+  }
+  function reload(): void {
+    for (const value of opened) value.reload();
+  }
+  return Object.assign(current, { reload });
 }
 
-/** Calls `read` now and on every use. After a failure, it logs once and returns the last result. */
-function reloadOnUse<Value>(read: () => Value, log: Log): () => Value {
-  const files = new Reloadable(read(), {
+/** Calls `read` now. A later failure is logged once for each change of the files or `reload`. */
+function openFiles<Value>(paths: string[], read: () => Value, log: Log): Reloadable<Value> {
+  return new Reloadable(read(), {
+    paths: () => paths,
     read,
     onError: (error, isRepeat) => {
       if (isRepeat) return;
@@ -95,10 +117,6 @@ function reloadOnUse<Value>(read: () => Value, log: Log): () => Value {
       );
     },
   });
-  return () => {
-    files.reload();
-    return files.current;
-  };
 }
 
 /** Reads files again only after they have changed, because parsing certificates is slow. */

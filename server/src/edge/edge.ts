@@ -184,11 +184,7 @@ function watchSettings(options: EdgeOptions): Reloadable<GatedSettings> {
     path,
     log,
     build(text, previous, watchFile) {
-      const settings = readSettings(text, (configuredPath) => {
-        const absolutePath = resolve(dirname(path), configuredPath);
-        watchFile(absolutePath);
-        return absolutePath;
-      });
+      const settings = readSettings(text, (file) => resolve(dirname(path), file), watchFile);
       if (previous !== undefined && !isDeepStrictEqual(settings.client, previous.client)) {
         throw new ConfigurationFileError(
           "the set of tenants, cache_entries_max or subset_size has changed; restart the edge to apply this change",

@@ -56,7 +56,7 @@ export interface EdgeSettings {
   readonly client: Pick<SessionClientOptions, "tenantIds" | "cacheEntriesMax" | "subsetSize">;
 }
 
-/** Resolves a path from the settings. It is called just before that file is read. */
+/** Resolves a path from the settings. */
 type ResolvePath = (path: string) => string;
 
 /** The maximum size of a key or secret file, with a wide margin. */
@@ -73,9 +73,15 @@ const EXPRESS_SECRETS: SecretBounds = { countMax: 16, bytesMin: 1 };
 
 /**
  * Parses the edge's YAML and reads the files that it refers to. Throws a `ConfigurationFileError`.
+ * It calls `watchFile` for all of those files before it reads the first.
  */
-export function readSettings(text: string, resolvePath: ResolvePath): EdgeSettings {
+export function readSettings(
+  text: string,
+  resolvePath: ResolvePath,
+  watchFile?: (path: string) => void,
+): EdgeSettings {
   const file = parseYaml(text, edgeSchema);
+  for (const path of secretFilesOf(file)) watchFile?.(resolvePath(path));
   const { assertions, login, cache_entries_max: cacheEntriesMax, subset_size: subsetSize } = file;
   const rules = new Map(
     Object.entries(file.rules).map(([name, rule]) => [name, toRule(rule, file)]),
@@ -106,6 +112,11 @@ export function readSettings(text: string, resolvePath: ResolvePath): EdgeSettin
       ...(subsetSize !== undefined && { subsetSize }),
     },
   };
+}
+
+function secretFilesOf({ assertions, csrf, express_session: expressSession }: EdgeFile): string[] {
+  const lists = [assertions?.key_files, csrf.secret_files, expressSession?.secret_files];
+  return lists.flatMap((paths) => paths ?? []);
 }
 
 function toProxySettings({ proxy, rules }: EdgeFile): ProxySettings {

@@ -88,12 +88,15 @@ describe("openLiveFile", () => {
     expect([lines, changes]).toEqual([[], []]);
   });
 
-  it("logs an invalid file once, and loads it after it is fixed", () => {
+  it("logs an invalid file once for each signal, and loads it after it is fixed", () => {
     const file = writeAndOpen();
 
     writeFileSync(path, "tenants: 1");
-    for (let signal = 0; signal < 1000; signal += 1) file.reload();
-    expect([file.current, lines.length, changes]).toEqual(["first", 1, []]);
+    for (let signal = 0; signal < 3; signal += 1) {
+      file.reload();
+      file.refresh();
+    }
+    expect([file.current, lines.length, changes]).toEqual(["first", 3, []]);
     writeFileSync(path, NEXT);
     file.reload();
 

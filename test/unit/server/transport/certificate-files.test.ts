@@ -69,16 +69,19 @@ describe("PEM files", () => {
     expect(() => readIdentity(certPath, write("other", other))).toThrow("does not match");
   });
 
-  it("are logged as refused once, however often they are read", () => {
+  it("are logged as refused once for each signal, however often they are read", () => {
     const lines: string[] = [];
     const log = { ...silentLog, error: (_: unknown, message: string) => lines.push(message) };
     const files = new CertificateFiles({ certPath, keyPath: write("key", key) }, log);
     write("key", "nothing");
 
-    files.reload();
-    files.reload();
-
+    files.refresh();
+    files.refresh();
     expect(lines).toHaveLength(1);
+    files.reload();
+    files.refresh();
+
+    expect(lines).toHaveLength(2);
   });
 
   it("do not show a key that was given in place of its path", () => {
