@@ -72,3 +72,32 @@ describe("the Sentinels of 0.3.0 save the setting for a restarted primary", () =
     }
   });
 });
+
+it("three hosts of 0.3.0 get the permissions to pause, and the default delay of a full copy", async () => {
+  const { directory, hosts } = await startSentinels("127.0.0.1,127.0.0.2,127.0.0.3");
+  const password = readFileSync(join(directory, "secrets/redis-admin.password"), "utf8").trim();
+  const [onHost = "", onOwnCopy = ""] = hosts.map(({ folder }) => folder);
+  function expectUpgraded(folder: string, number: number): void {
+    expect(readFileSync(join(folder, "secrets/users.acl"), "utf8")).toMatch(
+      /^user sentinel (?=.*\+client\|pause)(?=.*\+client\|unpause)/m,
+    );
+    expect(readFileSync(join(folder, `data/redis-${number}/redis.conf`), "utf8")).not.toContain(
+      "repl-diskless-sync-delay 0",
+    );
+  }
+  const node = startProcess(REDIS_PROGRAM, [join(onHost, "data/redis-1/redis.conf")]);
+  onTestFinished(async () => {
+    await node.kill();
+  });
+  await node.waitForLine(/Ready to accept/);
+  copyFileSync(`${ROOT}server/host/host.sh`, join(onHost, "host.sh"));
+
+  for (const text of ["admin ACL SETUSER", "admin CONFIG SET"]) {
+    const block = `export REDISCLI_AUTH='${password}'\n${docsCodeBlock("upgrading.md", text)}`;
+    expect(await runIn(onHost, block)).toBe("OK\nOK\n");
+  }
+  expectUpgraded(onHost, 1);
+
+  await runIn(directory, docsCodeBlock("upgrading.md", "user sentinel"));
+  expectUpgraded(onOwnCopy, 2);
+});
