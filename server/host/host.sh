@@ -7,6 +7,8 @@ set -eu
 PAUSE_MS=4000
 # A failover starts only this early in a pause, so that the promotion ends within it.
 CATCH_UP_MS=2000
+# How long the script looks for a promoted replica. After that, only Sentinel demotes the old primary.
+PROMOTION_MS=10000
 
 usage() {
   cat >&2 <<'END'
@@ -35,17 +37,14 @@ port_in() { { setting port "$1" && setting tls-port "$1"; } | grep '^[1-9]' | ta
 cli() (
   user=$1 secret=$2 host=$3 port=$4
   shift 4
-  if grep -q '^tls-replication yes' "$redis_conf"; then
-    set -- --tls --cacert "$(setting tls-ca-cert-file "$redis_conf")" \
-      --cert "$(setting tls-cert-file "$redis_conf")" --key "$(setting tls-key-file "$redis_conf")" "$@"
-  fi
+  [ "$has_tls" != yes ] || set -- --tls --cacert "$ca_file" --cert "$cert_file" --key "$key_file" "$@"
   REDISCLI_AUTH=$secret timeout "$reply_seconds" redis-cli -e --raw -h "$host" -p "$port" --user "$user" "$@"
 )
 
-as_sentinel() { cli sentinel "$(setting 'sentinel auth-pass main' "$sentinel_conf")" "$@"; }
-sentinel() { as_sentinel "$address" "$(port_in "$sentinel_conf")" SENTINEL "$@"; }
-node() { as_sentinel "$address" "$(port_in "$redis_conf")" "$@"; }
-as_backup() { cli backup "$password" "$address" "$(port_in "$redis_conf")" "$@"; }
+as_sentinel() { cli sentinel "$sentinel_password" "$@"; }
+sentinel() { as_sentinel "$address" "$sentinel_port" SENTINEL "$@"; }
+node() { as_sentinel "$address" "$redis_port" "$@"; }
+as_backup() { cli backup "$password" "$address" "$redis_port" "$@"; }
 
 # await <seconds> <error> <command...>: repeats the command until it succeeds.
 await() {
@@ -58,16 +57,16 @@ await() {
 }
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
+is_before() { [ "$(now_ms)" -lt "$1" ]; }
 
-# before <time in ms> <command...>: repeats the command quickly, and fails once that time has passed.
-before() {
+# poll <time in ms> <command...>: repeats the command quickly until it succeeds or that time has passed.
+poll() {
   deadline=$1
   shift
   until "$@"; do
-    [ "$(now_ms)" -lt "$deadline" ] || return 1
+    is_before "$deadline" || return 1
     sleep 0.01
   done
-  [ "$(now_ms)" -lt "$deadline" ]
 }
 
 # version_of <host> <port>: prints "7.2.". Valkey's own version follows the one that it is compatible with.
@@ -101,7 +100,7 @@ is_primary() { find_primary && [ "${primary% *}" = "$address" ]; }
 
 # Such a node may be unable to load a full copy until it is upgraded, for which it has to stop.
 is_older_replica() {
-  node ROLE | grep -qx slave && ours=$(version_of "$address" "$(port_in "$redis_conf")") &&
+  node ROLE | grep -qx slave && ours=$(version_of "$address" "$redis_port") &&
     theirs=$(version_of "${primary% *}" "${primary#* }") && [ -n "$ours" ] &&
     ! printf '%s\n' "$theirs" "$ours" | sort -CV
 }
@@ -143,7 +142,7 @@ catch_up() {
   role=$(node ROLE) || return 1
   offset=$(printf '%s\n' "$role" | sed -n 2p)
   replicas=$(printf '%s\n' "$role" | tail -n +3 | paste - - -)
-  [ "$(printf %s "$replicas" | grep -c .)" -ge 2 ] && before "$1" have_offset
+  [ "$(printf %s "$replicas" | grep -c .)" -ge 2 ] && poll "$1" have_offset && is_before "$1"
 }
 
 # Asks the replicas, because Sentinel names the new primary a second later. Even a paused primary
@@ -155,9 +154,7 @@ follow_successor() {
       [ "$(as_sentinel "$host" "$port" ROLE 2>/dev/null | head -n 1)" != master ] || break
     done
     [ -n "$host" ] && node REPLICAOF "$host" "$port"
-  } >/dev/null || return 1
-  node CLIENT UNPAUSE >/dev/null
-  node CONFIG REWRITE >/dev/null || echo "Warning: Redis could not save its new role in $redis_conf." >&2
+  } >/dev/null
 }
 
 resume_and_fail() {
@@ -170,7 +167,7 @@ resume_and_fail() {
 switch_over() (
   reply_seconds=2
   # In TILT mode, Sentinel accepts a failover, but starts it up to 30 s later.
-  as_sentinel "$address" "$(port_in "$sentinel_conf")" INFO sentinel | grep -q '^sentinel_tilt:0' ||
+  as_sentinel "$address" "$sentinel_port" INFO sentinel | grep -q '^sentinel_tilt:0' ||
     fail "This host's Sentinel is down or in TILT mode."
   catch_up $(($(now_ms) + CATCH_UP_MS)) || fail "A Redis replica lags behind the primary."
   start=$(now_ms)
@@ -178,8 +175,12 @@ switch_over() (
   catch_up $((start + CATCH_UP_MS)) || resume_and_fail "A Redis replica lags behind the primary."
   # After a timeout (124), Sentinel may still start the failover.
   reply=$(sentinel FAILOVER main 2>&1) || [ $? = 124 ] || resume_and_fail "Sentinel refused the failover: $reply"
-  before $((start + PAUSE_MS)) follow_successor ||
-    fail "The failover did not end within the pause. If it ends later, the last writes can be lost."
+  poll $((start + PROMOTION_MS)) follow_successor ||
+    fail "Sentinel has not promoted a replica. If it still does, the last writes can be lost."
+  is_before $((start + PAUSE_MS)) ||
+    echo "Warning: the failover ended after the pause, so the last writes may be lost." >&2
+  node CLIENT UNPAUSE >/dev/null
+  node CONFIG REWRITE >/dev/null || echo "Warning: Redis could not save its new role in $redis_conf." >&2
 )
 
 hand_over() {
@@ -211,7 +212,7 @@ END
 
 admin() {
   [ -n "${REDISCLI_AUTH-}" ] || fail "Export REDISCLI_AUTH with the password of the Redis user admin."
-  cli admin "$REDISCLI_AUTH" "$address" "$(port_in "$redis_conf")" "$@"
+  cli admin "$REDISCLI_AUTH" "$address" "$redis_port" "$@"
 }
 
 join() {
@@ -247,7 +248,15 @@ data=$home/data/redis-$number
 redis_conf=$data/redis.conf
 sentinel_conf=$data/sentinel.conf
 [ -r "$redis_conf" ] || fail "Cannot read $redis_conf. Run this in a host's directory, as root."
+# The settings are read once, because each call counts while writes are paused.
 address=$(setting replica-announce-ip "$redis_conf")
+redis_port=$(port_in "$redis_conf")
+sentinel_port=$(port_in "$sentinel_conf")
+sentinel_password=$(setting 'sentinel auth-pass main' "$sentinel_conf")
+has_tls=$(setting tls-replication "$redis_conf")
+ca_file=$(setting tls-ca-cert-file "$redis_conf")
+cert_file=$(setting tls-cert-file "$redis_conf")
+key_file=$(setting tls-key-file "$redis_conf")
 reply_seconds=15
 
 case $1 in

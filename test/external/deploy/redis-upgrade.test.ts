@@ -35,7 +35,12 @@ it("finishes without a loss, even if the old primary cannot load a full copy", a
 
   // A write of its own forces a full copy, as a failover without the pause does.
   const { address, redisPort } = await setup.untilSettled();
-  await old.redis.multi().replicaof("NO", "ONE").incr("own").replicaof(address, redisPort).exec();
+  await old.redis
+    .pipeline()
+    .replicaof("NO", "ONE")
+    .incr("own")
+    .replicaof(address, redisPort)
+    .exec();
   await old.node?.waitForLine(/Can't handle RDB format version/);
   await stepDown(old);
   await upgrade(old);

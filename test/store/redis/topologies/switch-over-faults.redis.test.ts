@@ -1,4 +1,4 @@
-// How `host.sh step-down` ends if it lacks a permission or is killed. The tests share one setup.
+// How `host.sh step-down` ends if it is killed, is late or lacks a permission. The tests share one setup.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
@@ -33,6 +33,17 @@ describe.runIf(HAS_THREE_HOSTS)("step-down", { timeout: TIMEOUT_MS }, () => {
     if (step !== PAUSE) await eventually(async () => (await setup.primary()) !== primary);
     expect(await writes.findLost()).toEqual([]);
     expect((await setup.untilSettled()) === primary).toBe(step === PAUSE);
+  });
+
+  it("does not extend the pause for a late promotion, and warns of it", async () => {
+    // The hook itself is in the process group of `timeout`, so it goes on.
+    const freeze = "kill -STOP -$GROUP; (sleep 4; kill -CONT -$GROUP) >/dev/null 2>&1 & :";
+
+    const run = await setup.run(primary, STEP_DOWN, { after: on(`${FAILOVER} main`, freeze) });
+
+    expect(run.steps).toEqual([PAUSE, FAILOVER, "REPLICAOF", "CLIENT UNPAUSE", "CONFIG REWRITE"]);
+    expect(run.output).toContain("the failover ended after the pause");
+    expect(run.code).toBe(0);
   });
 
   it("fails over without a pause if a permission is missing, and prints how to grant it", async () => {
