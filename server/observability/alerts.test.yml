@@ -520,3 +520,30 @@ tests:
                 If instances require votes, losing a second voter is an outage. Start this voter or read
                 its log, and do not restart the other two.
               runbook: docs/operations/runbook.md#coatcheckvotermissing
+
+  - name: "CoatcheckRedundancyLost: a host reboots, and a Redis replica stays down until it is replaced"
+    interval: 1m
+    input_series:
+      - series: coatcheck_store_redundancy_missing{job="coatcheck", instance="a", kind="sentinels"}
+        values: 0 1x8 0x10
+      # One check times out, and later the instance restarts under another name.
+      - series: coatcheck_store_redundancy_missing{job="coatcheck", instance="a", kind="replicas"}
+        values: 0 1x2 stale 1x2 stale
+      - series: coatcheck_store_redundancy_missing{job="coatcheck", instance="b", kind="replicas"}
+        values: _x8 1x6 0x5
+      - series: coatcheck_store_redundancy_missing{job="single", instance="c", kind="replicas"}
+        values: 0x20
+    alert_rule_test:
+      - { alertname: CoatcheckRedundancyLost, eval_time: 9m, exp_alerts: [] }
+      - { alertname: CoatcheckRedundancyLost, eval_time: 10m, exp_alerts: [] }
+      - alertname: CoatcheckRedundancyLost
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: coatcheck, kind: replicas }
+            exp_annotations:
+              summary: Redis has fewer replicas than expected
+              description: >-
+                The next failure may be an outage or lose sessions. Run coatcheck doctor, and start or
+                replace the missing Redis replicas or Sentinels before you stop another host.
+              runbook: docs/operations/runbook.md#coatcheckredundancylost
+      - { alertname: CoatcheckRedundancyLost, eval_time: 15m, exp_alerts: [] }

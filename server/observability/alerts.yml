@@ -265,3 +265,15 @@ groups:
             If instances require votes, losing a second voter is an outage. Start this voter or read
             its log, and do not restart the other two.
           runbook: docs/operations/runbook.md#coatcheckvotermissing
+
+      # Ten minutes outlast a reboot. last_over_time bridges a check that timed out.
+      - alert: CoatcheckRedundancyLost
+        expr: max by (job, kind) (last_over_time(coatcheck_store_redundancy_missing[2m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Redis has fewer {{ $labels.kind }} than expected
+          description: >-
+            The next failure may be an outage or lose sessions. Run coatcheck doctor, and start or
+            replace the missing Redis replicas or Sentinels before you stop another host.
+          runbook: docs/operations/runbook.md#coatcheckredundancylost

@@ -98,6 +98,7 @@ function readCounters(
     storeEventsReasserted: storeHealth.eventsReplayed,
     storeFailedChecks: storeHealth.failedChecks,
     rollbackEvidence: storeHealth.rollbackEvidence ?? [],
+    redundancy: storeHealth.redundancy,
     journal: storeHealth.journal,
     historyShortfall: new Map(Object.entries(storeHealth.historyShortfall ?? {})),
   };

@@ -96,6 +96,18 @@ export interface StoreHealth {
   readonly journal?: JournalHealth | undefined;
   /** Undefined if the store never evicts history for lack of memory. */
   readonly historyShortfall?: HistoryShortfall;
+  /** Undefined if the store cannot be replicated. */
+  readonly redundancy?: Redundancy;
+}
+
+/** The Redis replicas and Sentinels. A number is undefined if it is unknown or does not apply. */
+export interface Redundancy {
+  /** The lowest number of any primary. */
+  readonly replicasInSync: number | undefined;
+  /** The sum over all primaries. */
+  readonly replicasMissing: number | undefined;
+  readonly sentinelsAnswering: number | undefined;
+  readonly sentinelsMissing: number | undefined;
 }
 
 /** The bytes that each class of audit entries will lack for its retention, at its current rate. */

@@ -637,6 +637,36 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
       missingVoters.map((isMissing, voter) => [Number(isMissing), String(voter)]),
   },
   {
+    name: "coatcheck_store_replicas_in_sync",
+    kind: "gauge",
+    unit: "{replica}",
+    labels: [],
+    meaning:
+      "Redis replicas that have loaded the primary's data and keep acknowledging it. In a cluster, the lowest number of any primary. Absent if Redis does not show them",
+    read: ({ redundancy }) => ifKnown(redundancy?.replicasInSync),
+  },
+  {
+    name: "coatcheck_store_sentinels_answering",
+    kind: "gauge",
+    unit: "{sentinel}",
+    labels: [],
+    meaning:
+      "Sentinels that answer this instance, or that an answering Sentinel reaches. Absent without Sentinels",
+    read: ({ redundancy }) => ifKnown(redundancy?.sentinelsAnswering),
+  },
+  {
+    name: "coatcheck_store_redundancy_missing",
+    kind: "gauge",
+    unit: "{process}",
+    labels: ["kind"],
+    meaning:
+      "How many `replicas` or `sentinels` Redis lacks of the [expected number](../operations/monitoring.md#redis-redundancy). Absent if that is unknown",
+    read: ({ redundancy }) => [
+      ...ifKnown(redundancy?.replicasMissing, "replicas"),
+      ...ifKnown(redundancy?.sentinelsMissing, "sentinels"),
+    ],
+  },
+  {
     name: "coatcheck_store_unfit_checks",
     kind: "gauge",
     unit: "{check}",
@@ -750,6 +780,10 @@ export const INSTRUMENTS: readonly Instrument[] = [
 /** Returns a name as Prometheus shows it. */
 export function prometheusName(name: string): string {
   return name.replaceAll(".", "_");
+}
+
+function ifKnown(value: number | undefined, ...labels: readonly string[]): readonly Sample[] {
+  return value === undefined ? [] : [[value, ...labels]];
 }
 
 function byLabel(counts: Counts): Sample[] {

@@ -1,4 +1,9 @@
-import type { JournalHealth, PartitionSize, RollbackEvidence } from "../store/store-metrics.js";
+import type {
+  JournalHealth,
+  PartitionSize,
+  Redundancy,
+  RollbackEvidence,
+} from "../store/store-metrics.js";
 import type { Durations } from "./durations.js";
 
 /** A value and its labels, in the order the instrument names them. */
@@ -83,6 +88,8 @@ export interface MetricsSnapshot {
   readonly rollbackEvidence: readonly RollbackEvidence[];
   /** For each voter, whether it is missing. It is empty without votes or without Redis. */
   readonly missingVoters: readonly boolean[];
+  /** Undefined without Redis. */
+  readonly redundancy: Redundancy | undefined;
   /** Undefined without a revocation journal. */
   readonly journal: JournalHealth | undefined;
   readonly memory: Counts;

@@ -43,6 +43,9 @@ const REDIS_ONLY: readonly string[] = [
   "coatcheck_store_memory_limit_bytes",
   "coatcheck_audit_shortfall_bytes",
   "coatcheck_store_voter_missing",
+  "coatcheck_store_replicas_in_sync",
+  "coatcheck_store_sentinels_answering",
+  "coatcheck_store_redundancy_missing",
 ];
 
 /** This metric has a value only if TLS is configured. */

@@ -11,7 +11,7 @@ export function addRedisCommands(program: Command, printer: () => Printer): void
     .command("doctor")
     .option(
       "--strict",
-      "also exit with code 1 if there are warnings, except from certificates, idle-eviction, sentinels and single-loss",
+      "also exit with code 1 if there are warnings, except from certificates, idle-eviction, sentinels and single-loss, and for missing Redis replicas",
     )
     .addHelpText(
       "after",

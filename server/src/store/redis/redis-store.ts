@@ -32,6 +32,7 @@ import { TrustMode } from "./connection/trust-mode.js";
 import { createBatchingCreator } from "./create-session.js";
 import { PermissionMonitor } from "./doctor/permission-monitor.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
+import { RedundancyMonitor } from "./doctor/redundancy-monitor.js";
 import type { VoteSettings } from "./doctor/voters.js";
 import { indexProvider, upsertImportMapping } from "./external-ids.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
@@ -102,7 +103,8 @@ export interface RedisStoreOptions extends StoreOptions, RepairSources, VoteSett
   readonly callsFirstMs?: number;
   /**
    * The interval between reaper rounds, in ms, with ±20 % jitter, and between the sweeper's checks.
-   * 0 disables both. @default 1_000 for the reaper, 5_000 for the sweeper
+   * 0 disables both, and the redundancy checks.
+   * @default 1_000 for the reaper, 5_000 for the sweeper
    */
   readonly reapIntervalMs?: number;
   /** The age in ms from which a full Redis loses unused anonymous sessions. @default never */
@@ -139,6 +141,7 @@ class RedisStore implements Store {
   readonly #state: AvailabilityLog;
   readonly #preflight: Preflight;
   readonly #permissions: PermissionMonitor;
+  readonly #redundancy: RedundancyMonitor;
   readonly #log: RedisLog;
   readonly #repair: LossRepair;
   readonly #replicaWaits: ReplicaWaits;
@@ -178,6 +181,7 @@ class RedisStore implements Store {
     const user = target.username;
     this.#permissions = new PermissionMonitor({ ...shared, client, user, noAudit, clock, log });
     this.#preflight = new Preflight({ ...shared, client, skippedChecks, clock, log });
+    this.#redundancy = new RedundancyMonitor({ ...shared, ...connection, client, clock, log });
     this.audit = createAuditTrail(this.#connections.calls);
     this.#log = new RedisLog({
       connections: this.#connections,
@@ -235,6 +239,7 @@ class RedisStore implements Store {
     }
     this.#scheduleReap();
     this.#sweeper.start();
+    if (this.#options.reapIntervalMs !== 0) this.#redundancy.start();
     this.#endpointWatch?.start();
   }
 
@@ -264,6 +269,7 @@ class RedisStore implements Store {
       unavailableMs: this.#log.storeUnavailableMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
       failedChecks: isBlocking ? [...failed, "permissions"] : [...failed],
       historyShortfall: this.#trimmer.shortfall,
+      redundancy: this.#redundancy.redundancy,
     };
   }
 
@@ -303,7 +309,8 @@ class RedisStore implements Store {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    for (const reporter of [this.#state, this.#permissions, this.#preflight]) reporter.stop();
+    for (const reporter of [this.#state, this.#permissions, this.#preflight, this.#redundancy])
+      reporter.stop();
     this.#reapTimer?.cancel();
     for (const task of [this.#sweeper, this.#voter, this.#endpointWatch]) task?.stop();
     await Promise.all([

@@ -53,6 +53,8 @@ export class SentinelConnection {
   failure: string | undefined;
   /** The other Sentinels that this one considers alive. Undefined if it does not say. */
   peers: readonly Peer[] | undefined;
+  /** The nodes that this Sentinel remembers, even dead ones. Undefined if it does not say. */
+  known: { readonly replicas: number; readonly sentinels: number } | undefined;
   readonly #options: SentinelOptions;
   readonly #client: Redis;
   #socketError: unknown;
@@ -131,6 +133,7 @@ export class SentinelConnection {
     if (!Array.isArray(reply)) return undefined;
     // The Sentinel logs every denial, so do not repeat one with each poll.
     this.#mayReadEpoch = Array.isArray(fields);
+    this.known = Array.isArray(fields) ? knownNodes(fields) : undefined;
     return {
       address: { host: String(reply[0]), port: Number(reply[1]) },
       epoch: Array.isArray(fields) ? Number(fieldOf(fields, "config-epoch")) : NaN,
@@ -171,6 +174,13 @@ export class SentinelConnection {
     }
     throw refusal;
   }
+}
+
+function knownNodes(fields: readonly unknown[]): SentinelConnection["known"] {
+  const replicas = Number(fieldOf(fields, "num-slaves"));
+  const sentinels = 1 + Number(fieldOf(fields, "num-other-sentinels"));
+  // A service that only imitates a Sentinel may omit the fields.
+  return Number.isNaN(replicas + sentinels) ? undefined : { replicas, sentinels };
 }
 
 function livePeer(fields: readonly unknown[]): Peer | [] {

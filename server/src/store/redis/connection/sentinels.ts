@@ -5,6 +5,7 @@ import { explainReason } from "./failure-reason.js";
 import { passwordsOf, type RedisCredentials } from "./login.js";
 import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.js";
 import type { Address, RedisTarget } from "./redis-url.js";
+import { type SentinelCensus, takeCensus } from "./sentinel-census.js";
 import { SentinelConnection, SentinelError, type SentinelOptions } from "./sentinel-connection.js";
 import { SentinelMembers } from "./sentinel-members.js";
 import { socketOpener } from "./socket.js";
@@ -73,6 +74,8 @@ interface Watch {
 
 /** The Sentinels of a target. Connections that share this object all use the same primary. */
 export class Sentinels {
+  /** Undefined until every Sentinel in the URL has replied or failed. */
+  census: SentinelCensus | undefined;
   readonly #members: SentinelMembers;
   readonly #connection: SentinelOptions;
   readonly #options: SentinelsOptions;
@@ -188,7 +191,15 @@ export class Sentinels {
         if (watch.outcome !== undefined) resolve(watch.outcome);
       }
       this.#learn(polled, signal);
+      const inUrl = polled.slice(0, listed);
+      if (inUrl.every((each) => settled.includes(each))) this.#count(inUrl, polled);
     }
+  }
+
+  /** Retains the number of Redis replicas while no Sentinel reports it. */
+  #count(listed: readonly SentinelConnection[], polled: readonly SentinelConnection[]): void {
+    const census = takeCensus(listed, this.#agreeing(polled));
+    this.census = { ...census, knownReplicas: census.knownReplicas ?? this.census?.knownReplicas };
   }
 
   /** Returns the outcome of a poll in which no Sentinel has named a primary (P-137). */

@@ -15,6 +15,7 @@ import { inspectTimeAhead } from "./clock.js";
 import { type Finding, refuse } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
 import { inspectTimesToLive } from "./memory.js";
+import { adviseOnReplicas } from "./redundancy.js";
 import { shakeHandsWithReplicas } from "./replica-certificates.js";
 import { inspectSentinels } from "./sentinels.js";
 import { checkSingleLoss } from "./single-loss.js";
@@ -64,12 +65,14 @@ async function inspectAll(
   const mode = new TrustMode(target, options);
   try {
     const nodes = await inspectNodes({ client, target, clock, mode, skippedChecks });
-    findings.push(...nodes.findings);
+    const sentinels =
+      target.kind === "sentinel" ? await inspectSentinels(target, options.credentials) : undefined;
+    findings.push(
+      ...(await adviseOnReplicas(nodes.findings, { client, mode }, sentinels?.knownReplicas)),
+    );
     await shakeHandsWithReplicas(target, nodes.states, options.credentials);
     const voters = await inspectVoters(client, keys, options);
     const areAllVoting = voters.every(({ level }) => level === "ok");
-    const sentinels =
-      target.kind === "sentinel" ? await inspectSentinels(target, options.credentials) : undefined;
     findings.push(...voters, ...(sentinels === undefined ? [] : [sentinels.finding]));
     findings.push(checkSingleLoss({ target, mode, states: nodes.states, sentinels, areAllVoting }));
     findings.push(await inspectSchema(client, keys));

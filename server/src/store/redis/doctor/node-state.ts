@@ -28,7 +28,7 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
   const config = await node.config("GET", "*").catch(refusalCode);
   const user = await node.acl("WHOAMI").then(String, ifRefused);
   return {
-    address: `${node.options.host ?? ""}:${node.options.port ?? ""}`,
+    address: addressOf(node),
     info: parseInfo(info),
     config: parseConfig(config),
     isConfigDenied: config === "NOPERM",
@@ -39,6 +39,10 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
   };
 }
 
+export function addressOf({ options }: Redis): string {
+  return `${options.host ?? ""}:${options.port ?? ""}`;
+}
+
 /** Returns the code with which Redis refused a command, and rethrows a timeout or disconnect. */
 function refusalCode(error: unknown): string {
   const code = replyCode(error);
@@ -46,11 +50,11 @@ function refusalCode(error: unknown): string {
   return code;
 }
 
-function ifRefused(error: unknown): undefined {
+export function ifRefused(error: unknown): undefined {
   refusalCode(error);
 }
 
-function parseInfo(text: string): Settings {
+export function parseInfo(text: string): Settings {
   const lines = text.split("\r\n").filter((line) => line.includes(":"));
   return new Map(lines.map((line) => splitOnce(line)));
 }

@@ -1,6 +1,7 @@
 import { explainReason } from "../connection/failure-reason.js";
 import type { RedisCredentials } from "../connection/login.js";
 import type { RedisTarget } from "../connection/redis-url.js";
+import { type SentinelCensus, takeCensus } from "../connection/sentinel-census.js";
 import { fieldOf, SentinelConnection } from "../connection/sentinel-connection.js";
 import { sentinelOptionsOf } from "../connection/sentinels.js";
 import { advise, type Finding, ok } from "./finding.js";
@@ -13,15 +14,18 @@ export interface Promotion {
 }
 
 const LOGIN = "sentinel auth-user and auth-pass";
+const UNREACHABLE = "is unreachable (NO_SENTINEL)";
 
 /** Asks each Sentinel in the URL whether it could lead a failover. One that can is enough. */
 export async function inspectSentinels(
   target: RedisTarget,
   credentials: () => RedisCredentials = () => ({}),
-): Promise<Promotion & { readonly finding: Finding }> {
+): Promise<Promotion & SentinelCensus & { readonly finding: Finding }> {
+  const options = sentinelOptionsOf(target, credentials);
+  const sentinels = target.hosts.map((address) => new SentinelConnection(address, options));
   const views = await Promise.all(
-    target.hosts.map(async (address) => {
-      const sentinel = new SentinelConnection(address, sentinelOptionsOf(target, credentials));
+    sentinels.map(async (sentinel) => {
+      const { address } = sentinel;
       const view = await readPromotion(sentinel);
       sentinel.close();
       return { ...view, name: `${address.host}:${address.port}` };
@@ -35,7 +39,22 @@ export async function inspectSentinels(
   });
   const verdict = `the Sentinels ${(spare ?? 0) < 0 ? "cannot" : "can"} promote a Redis replica`;
   const detail = [spare === undefined ? `cannot tell whether ${verdict}` : verdict, ...problems];
-  return { spare, finding: (problems.length === 0 ? ok : advise)("sentinels", detail.join(". ")) };
+  const reporters = sentinels.filter(({ reportedPrimary }) => reportedPrimary !== undefined);
+  const census = takeCensus(sentinels, reporters);
+  const shortage = describeMissingSentinels(census);
+  if (shortage !== undefined) detail.push(shortage);
+  // If no Sentinel is missing, an unreachable one has been replaced.
+  const isHealthy =
+    shortage === undefined && views.every(({ problem = UNREACHABLE }) => problem === UNREACHABLE);
+  return { ...census, spare, finding: (isHealthy ? ok : advise)("sentinels", detail.join(". ")) };
+}
+
+/** Describes a lack of Sentinels, or returns undefined if there is none. */
+export function describeMissingSentinels({
+  answering,
+  missing,
+}: SentinelCensus): string | undefined {
+  return missing > 0 ? `Sentinels that answer: ${answering} of ${answering + missing}` : undefined;
 }
 
 async function readPromotion(sentinel: SentinelConnection): Promise<Promotion> {
@@ -45,7 +64,7 @@ async function readPromotion(sentinel: SentinelConnection): Promise<Promotion> {
     return { problem: `${explainReason(failure)} (${failure})` };
   }
   if (failure?.startsWith("SENTINEL_") === true) return { problem: `login failed (${failure})` };
-  if (failure === "NO_SENTINEL") return fails(`is unreachable (${failure})`);
+  if (failure === "NO_SENTINEL") return fails(UNREACHABLE);
   if (failure !== undefined) return fails(`names no primary (${failure})`);
   const primary = await sentinel.read("master");
   if (primary === undefined) return hidden("master");
