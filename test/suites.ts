@@ -44,7 +44,7 @@ const SLOW = [
     "store/redis/",
     "backup migration expiry-feed metrics analytics sparing memory-pressure small-redis late-writes",
   ),
-  ...within("store/redis/", "lost-subject-update startup-line tls-expiry enterprise/"),
+  ...within("store/redis/", "lost-subject-update startup-line tls-expiry enterprise/ uploads"),
   ...["store/redis/signed-sessions", "guarantee/leaks/heap"],
   ...within("store/redis/votes/", "failover voter"),
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),

@@ -2,6 +2,7 @@ import { Cluster, type ClusterOptions, Command, type Redis, type RedisOptions } 
 
 import { partitionAt } from "../../../session/partition.js";
 import { HASH_TAGS } from "../scripts/keys.js";
+import { primaryOfSlot } from "../scripts/script-loader.js";
 import { parsePrimaries, slotEpoch } from "./cluster-epoch.js";
 import { gather, shareNext } from "./epochs.js";
 import type { Address } from "./redis-url.js";
@@ -93,8 +94,7 @@ export class ClusterClient extends Cluster {
 
   /** Returns the connection for a partition's slot. The driver never reconnects it, but replaces it. */
   #nodeOf(partition: number): Redis | undefined {
-    const address = this.slots[partitionAt(SLOTS, partition)]?.[0];
-    return this.nodes().find(({ options }) => [options.host, options.port].join(":") === address);
+    return primaryOfSlot(this, partitionAt(SLOTS, partition));
   }
 
   /**

@@ -48,8 +48,6 @@ export class RedisConnections {
   readonly client: ScriptClient;
   /** The clients behind `calls` and `revocations`, in that order. */
   readonly clients: readonly ScriptClient[];
-  /** The connections on which all scripts have been loaded into Redis. */
-  readonly #prepared = new Set<ScriptClient>();
   readonly #connectWaitMs: number;
   readonly #sentinels: ConnectionOptions["sentinels"];
   #databaseError: DatabaseError | undefined;
@@ -86,15 +84,15 @@ export class RedisConnections {
         await client.connect().catch(ignore);
       }),
     );
+    await this.prepare().catch(ignore);
   }
 
-  /** Loads the scripts into Redis if necessary. Rejects while Redis is still loading its data. */
+  /**
+   * Loads the scripts into Redis if necessary, on `calls`, so that no revocation waits behind them.
+   * Rejects while Redis is still loading its data.
+   */
   async prepare(): Promise<void> {
-    await Promise.all(
-      this.clients.map(async (client) => {
-        await this.#prepare(client);
-      }),
-    );
+    await preloadScripts(this.client);
   }
 
   /**
@@ -146,25 +144,11 @@ export class RedisConnections {
       if (error instanceof DatabaseError) this.#databaseError = error;
     });
     client.on("ready", () => {
-      this.#prepared.delete(client);
-      this.#prepare(client).catch(ignore);
+      this.prepare().catch(ignore);
       onReady();
     });
-    // A restarted node or a promoted Redis replica may not have the scripts.
-    for (const event of ["+node", "refresh"]) {
-      client.on(event, () => {
-        this.#prepared.delete(client);
-        onNodes();
-      });
-    }
+    for (const event of ["+node", "refresh"]) client.on(event, onNodes);
     return client;
-  }
-
-  async #prepare(client: ScriptClient): Promise<void> {
-    if (!this.#prepared.has(client)) {
-      await preloadScripts(client);
-      this.#prepared.add(client);
-    }
   }
 }
 

@@ -1,8 +1,10 @@
+import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 
-import { Cluster, type Redis } from "ioredis";
+import { Cluster, Command, type Redis } from "ioredis";
 
 import type { Reply } from "./reply.js";
+import { upload, uploadCount } from "./script-uploads.js";
 
 // This directory has the same depth in `src` and `dist`, so one path finds
 // `server/lua` from both and the build never copies a script.
@@ -80,9 +82,13 @@ export interface ScriptCall {
   readonly args: readonly (string | number | Buffer)[];
 }
 
+interface EncodedScript {
+  readonly source: Buffer;
+  readonly digest: string;
+}
+
 const SOURCES = new Map<ScriptName, string>();
-/** Every new connection sends all scripts, so they are encoded once. */
-let encodedSources: readonly Buffer[] | undefined;
+const ENCODED = new Map<ScriptName, EncodedScript>();
 
 /**
  * Returns the source of a script. It is read once: a reconnect does not wait for the disk, and does
@@ -171,20 +177,21 @@ export function primariesOf(client: ScriptClient): readonly Redis[] {
   return client instanceof Cluster ? client.nodes("master") : [client];
 }
 
+/** Returns the connection to the primary that a cluster's slot map names. */
+export function primaryOfSlot(cluster: Cluster, slot: number): Redis | undefined {
+  const address = cluster.slots[slot]?.[0];
+  return cluster.nodes().find(({ options }) => [options.host, options.port].join(":") === address);
+}
+
 /**
- * Loads every script into Redis before the first call.
- *
- * ioredis sends a script's source with its first call on a connection, and then assumes that Redis
- * has it. But if Redis rejects that call (MISCONF, NOREPLICAS), the script is not cached.
- * Concurrent calls would then fail with NOSCRIPT, which hides the real error and prevents its
- * fallback.
+ * Loads every script into each primary, once for each connection, so that a call rarely has to. It
+ * sends one script at a time, because on a slow link the calls behind all of them would time out.
  */
 export async function preloadScripts(client: ScriptClient): Promise<void> {
-  const sources = (encodedSources ??= SCRIPT_NAMES.map((name) => Buffer.from(loadScript(name))));
   await Promise.all(
-    primariesOf(client).flatMap((node) =>
-      sources.map(async (source) => await node.script("LOAD", source)),
-    ),
+    primariesOf(client).map(async (node) => {
+      for (const name of SCRIPT_NAMES) await upload(node, encode(name).source);
+    }),
   );
 }
 
@@ -193,13 +200,50 @@ type ScriptMethod = (...args: readonly (string | number | Buffer)[]) => Promise<
 /**
  * Runs a script by its SHA-1 digest, and loads it if Redis does not have it yet.
  *
- * ioredis adds a method for each script at run time. Its types cannot express that, hence the cast.
+ * The method that ioredis adds for each script is the last resort, for a Redis that refuses SCRIPT
+ * LOAD. It can send the source once for every concurrent call. It also uses EVAL, which caches
+ * nothing if Redis rejects the call (MISCONF, NOREPLICAS), so NOSCRIPT could hide that error.
  */
 export async function callScript(
   client: ScriptClient,
   name: ScriptName,
   { keys, args }: ScriptCall,
 ): Promise<Reply> {
+  const { source, digest } = encode(name);
+  const words = [keys.length, ...keys, ...args];
+  const earlierUploads = uploadCount();
+  try {
+    return (await client.callBuffer("evalsha", digest, ...words)) as Reply;
+  } catch (error) {
+    if (!isScriptMissing(error)) throw error;
+  }
+  // An upload that was sent after the call serves it too. The retry follows it without waiting.
+  const node =
+    client instanceof Cluster
+      ? primaryOfSlot(client, new Command("get", keys.slice(0, 1)).getSlot() ?? 0)
+      : client;
+  if (node !== undefined) upload(node, source, earlierUploads).catch(() => undefined);
+  try {
+    return (await client.callBuffer("evalsha", digest, ...words)) as Reply;
+  } catch (error) {
+    if (!isScriptMissing(error)) throw error;
+  }
+  // The types of ioredis cannot express the methods that it adds at run time.
   const methods = client as unknown as Record<`${ScriptName}Buffer`, ScriptMethod>;
-  return await methods[`${name}Buffer`](keys.length, ...keys, ...args);
+  return await methods[`${name}Buffer`](...words);
+}
+
+function isScriptMissing(error: unknown): boolean {
+  // A cluster client puts its own text before the reply.
+  return error instanceof Error && /(^|ReplyError: )NOSCRIPT /.test(error.message);
+}
+
+function encode(name: ScriptName): EncodedScript {
+  let script = ENCODED.get(name);
+  if (script === undefined) {
+    const source = Buffer.from(loadScript(name));
+    script = { source, digest: createHash("sha1").update(source).digest("hex") };
+    ENCODED.set(name, script);
+  }
+  return script;
 }
