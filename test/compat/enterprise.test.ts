@@ -106,6 +106,8 @@ async function serve(build: Build, service: EnterpriseRedis, env: Record<string,
   const endpoint = await service.endpoint();
   const instance = await build.serveRedis(deployment, endpoint.url, {
     COATCHECK_REDIS_ENTERPRISE: "1gb,noeviction",
+    // Older releases refuse the version that the service reports.
+    COATCHECK_REDIS_SKIP_CHECKS: "version",
     ...env,
   });
   await eventually(async () => (await instance.api.sync()).heads.length === 16);

@@ -35,7 +35,7 @@ interface Endpoint {
 export class EnterpriseRedis {
   /** The fields of INFO that a test can change. An undefined one is omitted. */
   readonly info: Record<string, string | undefined> = {
-    redis_version: "8.2.2",
+    redis_version: "7.4.3",
     maxmemory_policy: "noeviction",
     aof_enabled: "0",
     role: "master",

@@ -62,6 +62,36 @@ describe("the eviction policy", () => {
   });
 });
 
+describe("the patch floor (S-38)", () => {
+  it("is a warning with the manual's settings, whether or not the check is skipped", async () => {
+    const service = await EnterpriseRedis.start(deployment);
+    const env = {
+      COATCHECK_REDIS_URL: (await service.endpoint()).url,
+      COATCHECK_REDIS_ENTERPRISE: "9.6gb",
+      COATCHECK_JOURNAL_DIR: deployment.folder(),
+    };
+
+    const { code, stdout } = await runCli(["doctor"], env);
+    expect(stdout).toMatch(/warn +version +redis 7\.4\.3 .* provider patches/);
+    expect(code).toBe(0);
+
+    const { api } = await deployment.startAuthorityProcess({ env });
+    const skipping = await startInstance(service, { skippedChecks: ["version"] });
+    await eventually(() => api.create());
+    expect(await logIn(skipping, 1)).toHaveLength(1);
+  });
+
+  it("stops the start outside the mode, as Redis 6 does inside it", async () => {
+    const service = await EnterpriseRedis.start(deployment);
+
+    await expect(startInstance(service, { enterprise: undefined })).rejects.toThrow(
+      "version: redis 7.4.3 has known vulnerabilities",
+    );
+    service.info["redis_version"] = "6.2.13";
+    await expect(startInstance(service)).rejects.toThrow("version: redis 6.2.13 is too old");
+  });
+});
+
 it("a database that reports no Redis replica gives no bound either", async () => {
   const service = await EnterpriseRedis.start(deployment);
   Object.assign(service.info, {
@@ -101,7 +131,9 @@ describe.each(POLICIES)("with %s", (_policy, shards) => {
     const unset = { ...env, COATCHECK_REDIS_ENTERPRISE: "off" };
 
     const [without, withMode] = [await runCli(["doctor"], unset), await runCli(["doctor"], env)];
-    const { child, api } = await deployment.startAuthorityProcess({ env: unset });
+    const { child, api } = await deployment.startAuthorityProcess({
+      env: { ...unset, COATCHECK_REDIS_SKIP_CHECKS: "version" },
+    });
 
     expect(without.stdout).toMatch(/refuse +scripts .*INFO in .* set COATCHECK_REDIS_ENTERPRISE/);
     await eventually(() => child.stderr.includes("set COATCHECK_REDIS_ENTERPRISE"));

@@ -71,6 +71,11 @@ export class TrustMode {
     return this.#enterprise !== undefined;
   }
 
+  /** True if security fixes arrive in builds that have the provider's own version numbers (S-38). */
+  get isPatchedByProvider(): boolean {
+    return this.#enterprise !== undefined;
+  }
+
   /** Lets the next pull verify some revisions, if Redis has no replication id. */
   async verify(
     read: () => readonly Observation[] | Promise<readonly Observation[]>,

@@ -43,7 +43,7 @@ export async function inspectNodes(inspected: InspectedNodes): Promise<Inspectio
     const state = mode.complete(await readNodeState(node, clock));
     states.push(state);
     mode.declaration?.record(state.replicas);
-    const found = checkNode(state, checkReplication(state, inspected), mode.isDurable).map((one) =>
+    const found = checkNode(state, checkReplication(state, inspected), mode).map((one) =>
       override({ ...one, detail: mode.advise(one.detail) }, skippedChecks),
     );
     findings.push(...(nodes.length === 1 ? found : found.map(at(node))));
@@ -58,13 +58,13 @@ function checkReplication(state: NodeState, { target, mode }: InspectedNodes): F
   return checkDeclaration(state, mode.declaration, target.kind === "sentinel");
 }
 
-function checkNode(state: NodeState, replicas: Finding, isDurable: boolean): readonly Finding[] {
+function checkNode(state: NodeState, replicas: Finding, mode: TrustMode): readonly Finding[] {
   return [
-    checkVersion(state),
+    checkVersion(state, mode),
     checkRole(state),
     checkEviction(state),
     checkMemory(state),
-    ...checkPersistence(state, isDurable),
+    ...checkPersistence(state, mode.isDurable),
     replicas.level === "refuse" ? replicas : (findReplicaShortage(state) ?? replicas),
     checkUser(state),
     checkListpack(state),

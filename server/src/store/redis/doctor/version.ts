@@ -23,7 +23,10 @@ const PATCH_FLOORS: Readonly<Record<string, number>> = {
  * Checks that the server version in INFO supports Coatcheck's scripts and has no known Lua
  * vulnerabilities (S-38).
  */
-export function checkVersion({ info }: Pick<NodeState, "info">): Finding {
+export function checkVersion(
+  { info }: Pick<NodeState, "info">,
+  { isPatchedByProvider } = { isPatchedByProvider: false },
+): Finding {
   const isValkey = info.has("valkey_version");
   const name = isValkey ? "valkey" : "redis";
   const version = info.get(`${name}_version`);
@@ -45,13 +48,20 @@ export function checkVersion({ info }: Pick<NodeState, "info">): Finding {
         "to a maintained release, or check that your package is patched",
     );
   }
-  return floor !== undefined && patch < floor
-    ? refuse(
-        "version",
-        `${detail} has known vulnerabilities in its Lua engine. Upgrade to ` +
-          `${major}.${minor}.${floor} or later`,
-      )
-    : ok("version", detail);
+  if (floor === undefined || patch >= floor) return ok("version", detail);
+  const fixed = `${major}.${minor}.${floor}`;
+  if (isPatchedByProvider) {
+    return warn(
+      "version",
+      `${detail} is below ${fixed}, which fixed known vulnerabilities in the open-source Lua ` +
+        "engine. The provider patches Redis Enterprise under its own version numbers, so check " +
+        "that it has fixed CVE-2025-49844",
+    );
+  }
+  return refuse(
+    "version",
+    `${detail} has known vulnerabilities in its Lua engine. Upgrade to ${fixed} or later`,
+  );
 }
 
 /** Checks that no partition was written with a newer schema version than this release supports. */

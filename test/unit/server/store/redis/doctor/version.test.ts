@@ -28,6 +28,19 @@ describe("the minimum server version (S-38)", () => {
     expect(checkVersion({ info })).toMatchObject({ check: "version", level });
   });
 
+  it.each([
+    ["6.2.13", "refuse"],
+    ["7.2.7", "warn"],
+    ["7.4.3", "warn"],
+    ["8.0.2", "warn"],
+    ["8.2.1", "warn"],
+    ["8.2.2", "ok"],
+  ])("is for Redis Enterprise %s: %s", (version, level) => {
+    const info = new Map([["redis_version", version]]);
+
+    expect(checkVersion({ info }, { isPatchedByProvider: true }).level).toBe(level);
+  });
+
   it("is not met by a server that reports no version", () => {
     expect(checkVersion({ info: new Map() })).toMatchObject({ level: "refuse" });
   });
