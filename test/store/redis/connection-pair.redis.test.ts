@@ -4,6 +4,7 @@
 import { createAuthority } from "#server/authority/create-authority.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { loadScript } from "#server/store/redis/scripts/script-loader.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
@@ -217,6 +218,8 @@ describe("a partition", () => {
     proxy.targetPort = primary.port;
     const rejection = await failureOf(world.validate(session));
     await world.head();
+    // A call that misses its script would count twice.
+    await successor.admin.script("LOAD", loadScript("revoke_scope"));
     // Repeated rejections on one connection do not make the other one reopen the partition.
     await successor.admin.config("RESETSTAT");
     await failureOf(world.validate(session));

@@ -118,6 +118,9 @@ describe("an upload", () => {
     const { redis, proxy, uploads } = await startBehindLink();
     const instance = await deployment.startAuthority({ redis: { url: proxy.redisUrl } });
     await untilServing(instance);
+    // The connection for revocations has sent the script before, and cannot fall back on EVAL.
+    await redis.admin.acl("SETUSER", "default", "-eval");
+    await redis.admin.script("FLUSH");
     await instance.api.revokeSubject();
     const before = uploads().length;
     proxy.stall("both");
