@@ -39,7 +39,8 @@ it("reports a primary that lost its Redis replica, until it has another", async 
   const replacement = await deployment.startRedis({ config });
   const { admin, port } = replacement;
   await primary.admin.call("CLUSTER", "MEET", "127.0.0.1", port, busPort);
-  await eventually(async () => admin.cluster("REPLICATE", await primary.admin.cluster("MYID")));
+  const id = await primary.admin.cluster("MYID");
+  await eventually(() => admin.cluster("REPLICATE", id));
   await instance.untilLogged("info: Enough Redis replicas are in sync again");
   await expect.poll(() => primary.admin.cluster("NODES"), POLL).toMatch(/ slave[^]* slave/);
   await instance.until({ replicas: [0, 0] });

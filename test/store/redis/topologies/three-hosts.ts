@@ -31,12 +31,12 @@ export interface Host {
 }
 
 /** Shell commands that run around each call of `redis-cli` or `sleep`, with its arguments in `$*`. */
-export interface Hooks {
+interface Hooks {
   readonly before?: string;
   readonly after?: string;
 }
 
-export interface Run {
+interface Run {
   readonly code: number | null;
   readonly output: string;
   /** The calls that pause, fail over or wait for the next try, in order. */

@@ -55,7 +55,7 @@ export class RedundancyMonitor {
 
   /** Checks now, and then regularly. It has its own timer, because an outage stalls the reaper. */
   start(): void {
-    void this.#check();
+    this.#check().catch(() => undefined);
   }
 
   stop(): void {

@@ -220,7 +220,7 @@ export async function callScript(
   // An upload that was sent after the call serves it too. The retry follows it without waiting.
   const node =
     client instanceof Cluster
-      ? primaryOfSlot(client, new Command("get", keys.slice(0, 1)).getSlot() ?? 0)
+      ? primaryOfSlot(client, new Command("get", keys.slice(0, 1)).getSlot())
       : client;
   if (node !== undefined) upload(node, source, earlierUploads).catch(() => undefined);
   try {
