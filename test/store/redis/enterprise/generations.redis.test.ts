@@ -12,7 +12,7 @@ import { eventLine } from "#server/store/redis/journal/segment.js";
 import { readRestoredData } from "#server/store/redis/restored-data.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { loadScript } from "#server/store/redis/scripts/script-loader.js";
-import { describe, expect, inject, it } from "vitest";
+import { describe, expect, inject, it, vi } from "vitest";
 
 import { deployment } from "../../../kit/deployment/vitest.js";
 import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
@@ -487,9 +487,11 @@ async function startFleet(size: number) {
   const withClock = beforeScriptCalls(
     "if words[1] == 'TIME' then return { real.call('HGET', KEYS[1], 'time'), '0' } end",
   );
-  client.defineCommand("pull_revocations", {
-    lua: withClock([loadScript("pull_revocations")]).join(),
-  });
+  const digest = await client.script("LOAD", withClock([loadScript("pull_revocations")]).join());
+  const callBuffer = client.callBuffer.bind(client);
+  vi.spyOn(client, "callBuffer").mockImplementation((name: string, ...args: unknown[]) =>
+    callBuffer(name, String(digest), ...(args.slice(1) as string[])),
+  );
   const head = createKeySpace(namespace).head(0);
   const command = JSON.stringify({ partition: 0, lmax: 3_000, above: 0 });
   const call = { partition: 0, keys: [head], args: [100, "", command, 0, 0, 0] };
