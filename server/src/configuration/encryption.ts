@@ -71,6 +71,9 @@ export function readKeyring(
   sectionName = "encryption",
 ): Keyring {
   const keys = new Map<string, KeyObject>();
+  const removed = [...previous.keys]
+    .filter(([id]) => section?.keys.some((entry) => entry.id === id) !== true)
+    .map(([, key]) => key);
   for (const [index, { id, file }] of (section?.keys ?? []).entries()) {
     const entry = `${sectionName}.keys[${index}]`;
     if (keys.has(id)) {
@@ -84,6 +87,12 @@ export function readKeyring(
           : "";
       throw new RangeError(
         `${entry}.id: the key file has changed, but the id has not. Restore the old key, and add the new key under a new id${ifLeaked}`,
+      );
+    }
+    if (removed.some((one) => one.equals(key)) && !previous.keys.has(id)) {
+      // The new file may be late. Loading the old key under the new id would then lock that id.
+      throw new RangeError(
+        `${entry}.file: it still holds the key that this change removes. Write a new key to it`,
       );
     }
     keys.set(id, key);

@@ -16,13 +16,17 @@ export function checkConfiguration(path: string, isStrict: boolean, print: Print
   const { file, text, settings } = readConfiguration(path);
   const { policies, tenants, callers = [] } = file;
   const warnings = warningsOf(file, text);
+  const keyNotices = (settings.delegation.notices ?? []).map(
+    (notice) =>
+      `${notice}. A running instance that has a key rejects this file, and keeps that key`,
+  );
   print.one({
     file: path,
     policies: Object.keys(policies).length,
     tenants: tenants.length,
     callers: callers.length,
     doubts: warnings,
-    notices: [...(settings.delegation.notices ?? []), ...noticesOf(file)],
+    notices: [...keyNotices, ...noticesOf(file)],
   });
   if (warnings.length > 0 && isStrict) {
     throw new CommandError(

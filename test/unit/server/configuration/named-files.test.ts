@@ -120,6 +120,18 @@ describe.each(["delegation", "encryption"] as const)("a file of %s.keys", (secti
     expect(keysOf(settings)).toEqual([keyOf("new")]);
   });
 
+  it("that still holds the removed key is rejected under a new id, until the new key arrives", async () => {
+    const settings = start();
+
+    write("new", keyOf("old"));
+    configure("new");
+    expect(await poll()).toEqual(one("still holds the key that this change removes"));
+
+    write("new");
+    expect(await poll()).toEqual([RELOADED]);
+    expect(keysOf(settings)).toEqual([keyOf("new")]);
+  });
+
   it("is loaded after a chmod alone", async () => {
     await unprivileged(async () => {
       const settings = start();
