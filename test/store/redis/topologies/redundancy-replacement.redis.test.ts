@@ -29,6 +29,10 @@ it("follows a failover, and ends once the host is replaced at another address", 
   for (const each of [url, urlOf([...sentinels, replacement])]) {
     await expect.poll(() => diagnose(each, "sentinels"), POLL).toMatch(/^ok/);
   }
+  const half = [...sentinels.filter((each) => !remaining.includes(each)), replacement];
+  await expect
+    .poll(() => diagnose(urlOf(half), "sentinels"), POLL)
+    .toMatch(/^advice: .*Update COATCHECK_REDIS_URL/);
 });
 
 it("stays quiet about a small setup, and about what the Sentinels' ACL hides", async () => {

@@ -44,8 +44,12 @@ export async function inspectSentinels(
   const shortage = describeMissingSentinels(census);
   if (shortage !== undefined) detail.push(shortage);
   // If no Sentinel is missing, an unreachable one has been replaced.
-  const isHealthy =
+  const areReplaced =
     shortage === undefined && views.every(({ problem = UNREACHABLE }) => problem === UNREACHABLE);
+  // A starting instance knows only the Sentinels in the URL.
+  const isUrlOutdated = areReplaced && 2 * reporters.length <= sentinels.length;
+  if (isUrlOutdated) detail.push("Update COATCHECK_REDIS_URL, or check the network");
+  const isHealthy = areReplaced && !isUrlOutdated;
   return { ...census, spare, finding: (isHealthy ? ok : advise)("sentinels", detail.join(". ")) };
 }
 
