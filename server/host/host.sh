@@ -97,6 +97,8 @@ backup() {
 
 find_primary() { primary=$(sentinel GET-MASTER-ADDR-BY-NAME main | paste -sd ' '); }
 is_primary() { find_primary && [ "${primary% *}" = "$address" ]; }
+# Not the opposite of is_primary, because Sentinel may not answer.
+is_primary_elsewhere() { find_primary && [ -n "$primary" ] && [ "${primary% *}" != "$address" ]; }
 
 # Such a node may be unable to load a full copy until it is upgraded, for which it has to stop.
 is_older_replica() {
@@ -116,7 +118,7 @@ is_redundant() {
     { is_older_replica && printf %s "$online" | grep -qvF "ip=$address,"; }
 }
 
-is_replica() { ! is_primary && { node ROLE | grep -qx connected || is_older_replica; }; }
+is_replica() { is_primary_elsewhere && { node ROLE | grep -qx connected || is_older_replica; }; }
 
 # Redis checks the permissions when it queues a command. Without EXEC, it runs none.
 lacks_pause() { printf '%s\n' MULTI 'CLIENT PAUSE 0 WRITE' 'CLIENT UNPAUSE' | node 2>&1 | grep -q NOPERM; }
@@ -162,14 +164,16 @@ resume_and_fail() {
   fail "$@"
 }
 
-# Pauses writes for one failover. No trap ends the pause, because writes after the FAILOVER would be
-# lost. If the script is killed, Redis ends the pause by itself.
+# Pauses writes for one failover. If the script is killed, Redis ends the pause by itself.
 switch_over() (
   reply_seconds=2
   # In TILT mode, Sentinel accepts a failover, but starts it up to 30 s later.
   as_sentinel "$address" "$sentinel_port" INFO sentinel | grep -q '^sentinel_tilt:0' ||
     fail "This host's Sentinel is down or in TILT mode."
+  is_primary || fail "This host's Sentinel does not name it as the primary."
   catch_up $(($(now_ms) + CATCH_UP_MS)) || fail "A Redis replica lags behind the primary."
+  # After Ctrl-C or a lost terminal, finish: ending the pause early would lose writes.
+  trap '' HUP INT PIPE TERM
   start=$(now_ms)
   node CLIENT PAUSE "$PAUSE_MS" WRITE >/dev/null || resume_and_fail "Redis did not pause writes."
   catch_up $((start + CATCH_UP_MS)) || resume_and_fail "A Redis replica lags behind the primary."
@@ -185,7 +189,7 @@ switch_over() (
 
 hand_over() {
   for try in 1 2 3; do
-    if ! is_primary || switch_over; then return; fi
+    if is_primary_elsewhere || switch_over; then return; fi
     [ "$try" = 3 ] || { echo "Trying again in 30 s." >&2 && sleep 30; }
   done
   fail "Do not stop this host yet. It could not hand over the Redis primary in three tries."
@@ -200,6 +204,7 @@ step_down() {
 Warning: the Redis user sentinel may not pause writes, so moving the primary can lose the last ones.
 To allow it, run this on each host, with the password of the Redis user admin in REDISCLI_AUTH:
   sh host.sh admin ACL SETUSER sentinel '+client|pause' '+client|unpause' && sh host.sh admin ACL SAVE
+Also add both to host-*/secrets/users.acl where you ran init, from which you replace hosts.
 END
     await 300 "$not_in_sync" fail_over_without_pause
   else

@@ -7,6 +7,7 @@ import { AcknowledgedWrites } from "./acknowledged-writes.js";
 import { HAS_THREE_HOSTS, type Host, on, STEP_DOWN, ThreeHosts } from "./three-hosts.js";
 
 const [PAUSE, FAILOVER] = ["CLIENT PAUSE 4000 WRITE", "SENTINEL FAILOVER"];
+const SWITCH_OVER = [PAUSE, FAILOVER, "REPLICAOF", "CLIENT UNPAUSE", "CONFIG REWRITE"];
 const TIMEOUT_MS = 300_000;
 
 describe.runIf(HAS_THREE_HOSTS)("step-down", { timeout: TIMEOUT_MS }, () => {
@@ -35,13 +36,19 @@ describe.runIf(HAS_THREE_HOSTS)("step-down", { timeout: TIMEOUT_MS }, () => {
     expect((await setup.untilSettled()) === primary).toBe(step === PAUSE);
   });
 
+  it("finishes the switch-over after Ctrl-C", async () => {
+    const after = on(`${FAILOVER} main`, "kill -INT -$GROUP");
+
+    expect(await setup.run(primary, STEP_DOWN, { after })).toMatchObject({ steps: SWITCH_OVER });
+  });
+
   it("does not extend the pause for a late promotion, and warns of it", async () => {
     // The hook itself is in the process group of `timeout`, so it goes on.
     const freeze = "kill -STOP -$GROUP; (sleep 4; kill -CONT -$GROUP) >/dev/null 2>&1 & :";
 
     const run = await setup.run(primary, STEP_DOWN, { after: on(`${FAILOVER} main`, freeze) });
 
-    expect(run.steps).toEqual([PAUSE, FAILOVER, "REPLICAOF", "CLIENT UNPAUSE", "CONFIG REWRITE"]);
+    expect(run.steps).toEqual(SWITCH_OVER);
     expect(run.output).toContain("the failover ended after the pause");
     expect(run.code).toBe(0);
   });

@@ -47,7 +47,7 @@ describe.runIf(HAS_THREE_HOSTS)("step-down", { timeout: TIMEOUT_MS }, () => {
     const outdated = await setup.run(replica, STEP_DOWN, { before: older });
 
     await replica.redis.config("SET", "masterauth", password);
-    expect(current.output).not.toContain("may stop now");
+    expect(current.code).toBeNull();
     expect(outdated).toMatchObject({ code: 0, steps: [] });
   });
 
@@ -62,6 +62,19 @@ describe.runIf(HAS_THREE_HOSTS)("step-down", { timeout: TIMEOUT_MS }, () => {
     expect(output).toMatch(/Sentinel refused the failover: NOPERM.*Do not stop this host yet/s);
     expect(code).toBe(1);
     expect(await setup.primary()).toBe(primary);
+  });
+
+  it("does not take a Sentinel's silence for a primary elsewhere", async () => {
+    const mark = `${primary.directory}/silent`;
+    const before = [
+      on(AFTER_THE_DOCTOR, `touch "${mark}"`),
+      on("GET-MASTER-ADDR-BY-NAME main", `[ ! -e "${mark}" ] || exit 1`),
+      `[ "$*" != 1 ] || [ ! -e "${mark}" ] || kill -9 -$GROUP`,
+    ].join("\n");
+
+    const run = await setup.run(primary, STEP_DOWN, { before });
+
+    expect(run).toMatchObject({ code: 1, steps: [WAIT, WAIT] });
   });
 
   it("does not pause while Sentinel is in TILT mode", async () => {
