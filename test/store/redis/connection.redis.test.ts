@@ -139,8 +139,9 @@ describe("a store that was closed", () => {
   it("fails every call, and leaves no timer", async () => {
     const clock = new ManualClock();
     const harness = await startHarness(undefined, { clock, reapIntervalMs: 1_000 });
-    // These are the timers of the reaper and the sweeper.
-    expect(clock.timerCount).toBe(2);
+    // These are the timers of the reaper, the sweeper and, after its first check, the redundancy monitor.
+    await eventually(() => clock.timerCount >= 3);
+    expect(clock.timerCount).toBe(3);
 
     await harness.store.close();
 
@@ -165,8 +166,8 @@ describe("the reaper's timer", () => {
       return (await world.state(session)) === "gone";
     });
 
-    // Once their rounds have ended, the reaper and the sweeper have one timer each.
-    await eventually(() => clock.timerCount >= 2);
-    expect(clock.timerCount).toBe(2);
+    // Once their rounds have ended, the reaper, the sweeper and the redundancy monitor have one timer each.
+    await eventually(() => clock.timerCount >= 3);
+    expect(clock.timerCount).toBe(3);
   });
 });
