@@ -60,7 +60,7 @@ function checkReplication(state: NodeState, { target, mode }: InspectedNodes): F
 
 function checkNode(state: NodeState, replicas: Finding, mode: TrustMode): readonly Finding[] {
   return [
-    checkVersion(state, mode),
+    checkVersion(state, { isPatchedByProvider: mode.isPatchedByProvider }),
     checkRole(state),
     checkEviction(state),
     checkMemory(state),
