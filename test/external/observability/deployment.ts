@@ -45,6 +45,8 @@ export async function startLoadedSystem(owner: Deployment): Promise<LoadedSystem
       // The other two voters never start.
       COATCHECK_VOTER: "0",
       COATCHECK_JOURNAL_DIR: owner.folder(),
+      // Without an expected number of Redis replicas, the instance reports no missing ones.
+      COATCHECK_REDIS_REPLICAS: "0",
     },
   });
   const port = await freePort();
