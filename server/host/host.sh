@@ -201,8 +201,8 @@ step_down() {
   not_in_sync="Do not stop this host yet. Its Redis node is not a replica in sync."
   if lacks_pause; then
     cat >&2 <<'END'
-Warning: the Redis user sentinel may not pause writes, so moving the primary can lose the last ones.
-To allow it, run this on each host, with the password of the Redis user admin in REDISCLI_AUTH:
+Warning: the Redis user sentinel lacks the permissions to pause writes, so moving the primary can lose the last ones.
+To grant them, run this on each host, with the password of the Redis user admin in REDISCLI_AUTH:
   sh host.sh admin ACL SETUSER sentinel '+client|pause' '+client|unpause' && sh host.sh admin ACL SAVE
 Also add both to host-*/secrets/users.acl where you ran init, from which you replace hosts.
 END
