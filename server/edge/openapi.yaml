@@ -131,7 +131,7 @@ paths:
               schema: &refusal { $ref: "#/components/schemas/Refusal" }
               example: { code: no-token, message: Please log in. }
         "403": &forbidden
-          description: The session does not meet the rule's requirements, the request failed the CSRF check, or it has a delegation token and refuse_delegation applies.
+          description: The session does not meet the rule's requirements, the request failed the CSRF check, or it has a delegation token that the rule refuses.
           content:
             application/json:
               schema: *refusal
@@ -152,7 +152,7 @@ paths:
       description: Validates a token for a service that has no proxy in front of it.
       parameters: [*rule]
       requestBody:
-        description: The token and the device that presented it. The body is limited to 16 KiB.
+        description: The token and the device that presented it. A rule with accept_delegation also takes a delegation token, and the value of its coatcheck-signed-session header as signed_session. The body is limited to 16 KiB.
         required: true
         content:
           application/json:
@@ -160,7 +160,13 @@ paths:
               type: object
               required: [token]
               additionalProperties: false
-              properties: { token: *text, ip_address: *text, user_agent: *text }
+              properties:
+                {
+                  token: *text,
+                  ip_address: &optional { type: [string, "null"] },
+                  user_agent: *optional,
+                  signed_session: *optional,
+                }
             example: { token: cc1_…, ip_address: 203.0.113.7 }
       responses:
         "200": &answer

@@ -16,7 +16,7 @@ import { type Identity, identityOf } from "./identity.js";
 import { loginUrlFor } from "./login-redirect.js";
 import type { HeaderReader, ProxyRequest } from "./proxy-request.js";
 import type { EdgeRule, EdgeSettings } from "./settings.js";
-import { type Credentials, credentialsOf, hasDelegationToken } from "./strip-token.js";
+import { type Credentials, credentialsOf, hasUncheckedDelegationToken } from "./strip-token.js";
 
 /** The result of a check. The request is allowed if there is no refusal. */
 export interface Decision {
@@ -106,9 +106,11 @@ export class Decider {
     try {
       if (rule === undefined) throw unavailable(name === "" ? NO_RULE : UNKNOWN_RULE);
       if (request.method === "") throw unavailable(missingHeaders(settings));
-      if (rule.refusesDelegation && hasDelegationToken(request))
+      const isChecked = !isPreflight(settings.corsOrigins, request.method, request.header);
+      const validatesToken = isChecked && rule.acceptsDelegation;
+      if (rule.refusesDelegation && hasUncheckedDelegationToken(request, validatesToken))
         throw new SessionRefusal("wrong-client", { isBearer: true });
-      if (!isPreflight(settings.corsOrigins, request.method, request.header)) {
+      if (isChecked) {
         // `onEnd` is unused, because the visit ends at `writeHeaders`. Spreads come last in these
         // object literals, because V8 is slow to add properties after a spread.
         visit = await settings.gate.open({ native: rule, onEnd: ignore, ...request });

@@ -44,15 +44,22 @@ type Route = readonly [
 ];
 
 const OPENAPI_URL = new URL("../../edge/openapi.yaml", import.meta.url);
-/** The maximum size of a validate request, which holds a token, an IP address and a user agent. */
+/** The maximum size of a validate request, whose longest fields are a token and a signed session. */
 const JSON_BYTES_MAX = 16_384;
 
 const NO_BODY = Buffer.alloc(0);
 
+/** Most languages encode a header that a request lacks as null. */
+const optionalText = z
+  .string()
+  .nullish()
+  .transform((value) => value ?? undefined);
+
 const validateRequestSchema = z.strictObject({
   token: z.string(),
-  ip_address: z.string().optional(),
-  user_agent: z.string().optional(),
+  ip_address: optionalText,
+  user_agent: optionalText,
+  signed_session: optionalText,
 });
 
 export function createHttpApi(context: ApiContext): RequestListener {
@@ -184,12 +191,13 @@ async function validate(decider: Decider, body: Buffer, rule: string): Promise<R
     return badRequest(
       400,
       `The request body must be a JSON object of at most ${JSON_BYTES_MAX} bytes (received ${body.length}), ` +
-        'with the string "token", optionally the strings "ip_address" and "user_agent", and no other keys',
+        'with the string "token", optionally the strings "ip_address", "user_agent" and "signed_session", and no other keys',
     );
   }
   const headers = new Map([
     ["authorization", `Bearer ${data.token}`],
     ["user-agent", data.user_agent],
+    ["coatcheck-signed-session", data.signed_session],
   ]);
   const forwarded = { header: headers.get.bind(headers), ipAddress: data.ip_address ?? "" };
   return asJson(await decider.decide({ ...forwarded, rule, method: "GET", action: "pass" }));

@@ -49,8 +49,19 @@ const rule = z
     passive: z.boolean().default(false),
     strip_token: z.boolean().optional(),
     refuse_delegation: z.boolean().optional(),
+    accept_delegation: z.boolean().default(false),
     max_stale_on_error: duration({ min: 1_000, max: 300_000, zero: "off" }).default(0),
   })
+  // An assertion would let a delegation token's holder reach services outside the token's audience.
+  .refine(
+    (value) =>
+      !value.accept_delegation ||
+      (value.strip_token ?? value.refuse_delegation ?? value.audience) === undefined,
+    {
+      error:
+        "a rule without strip_token, refuse_delegation and audience, because it has accept_delegation",
+    },
+  )
   .refine(
     (value) =>
       value.max_stale_on_error === 0 ||

@@ -27,7 +27,9 @@ export interface EdgeRule {
   readonly audience: string | undefined;
   /** True if the rule's services do not receive the token. */
   readonly stripsToken: boolean;
-  /** True if a request with a delegation token is refused. */
+  /** True if a delegation token that names the edge's caller identifies the user. */
+  readonly acceptsDelegation: boolean;
+  /** True if a request is refused if it has a delegation token that the edge does not validate. */
   readonly refusesDelegation: boolean;
   /** How long after its last confirmation a cached session passes during an outage, or 0. */
   readonly maxStaleOnErrorMs: number;
@@ -157,8 +159,10 @@ function toRule(rule: EdgeFile["rules"][string], file: EdgeFile): EdgeRule {
     isPassive: rule.passive,
     attributes: rule.attributes,
     audience: rule.audience,
-    stripsToken: rule.strip_token ?? file.strip_token,
-    refusesDelegation: rule.refuse_delegation ?? file.refuse_delegation,
+    stripsToken: !rule.accept_delegation && (rule.strip_token ?? file.strip_token),
+    acceptsDelegation: rule.accept_delegation,
+    // A service that passes its headers on must not act for another user than the edge named.
+    refusesDelegation: rule.accept_delegation || (rule.refuse_delegation ?? file.refuse_delegation),
     maxStaleOnErrorMs: rule.max_stale_on_error,
   };
 }
@@ -182,7 +186,7 @@ function toGateOptions(
   };
   return {
     tenantId: (rule) => rule.tenantId,
-    acceptDelegation: false,
+    acceptDelegation: (rule) => rule.acceptsDelegation,
     passive: (rule) => rule.isPassive,
     maxStaleOnErrorMs: (rule) => rule.maxStaleOnErrorMs,
     cookie: {

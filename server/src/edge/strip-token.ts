@@ -12,10 +12,17 @@ export type Credentials = Readonly<Record<"cookie" | "authorization", string>>;
  */
 const ANY_TOKEN = /(?:^|,)\s*bearer\s\W*ccd?1_/i;
 const DELEGATION_TOKEN = /(?:^|,)\s*bearer\s\W*ccd1_/i;
+/** Matches a single header from which the SDK reads a delegation token. */
+const SOLE_DELEGATION_TOKEN = /^bearer \s*ccd1_[^,]*$/i;
 
-/** True if a service could read a delegation token from the request. */
-export function hasDelegationToken({ authorizations, header }: ProxyRequest): boolean {
-  return DELEGATION_TOKEN.test(authorizations?.join(",") ?? header("authorization") ?? "");
+/** True if a service could read a delegation token from the request that the edge does not validate. */
+export function hasUncheckedDelegationToken(
+  { authorizations, header }: ProxyRequest,
+  validatesToken: boolean,
+): boolean {
+  const joined = authorizations?.join(",") ?? header("authorization") ?? "";
+  if (validatesToken && SOLE_DELEGATION_TOKEN.test(joined)) return false;
+  return DELEGATION_TOKEN.test(joined);
 }
 
 /** Returns a request's credentials unchanged. */

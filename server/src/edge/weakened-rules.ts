@@ -18,6 +18,7 @@ const IS_WEAKER: Readonly<Record<string, (before: Terms, after: Terms) => boolea
   passive: rises((rule) => !rule.isPassive),
   strip_token: rises((rule) => !rule.stripsToken),
   refuse_delegation: rises((rule) => !rule.refusesDelegation),
+  accept_delegation: rises((rule) => rule.acceptsDelegation),
   max_stale_on_error: rises((rule) => rule.maxStaleOnErrorMs),
   "csrf.secret_files": (before, after) =>
     after.checksCsrf && rises((rule) => !rule.gateOptions.csrf?.secrets)(before, after),
@@ -38,12 +39,16 @@ export function weakenedRules(
   before: EdgeSettings,
   after: EdgeSettings,
 ): { readonly rule: string; readonly why: string }[] {
-  const pairs = [...before.rules.keys()].map((rule) => ({ rule, from: rule, to: rule }));
+  const names = new Set([...before.rules.keys(), ...after.rules.keys()]);
+  const pairs = [...names].map((rule) => ({ rule, from: rule, to: rule }));
   const [from = "", to = ""] = [before.proxy.defaultRule, after.proxy.defaultRule];
   if (from !== to) pairs.push({ rule: "proxy.default_rule", from, to });
   return pairs.flatMap((pair) => {
     const [old, current] = [termsOf(before, pair.from), termsOf(after, pair.to)];
-    if (old === undefined) return [];
+    if (old === undefined) {
+      const isOpened = current?.acceptsDelegation === true;
+      return isOpened ? { rule: pair.rule, why: "it was added with accept_delegation" } : [];
+    }
     if (current === undefined) return { rule: pair.rule, why: "it was removed" };
     const keys = Object.keys(IS_WEAKER).filter((key) => IS_WEAKER[key]?.(old, current) === true);
     return keys.length === 0 ? [] : { rule: pair.rule, why: `${keys.join(", ")} changed` };

@@ -204,6 +204,8 @@ describe("the edge's JSON endpoints", () => {
     }
 
     expect(await (await validate(body)).text()).toMatch(/"sub":"ada".*"assertion":"ey/);
+    const nulls = body.replace("{", '{"ip_address":null,"user_agent":null,"signed_session":null,');
+    expect((await validate(nulls)).status).toBe(200);
     expect(await outcomeOf(validate('{"token":"cc1_"}'))).toBe("401 malformed");
     for (const wrong of ["", "null", '{"token":1}', body + " ".repeat(20_000)]) {
       expect(await outcomeOf(validate(wrong))).toBe("400 bad-request");

@@ -31,6 +31,8 @@ describe("a reload of the edge's file", () => {
       { log },
     );
 
+    // The reload is synchronous, so no warning of the SDK can come between its own.
+    warnings.length = 0;
     configure({ rules: { user: {}, payment: { audience: "other" } } });
 
     expect(warnings).toMatchObject([
@@ -53,6 +55,7 @@ describe("a reload of the edge's file", () => {
     ["passive", { passive: true }, {}],
     ["strip_token", { file: { strip_token: true } }, {}],
     ["refuse_delegation", { file: { refuse_delegation: true } }, {}],
+    ["accept_delegation", { refuse_delegation: true }, { accept_delegation: true }],
     ["max_stale_on_error", {}, { max_stale_on_error: "1m" }],
     ["csrf.secret_files", { file: { csrf: { secret_files: ["secret"] } } }, {}],
     ["csrf.trusted_origins", {}, { file: { csrf: { trusted_origins: ["https://a.example"] } } }],
@@ -62,6 +65,14 @@ describe("a reload of the edge's file", () => {
   ])("names %s if %j becomes %j, and not the other way round", ([key, strict, lenient]) => {
     expect(weakened(strict, lenient)).toEqual([`pay: ${key} changed`]);
     expect(weakened(lenient, strict)).toEqual([]);
+  });
+
+  it("names a new rule only if it accepts delegation tokens", () => {
+    const rules = { pay: {}, public: { session: "optional" }, jobs: { accept_delegation: true } };
+
+    expect(weakened({}, { file: { rules } })).toEqual([
+      "jobs: it was added with accept_delegation",
+    ]);
   });
 
   it("names another tenant, and a weaker default rule", () => {
