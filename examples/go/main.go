@@ -1,5 +1,6 @@
 // This program validates the tokens on its standard input and prints one result for each. A line
-// holds a tenant, a token and, optionally, the client ids to accept.
+// holds a tenant, a token and, optionally, the client ids to accept. With -listen, it is an HTTP
+// service instead.
 package main
 
 //go:generate npx --yes @bufbuild/buf@1 generate
@@ -17,7 +18,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/backoff"
 
 	pb "example.com/coatcheck/gen/coatcheck/v1"
 	"example.com/coatcheck/sessioncache"
@@ -28,6 +29,8 @@ var (
 	watch   = flag.String("watch", "", "`address` of the authority to watch for revocations (optional)")
 	size    = flag.Int("size", 10_000, "maximum number of cached sessions")
 	timeout = flag.Duration("timeout", time.Second, "deadline of a validation")
+
+	acceptDelegation = flag.Bool("accept-delegation", false, "accept delegation tokens too")
 )
 
 func main() {
@@ -36,7 +39,11 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	cache, err := sessioncache.New(dial(*address, key), *size)
+	var options []sessioncache.Option
+	if *acceptDelegation {
+		options = append(options, sessioncache.AcceptDelegation())
+	}
+	cache, err := sessioncache.New(dial(*address, key), *size, options...)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -48,6 +55,9 @@ func main() {
 				time.Sleep(time.Second + rand.N(time.Second))
 			}
 		}()
+	}
+	if *listen != "" {
+		log.Fatal(serve(cache))
 	}
 
 	lines := bufio.NewScanner(os.Stdin)
@@ -82,10 +92,19 @@ func validate(cache *sessioncache.Cache, fields []string) string {
 	}
 }
 
-// dial connects without TLS, which suits only a development authority.
 func dial(address string, key serviceKey) *grpc.ClientConn {
+	transport, err := transportCredentials()
+	if err != nil {
+		log.Fatal(err)
+	}
+	// By default, the delay between reconnects grows to 120 s. Without MinConnectTimeout, the
+	// delay would limit each handshake too.
+	connect := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 20 * time.Second}
+	connect.Backoff.MaxDelay = 2 * time.Second
 	conn, err := grpc.NewClient(address,
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithConnectParams(connect),
+		grpc.WithTransportCredentials(transport),
+		grpc.WithDefaultServiceConfig(sessioncache.ServiceConfig),
 		grpc.WithPerRPCCredentials(key))
 	if err != nil {
 		log.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,9 @@ import (
 // tokenFormat captures the session id. The authority verifies the checksum.
 var tokenFormat = regexp.MustCompile(`^cc1_([0-9A-Za-z]{24})[0-9A-Za-z]{49}$`)
 
+// entriesPerSession allows for the user's token and several delegation tokens of one session.
+const entriesPerSession = 8
+
 // RejectedError reports that a token is not valid.
 type RejectedError struct{ Outcome pb.ValidationOutcome }
 
@@ -29,11 +33,12 @@ func (e *RejectedError) Error() string { return "token rejected: " + e.Outcome.S
 
 // Cache is safe for concurrent use.
 type Cache struct {
-	authority pb.SessionServiceClient
+	authority        pb.SessionServiceClient
+	acceptDelegation bool
 
 	mu        sync.Mutex
-	entries   *simplelru.LRU[string, entry] // by session id
-	evictions uint64                        // counts the calls of Evict and EvictAll
+	entries   *simplelru.LRU[string, []entry] // by session id, newest first
+	evictions uint64                          // counts the calls of Evict and EvictAll
 }
 
 type entry struct {
@@ -43,22 +48,39 @@ type entry struct {
 	lifetime time.Duration
 }
 
+func (e entry) hasExpired() bool { return age(e.sent) >= e.lifetime }
+
+// Option configures a Cache.
+type Option func(*Cache)
+
 // New returns a cache that holds at most size sessions.
-func New(conn grpc.ClientConnInterface, size int) (*Cache, error) {
-	entries, err := simplelru.NewLRU[string, entry](size, nil)
+func New(conn grpc.ClientConnInterface, size int, options ...Option) (*Cache, error) {
+	entries, err := simplelru.NewLRU[string, []entry](size, nil)
 	if err != nil {
 		return nil, fmt.Errorf("cache size %d: %w", size, err)
 	}
-	return &Cache{authority: pb.NewSessionServiceClient(conn), entries: entries}, nil
+	cache := &Cache{authority: pb.NewSessionServiceClient(conn), entries: entries}
+	for _, apply := range options {
+		apply(cache)
+	}
+	return cache, nil
 }
 
 // Validate returns the session of the request's token, which the caller must not modify. If the
 // token is not valid, the error is a *RejectedError. Any other error means that the token's state
 // is unknown: fail the request, but do not log the user out. Give ctx a deadline.
+//
+// Pass either kind of token as req.Token. A delegation token is MALFORMED without AcceptDelegation.
 func (c *Cache) Validate(ctx context.Context, req *pb.ValidateSessionRequest) (*pb.Session, error) {
 	match := tokenFormat.FindStringSubmatch(req.GetToken())
+	damaged := pb.ValidationOutcome_VALIDATION_OUTCOME_MALFORMED
+	if c.acceptDelegation && IsDelegationToken(req.GetToken()) {
+		damaged = pb.ValidationOutcome_VALIDATION_OUTCOME_NOT_FOUND
+		match = delegationFormat.FindStringSubmatch(req.GetToken())
+		req = asDelegation(req)
+	}
 	if match == nil {
-		return nil, &RejectedError{pb.ValidationOutcome_VALIDATION_OUTCOME_MALFORMED}
+		return nil, &RejectedError{damaged}
 	}
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(req)
 	if err != nil {
@@ -67,11 +89,13 @@ func (c *Cache) Validate(ctx context.Context, req *pb.ValidateSessionRequest) (*
 	digest := sha256.Sum256(encoded)
 
 	c.mu.Lock()
-	cached, found := c.entries.Get(match[1])
+	cached, _ := c.entries.Get(match[1])
 	evictions := c.evictions
 	c.mu.Unlock()
-	if found && cached.digest == digest && age(cached.sent) < cached.lifetime {
-		return cached.session, nil
+	for _, e := range cached {
+		if e.digest == digest && !e.hasExpired() {
+			return e.session, nil
+		}
 	}
 
 	// The session can be revoked while the response is in transit, so its lifetime starts now.
@@ -80,7 +104,7 @@ func (c *Cache) Validate(ctx context.Context, req *pb.ValidateSessionRequest) (*
 	if err != nil {
 		return nil, fmt.Errorf("validating a token: %w", err)
 	}
-	if err := check(res, age(sent)); err != nil {
+	if err := check(req, res, age(sent)); err != nil {
 		return nil, err
 	}
 
@@ -88,13 +112,24 @@ func (c *Cache) Validate(ctx context.Context, req *pb.ValidateSessionRequest) (*
 	defer c.mu.Unlock()
 	// A response that was in flight during an eviction may predate it.
 	if res.GetCacheable() && c.evictions == evictions {
-		lifetime := min(res.GetMaxStaleness().AsDuration(), res.GetValidFor().AsDuration())
-		c.entries.Add(res.GetSession().GetSessionId(), entry{digest, res.GetSession(), sent, lifetime})
+		lifetime := min(res.GetMaxStaleness().AsDuration(), validFor(req, res))
+		c.add(entry{digest, res.GetSession(), sent, lifetime})
 	}
 	return res.GetSession(), nil
 }
 
-// Evict removes a session from the cache. Call it after you revoke, rotate or update the session.
+// add requires c.mu. It builds a new slice, because Validate reads the old one without the lock.
+func (c *Cache) add(added entry) {
+	sessionID := added.session.GetSessionId()
+	older, _ := c.entries.Peek(sessionID)
+	older = slices.DeleteFunc(slices.Clone(older), func(e entry) bool {
+		return e.digest == added.digest || e.hasExpired()
+	})
+	c.entries.Add(sessionID, append([]entry{added}, older[:min(len(older), entriesPerSession-1)]...))
+}
+
+// Evict removes the entries of all of a session's tokens. Call it after you revoke, rotate or
+// update the session.
 func (c *Cache) Evict(sessionID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +146,7 @@ func (c *Cache) EvictAll() {
 }
 
 // check returns nil if a response of the given age proves that the token is valid.
-func check(res *pb.ValidateSessionResponse, elapsed time.Duration) error {
+func check(req *pb.ValidateSessionRequest, res *pb.ValidateSessionResponse, elapsed time.Duration) error {
 	outcome := res.GetOutcome()
 	_, known := pb.ValidationOutcome_name[int32(outcome)]
 	// The bound is 0 while incident mode has turned caching off.
@@ -121,14 +156,25 @@ func check(res *pb.ValidateSessionResponse, elapsed time.Duration) error {
 		return fmt.Errorf("the authority returned the unknown outcome %d", outcome)
 	case elapsed >= bound:
 		return errors.New("the response arrived later than the staleness bound")
+	case outcome == pb.ValidationOutcome_VALIDATION_OUTCOME_MALFORMED && req.GetDelegationToken() != "":
+		return errors.New("the authority is too old to validate delegation tokens")
 	case outcome != pb.ValidationOutcome_VALIDATION_OUTCOME_VALID:
 		return &RejectedError{outcome}
 	case res.GetSession() == nil:
 		return errors.New("the authority returned VALID without a session")
-	case elapsed >= res.GetValidFor().AsDuration():
-		return errors.New("the session may have expired before the response arrived")
+	case elapsed >= validFor(req, res):
+		return errors.New("the session or its token may have expired before the response arrived")
 	}
 	return nil
+}
+
+// validFor returns the time until the request's token expires. A delegation token has an expiry of
+// its own, which valid_for does not reflect.
+func validFor(req *pb.ValidateSessionRequest, res *pb.ValidateSessionResponse) time.Duration {
+	if req.GetDelegationToken() == "" {
+		return res.GetValidFor().AsDuration()
+	}
+	return min(res.GetValidFor().AsDuration(), res.GetDelegationValidFor().AsDuration())
 }
 
 // age reads both clocks, because the wall clock can be set back and the monotonic clock can stop

@@ -1,14 +1,13 @@
 import { execFile, spawn } from "node:child_process";
-import { symlinkSync } from "node:fs";
 import { promisify } from "node:util";
 
 import { beforeAll, describe, expect, inject, it } from "vitest";
 
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
 import { ROOT, type Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { testFolder } from "../../kit/process/test-folder.js";
+import { generatePythonStubs } from "./programs.js";
 
 /*
  * Python's grpcio and grpcurl use only the .proto files. Each runs a session's whole lifecycle and
@@ -40,21 +39,12 @@ describe("a Python client", () => {
     "generates stubs as the manual says, checks the vectors, lives through the life-cycle and reads the stream",
     async () => {
       const cwd = testFolder();
-      symlinkSync(`${ROOT}proto`, `${cwd}/proto`);
-      const blocks = codeBlocksOf("docs/other-languages.md");
-      const steps = blocks.find(({ marker }) => marker === "python-stubs")?.code ?? "false";
-      const env = {
-        ...process.env,
-        PIP_CONSTRAINT: `${import.meta.dirname}/constraints.txt`,
-        PIP_ONLY_BINARY: ":all:",
-      };
-      await run("sh", ["-ec", steps], { cwd, env });
+      const python = await generatePythonStubs(cwd);
 
-      const { stdout } = await run(
-        `${cwd}/.venv/bin/python`,
-        [`${import.meta.dirname}/client.py`, "proto", address],
-        { cwd, env: { ...env, PYTHONPATH: cwd } },
-      );
+      const { stdout } = await run(python, [`${import.meta.dirname}/client.py`, "proto", address], {
+        cwd,
+        env: { ...process.env, PYTHONPATH: cwd },
+      });
 
       expect(stdout.trim().split("\n")).toEqual([
         "vectors: 24 hold",

@@ -11,6 +11,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import type { SessionApi } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { delegated } from "../../kit/deployment/delegation.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { ROOT, startProcess } from "../../kit/process/child.js";
@@ -38,12 +39,13 @@ beforeAll(async () => {
 }, BUILD_MS);
 
 describe("the source of the Go example", () => {
-  it("passes gofmt and go vet", { timeout: BUILD_MS }, async () => {
+  it("passes gofmt, go vet and go test", { timeout: BUILD_MS }, async () => {
     // Not every installation of Go puts gofmt on the PATH.
     const gofmt = join((await run("go", ["env", "GOROOT"])).trim(), "bin/gofmt");
 
     expect(await run(gofmt, ["-l", "."])).toBe("");
     expect(await run("go", ["vet", "./..."])).toBe("");
+    expect(await run("go", ["test", "./sessioncache"])).toMatch(/^ok /);
   });
 
   it("gets the same stubs from the packed @coatcheck/proto", async () => {
@@ -250,6 +252,52 @@ describe("the Go example with a watch stream", () => {
   });
 });
 
+describe("the Go example with delegation tokens", () => {
+  const flags = ["-accept-delegation"];
+
+  it.for<[string, (setup: GoClientSetup) => Promise<unknown>, string]>([
+    ["a logout", revoke, REVOKED],
+    [
+      "a step-up",
+      ({ api, token }) => api.rotate({ token, trigger: RotationTrigger.PRIVILEGE_CHANGE }),
+      "invalid: VALIDATION_OUTCOME_ROTATED",
+    ],
+  ])("evicts every token of a session after %s", async ([, endToken, rejection]) => {
+    const setup = await start({ watch: true, flags });
+    const lines = [`acme ${await setup.delegate("a")}`, `acme ${await setup.delegate("b")}`];
+    for (const line of [...lines, undefined]) expect(await setup.validate(line)).toBe(VALID);
+
+    await endToken(setup);
+
+    expect(await firstRejection(setup)).toBe(rejection);
+    for (const line of lines) expect(await setup.validate(line)).toBe(rejection);
+  });
+
+  it("caches the latest eight tokens of a session", async () => {
+    const { api, delegate, validate } = await start({ flags });
+    const lines = [];
+    for (let index = 0; index < 9; index++) lines.push(`acme ${await delegate(`job-${index}`)}`);
+    for (const line of lines) await validate(line);
+    const before = await api.validCount();
+
+    for (const line of lines.slice(1)) expect(await validate(line)).toBe(VALID);
+    expect(await api.validCount()).toBe(before);
+    expect(await validate(lines[0])).toBe(VALID);
+    expect(await api.validCount()).toBe(before + 1);
+  });
+});
+
+it.for([
+  [["-cert=billing.pem"], "-cert and -key need -ca"],
+  [["-ca=missing.pem"], "cannot read -ca"],
+  [["-ca=README.md"], "has no PEM certificate"],
+] as const)("the Go example does not fall back to plaintext with %j", async ([args, message]) => {
+  const program = startProcess(join(folder, "client"), args);
+
+  expect((await program.exited).code).toBe(1);
+  expect(program.stderr).toContain(message);
+});
+
 /** An authority with one session, and the Go program connected to it. */
 interface GoClientSetup {
   readonly api: SessionApi;
@@ -257,6 +305,8 @@ interface GoClientSetup {
   readonly proxy: TcpProxy;
   readonly watchProxy: TcpProxy;
   readonly token: string;
+  /** Returns a delegation token of that session for a caller. */
+  readonly delegate: (caller: string) => Promise<string>;
   /** Sends a line to the program, by default for the one session, and returns its result. */
   readonly validate: (line?: string) => Promise<string>;
 }
@@ -288,12 +338,15 @@ async function start({
     program.stdin.write(`${line}\n`);
     return String((await results.next()).value);
   }
+  async function delegate(caller: string): Promise<string> {
+    return await delegated(deployment.sdk(authority), token, { audience: [caller] });
+  }
 
   await eventually(async () => (await api.validate(token)).cacheable);
   await eventually(async () => (await api.stats()).watchers === watchFlags.length);
   // Completes the HTTP/2 handshake, so that a stall holds only a response.
   await validate(`globex ${token}`);
-  return { api, proxy, watchProxy, token, validate };
+  return { api, proxy, watchProxy, token, delegate, validate };
 }
 
 /** Starts a validation, and returns once the authority has sent VALID into the stalled proxy. */
