@@ -8,7 +8,8 @@ import { RedisLoad } from "./redis-load.js";
 /*
  * F-29: every authority instance is down for minutes, while services validate at their usual rate.
  * They get "valid" for up to L, then "unavailable", and never "invalid". When the authority
- * returns, they must not overload it or Redis.
+ * returns, they must not overload it or Redis. No instance has followed the log meanwhile, so a new
+ * generation begins, and every client clears its cache.
  */
 
 const INSTANCES = 2;
@@ -51,7 +52,7 @@ async function run(deployment: CrowdDeployment): Promise<readonly Finding[]> {
       value: `all ${formatSeconds(steady.atMs - restartedAtMs)} after the instances were started`,
       isWithin: undefined,
     },
-    load.findPeak({ untilMs: killedAtMs, sinceMs: restartedAtMs }),
+    ...load.findRecovery({ untilMs: killedAtMs, sinceMs: restartedAtMs }, INSTANCES),
   ];
 }
 
