@@ -341,6 +341,31 @@ describe("the checks of writes", () => {
       "R5 (twice)",
     ]);
   });
+
+  it.each([
+    { beganMs: 50, endedMs: 90, labels: [] },
+    { beganMs: -3_000, endedMs: -2_000, labels: ["R5 (twice)"] },
+    { beganMs: 150, endedMs: 180, labels: ["R5 (twice)"] },
+  ])(
+    "find $labels in a call at 100 ms if Redis's clock is off from $beganMs to $endedMs ms",
+    ({ beganMs, endedMs, labels }) => {
+      const step = episode(beganMs, endedMs);
+      const episodes = [{ ...step, fault: { ...step.fault, stepsRedisClock: true } }];
+      const updated = updateAndRead("done", (name) => ({ version: 3, updates: [name] }));
+      const creation = call("create", 100);
+      const sessions = [SESSION_ID, OTHER_ID].map((sessionId) => ({
+        ...SESSION,
+        sessionId,
+        creation: `c${String(calls)}`,
+      }));
+      const created = [...creation, ...call("list", 200, { result: { sessions } })];
+
+      expect(violations(updated, episodes)).toEqual(labels);
+      expect(violations(created, episodes)).toEqual(labels);
+      const thrice = updateAndRead("done", (name) => ({ version: 4, updates: [name] }));
+      expect(violations(thrice, episodes)).toEqual(["R5 (twice)"]);
+    },
+  );
 });
 
 describe("a delegation token", () => {

@@ -1,3 +1,4 @@
+import { STEP_DELAY_MS } from "../faults/clocks.js";
 import type { CallReturned, CallSent, SessionSnapshot } from "../history.js";
 import type { Evidence } from "./evidence.js";
 import { type CheckResult, checkCases } from "./violation.js";
@@ -39,14 +40,17 @@ export function checkNoLostWrite(evidence: Evidence): CheckResult {
 export function checkAppliedOnce(evidence: Evidence): CheckResult {
   const calls = callsIn(evidence);
   const sentAtMs = new Map(calls.map(({ sent }) => [sent.call, sent.atMs]));
+  const exempt = new Set(
+    calls.filter((call) => meetsClockJump(evidence, call)).map(({ sent }) => sent.call),
+  );
   const firstSessions = new Map<string, string>();
   return checkCases("R5 (twice)", readsIn(calls), (read) => {
     const { sessionId, version, updates, creation, atMs } = read;
-    if (version > 1 + updates.length) {
+    if (version > 1 + updates.length + updates.filter((call) => exempt.has(call)).length) {
       const sentence = `${sessionId} has version ${version} after ${updates.length} updates`;
       return { atMs, sentence };
     }
-    if (creation === undefined) return undefined;
+    if (creation === undefined || exempt.has(creation)) return undefined;
     const first = firstSessions.get(creation) ?? sessionId;
     firstSessions.set(creation, first);
     // If Redis loses a creation, it also loses the record that makes the retry idempotent.
@@ -83,6 +87,16 @@ function callsIn({ history }: Evidence): Call[] {
 function readsIn(calls: readonly Call[]): Read[] {
   return calls.flatMap(({ sent, returned: { sessions = [], atMs } }) =>
     sessions.map((session) => ({ ...session, sentMs: sent.atMs, atMs })),
+  );
+}
+
+/** P-81: a forward jump of Redis's clock between two attempts ends the first one's record. */
+function meetsClockJump({ episodes }: Evidence, { sent, returned }: Call): boolean {
+  return episodes.some(
+    ({ fault, beganMs, endedMs }) =>
+      fault.stepsRedisClock === true &&
+      returned.atMs >= beganMs &&
+      sent.atMs <= endedMs + STEP_DELAY_MS,
   );
 }
 

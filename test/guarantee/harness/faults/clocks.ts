@@ -9,7 +9,7 @@ import type { Fault } from "./fault.js";
 
 const HOUR_S = 3_600;
 /** The time within which a process sees a clock step. */
-const STEP_DELAY_MS = 2_000;
+export const STEP_DELAY_MS = 2_000;
 const LASTS_MS = 2 * STEP_DELAY_MS;
 
 function skipReason(): string | undefined {
@@ -68,6 +68,7 @@ const FAILOVER_TO_SLOW_CLOCK: Fault = {
   name: "a failover to a replica whose clock is behind",
   rows: "J-23",
   loses: "unreplicated",
+  stepsRedisClock: true,
   skipReason,
   begin: async ({ redis, redisClocks }) => {
     const { primary } = redis;
@@ -94,6 +95,7 @@ const CLOCK_STEPS = TARGETS.flatMap(([owner, clocksOf]) =>
     rows: "F-24, J-22",
     lastsMs: LASTS_MS,
     expires: owner === "Redis" && seconds > 0,
+    stepsRedisClock: owner === "Redis",
     skipReason,
     begin: (system, random) => {
       const { name, clocks, wallMs } = clocksOf(system, random);

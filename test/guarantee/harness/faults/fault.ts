@@ -33,6 +33,8 @@ export interface Fault {
   readonly loses?: "unreplicated" | "writes" | "sessions";
   /** True if the fault may make sessions expire early. */
   readonly expires?: boolean;
+  /** True if Redis's clock jumps forward, when the fault begins or when it ends. */
+  readonly stepsRedisClock?: boolean;
   /**
    * True if all authority instances are down for a while, so that none advances the store's time.
    */
