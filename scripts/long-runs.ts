@@ -5,9 +5,14 @@
 import { execFileSync, spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 
 import { RECORDS_FILE, saveRecord, summarize } from "./run-records.js";
 import { ROOT } from "./run-tool.js";
+
+const RELEASES = readFileSync(join(ROOT, "test/compat/releases.txt"), "utf8");
+const LATEST_RELEASE = RELEASES.match(/^\w+/gm)?.at(-1) ?? "HEAD";
 
 /** The shell command of each part, in the order of a full run. */
 const PARTS: ReadonlyMap<string, string> = new Map([
@@ -37,7 +42,8 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["model", "npm run suite -- model"],
   ["parsers", "npm run suite -- parsers"],
   ["schedules", "npm run suite -- schedules"],
-  ["mutants", "npm run suite -- mutants"],
+  // All mutants take hours. CI runs their tests on the unmodified source.
+  ["mutants", `npm run suite -- mutants --touched ${LATEST_RELEASE} --green --minutes 60`],
 ]);
 
 const SEED = process.env["COATCHECK_TEST_SEED"] ?? String(randomInt(1, 2 ** 31));
@@ -60,7 +66,7 @@ async function main(args: readonly string[]): Promise<number> {
     const { passed, output } = await run(command);
     if (!passed) failed.push(part);
     if (commit === undefined) continue;
-    saveRecord(part, {
+    await saveRecord(part, {
       passed,
       ...summarize(output),
       commit,

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 
+import { formatText } from "./format-text.js";
 import { ROOT } from "./run-tool.js";
 
 /** The file of the records, from the repository's root. */
@@ -18,8 +19,6 @@ interface RunRecord extends RunSummary {
   readonly node: string;
   readonly scale: string;
   readonly seed: string;
-  /** Added by hand, to say what became of a failure. The next run replaces it. */
-  readonly note?: string;
 }
 
 interface RunSummary {
@@ -33,7 +32,7 @@ type RunRecords = Readonly<Record<string, RunRecord>>;
 
 /** The totals of Vitest, a line that begins with "Result: ", and the totals of the other suites. */
 const TOTALS =
-  /^(?: *Tests +(.+) \(\d+\)|Result: (.+)|(\d+ of \d+ killed|\d+ passed, \d+ failed))$/gm;
+  /^(?: *Tests +(.+) \(\d+\)|Result: (.+)|(\d+ of \d+ killed.*|\d+ passed, \d+ failed))$/gm;
 
 /** Extracts the totals and the Redis version from the output of a run. */
 export function summarize(output: string): RunSummary {
@@ -46,9 +45,9 @@ export function summarize(output: string): RunSummary {
 }
 
 /** Replaces the record of a part, whether the run passed or failed. */
-export function saveRecord(part: string, record: RunRecord): void {
-  const records = { ...readRecords(), [part]: record };
-  writeFileSync(join(ROOT, RECORDS_FILE), `${JSON.stringify(records, undefined, 2)}\n`);
+export async function saveRecord(part: string, record: RunRecord): Promise<void> {
+  const json = JSON.stringify({ ...readRecords(), [part]: record }, undefined, 2);
+  writeFileSync(join(ROOT, RECORDS_FILE), await formatText(RECORDS_FILE, json));
 }
 
 function readRecords(): RunRecords {

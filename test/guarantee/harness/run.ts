@@ -123,7 +123,8 @@ async function main(plan: Run): Promise<void> {
     return streamed <= (kind === "syncs" ? 0 : unary);
   });
   if (violations.length === 0) {
-    print(`Violations per invalidated token: ${outOf(0, evidence.trials.length)}`);
+    const rate = outOf(0, evidence.trials.length);
+    print(`Result: ${episodes.length} faults; violations per invalidated token: ${rate}`);
     rmSync(folder, { recursive: true });
     const isIncomplete = seconds === undefined && episodes.length < countKinds(plan.families);
     const untested = [

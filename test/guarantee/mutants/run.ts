@@ -176,9 +176,9 @@ async function testMutants(
     }
   }
   await Promise.all(trees.map(work));
-  if (waiting.length > 0) print(`\nnot tried within the time limit: ${waiting.length}`);
   const tried = mutants.length - waiting.length;
-  print(`\n${tried - notKilled.length} of ${tried} killed`);
+  const rest = waiting.length > 0 ? `, ${waiting.length} more not run within the time limit` : "";
+  print(`\n${tried - notKilled.length} of ${tried} killed${rest}`);
   return notKilled.length === 0 ? 0 : 1;
 }
 

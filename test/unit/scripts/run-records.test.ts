@@ -13,9 +13,12 @@ describe("the summary of a long run", () => {
     expect(summarize(output)).toEqual({ totals: ["2 failed, 7 passed"], redis: "Valkey 9.1.0" });
   });
 
-  it("has the total of the mutants, and no line of a single mutant", () => {
-    const output = "killed    a mutant  a.ts  reports 1 of 2 killed\n\n919 of 920 killed\n";
+  it.for(["919 of 920 killed", "919 of 920 killed, 7 more not run within the time limit"])(
+    "has the mutants' total %j, and no line of a single mutant",
+    (total) => {
+      const output = `killed    a mutant  a.ts  reports 1 of 2 killed\n\n${total}\n`;
 
-    expect(summarize(output)).toEqual({ totals: ["919 of 920 killed"] });
-  });
+      expect(summarize(output)).toEqual({ totals: [total] });
+    },
+  );
 });
