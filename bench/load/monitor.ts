@@ -7,13 +7,11 @@ import type { BenchRedis } from "../runner/servers.js";
 /** A command as a client sent it. Each character of a word is one byte. */
 export interface RedisCommand {
   readonly words: readonly string[];
-  /** The commands that it ran, if it is a script. */
-  readonly inner: (readonly string[])[];
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
 
-/** Lists the commands that Redis receives during `work`. ioredis's own MONITOR leaves bytes escaped. */
+/** Lists the commands that clients send during `work`. ioredis's own MONITOR leaves bytes escaped. */
 export async function commandsDuring(
   redis: BenchRedis,
   work: () => Promise<unknown>,
@@ -33,13 +31,11 @@ export async function commandsDuring(
   } finally {
     socket.destroy();
   }
-  const commands: RedisCommand[] = [];
-  for (const line of text.split("\r\n")) {
-    const words = (line.match(/"(?:[^"\\]|\\.)*"/g) ?? []).map(unquote);
-    if (/^\S+ \[\d+ lua\]/.test(line)) commands.at(-1)?.inner.push(words);
-    else commands.push({ words, inner: [] });
-  }
-  return commands;
+  return text
+    .split("\r\n")
+    .filter((line) => !/^\S+ \[\d+ lua\]/.test(line))
+    .map((line) => ({ words: (line.match(/"(?:[^"\\]|\\.)*"/g) ?? []).map(unquote) }))
+    .filter(({ words }) => words.length > 0);
 }
 
 function unquote(word: string): string {

@@ -1,6 +1,4 @@
-import { BATCH_ITEMS, inBatches } from "#server/cli/load/workloads.js";
 import {
-  BatchValidateSessionsRequest,
   RevokeSessionRequest,
   RevocationReason,
   RevocationServiceService,
@@ -15,12 +13,10 @@ import { type SeededSession, TENANT } from "../runner/seed.js";
 /** Encoded requests of one method, for the lean generator. */
 export interface Requests {
   readonly path: string;
-  /** The number of tokens in each request. */
-  readonly items: number;
   readonly next: () => Buffer;
 }
 
-const { validateSession, batchValidateSessions, revokeSession } = SessionServiceService;
+const { validateSession, revokeSession } = SessionServiceService;
 
 export function validateRequestFor({ token }: SeededSession): ValidateSessionRequest {
   return ValidateSessionRequest.create({ tenantId: TENANT, token });
@@ -31,17 +27,7 @@ export function validateRequests(sessions: readonly SeededSession[]): Requests {
   const bodies = sessions.map((each) =>
     grpcMessage(validateSession.requestSerialize(validateRequestFor(each))),
   );
-  return { path: validateSession.path, items: 1, next: atRandom(bodies) };
-}
-
-/** Batches of the sessions, drawn at random. */
-export function batchRequests(sessions: readonly SeededSession[]): Requests {
-  const bodies = inBatches(sessions.map(validateRequestFor)).map((items) =>
-    grpcMessage(
-      batchValidateSessions.requestSerialize(BatchValidateSessionsRequest.create({ items })),
-    ),
-  );
-  return { path: batchValidateSessions.path, items: BATCH_ITEMS, next: atRandom(bodies) };
+  return { path: validateSession.path, next: atRandom(bodies) };
 }
 
 /** Revocations of the sessions, each once. */
@@ -57,14 +43,14 @@ export function revokeRequests(sessions: readonly SeededSession[]): Requests {
     });
     return grpcMessage(revokeSession.requestSerialize(request));
   }
-  return { path: revokeSession.path, items: 1, next };
+  return { path: revokeSession.path, next };
 }
 
 /** The Sync request of a client that has just started. */
 export function syncRequests(): Requests {
   const { path, requestSerialize } = RevocationServiceService.syncRevocations;
   const body = grpcMessage(requestSerialize(SyncRevocationsRequest.create()));
-  return { path, items: 1, next: () => body };
+  return { path, next: () => body };
 }
 
 function atRandom(bodies: readonly Buffer[]): () => Buffer {

@@ -156,7 +156,7 @@ async function countCommands(system: System): Promise<Figure[]> {
     return Object.entries({
       "session reads": reads.reduce((sum, sessions) => sum + sessions, 0),
       "commands that read sessions": reads.length,
-      commands: commands.filter(({ words }) => words.length > 0).length,
+      commands: commands.length,
     }).map(([name, total]) => cost(`${variant}: ${name}`, "", [total / clicks]));
   });
 }

@@ -93,9 +93,9 @@ export const scenario: Scenario = {
     async function measureCapacity(seconds: number): Promise<Throughput> {
       const sendPriorityCalls = await preparePriorityCalls(instance, seconds);
       // The stream limits may still be low from the previous load.
-      const load = { requests, concurrency: 256, seconds, mayFail: true };
+      const load = { requests, concurrency: 256, seconds };
       const [capacity] = await Promise.all([
-        measure({}, () => closedLoop([instance.address], load)),
+        measure({}, () => closedLoop(instance.address, load)),
         sendPriorityCalls(),
       ]);
       return capacity;

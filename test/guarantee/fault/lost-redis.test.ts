@@ -14,10 +14,7 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { expectBoundedDials } from "./dial-rate.js";
 
-/*
- * P-118: authority instances lose their connections to a Redis that keeps running. The benchmark
- * fleet/lost-redis measures how soon calls succeed again.
- */
+/* P-118: authority instances lose their connections to a Redis that keeps running. */
 
 interface ProxiedInstance {
   readonly process: AuthorityProcess;

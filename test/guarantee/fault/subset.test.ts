@@ -12,10 +12,7 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { expectBoundedDials } from "./dial-rate.js";
 
-/*
- * P-31 and P-118: every instance in a client's subset fails. The benchmark fleet/subsets measures
- * how soon other instances serve the client.
- */
+/* P-31 and P-118: every instance in a client's subset fails. */
 
 interface ProxiedInstance {
   process: AuthorityProcess;

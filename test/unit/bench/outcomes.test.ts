@@ -88,20 +88,26 @@ describe("the outcome check of a load test", () => {
   it("distinguishes valid tokens, malformed tokens and failed calls on a real authority", async () => {
     const authority = await deployment.startAuthority();
     const connection = deployment.use(connect({ target: authority.address }));
-    async function run(requests: ReturnType<typeof validateRequests>): Promise<void> {
+    async function run(requests: ReturnType<typeof validateRequests>): Promise<number> {
       const before = await readCounts([connection]);
-      const { count } = await closedLoop([authority.address], { requests, seconds: 0 });
+      const { count } = await closedLoop(authority.address, {
+        requests,
+        seconds: 0,
+        concurrency: 50,
+      });
       checkOutcomes({ before, after: await readCounts([connection]), expected: { VALID: count } });
+      return count;
     }
     const sessions = await seedSessions(authority.address, 2);
     const truncated = sessions.map((each) => ({ ...each, token: each.token.slice(1) }));
 
-    await run(validateRequests(sessions));
+    expect(await run(validateRequests(sessions))).toBe(50);
     await expect(run(validateRequests(truncated))).rejects.toThrow(
       "MALFORMED rose by 50 instead of 0",
     );
-    await expect(run({ ...validateRequests(sessions), path: "/no/method" })).rejects.toThrow(
-      "/no/method failed",
-    );
+    const requests = { ...validateRequests(sessions), path: "/no/method" };
+    expect(await closedLoop(authority.address, { requests, seconds: 0, concurrency: 50 })).toEqual({
+      count: 0,
+    });
   });
 });

@@ -55,7 +55,7 @@ function validations(tenantId: string, sessions: readonly SeededSession[]): obje
 }
 
 /** Splits items into full batches. The last batch is padded with the first items. */
-export function inBatches<Item>(items: readonly Item[]): Item[][] {
+function inBatches<Item>(items: readonly Item[]): Item[][] {
   return Array.from({ length: Math.ceil(items.length / BATCH_ITEMS) }, (_batch, batch) =>
     Array.from(
       { length: BATCH_ITEMS },
