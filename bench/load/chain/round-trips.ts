@@ -21,14 +21,19 @@ async function totalsOf(chain: Chain): Promise<Record<string, number>> {
   return { ...totals, "round trips": Object.values(totals).reduce((all, each) => all + each) };
 }
 
-/** Returns each variant's calls per click, and the session reads that its Redis saw per click. */
+/** Returns each variant's calls per click, and the session reads and commands that its Redis saw. */
 export async function countRoundTrips(
   chains: readonly Chain[],
   browse: () => Promise<Click[]>,
 ): Promise<{ clicks: Click[]; figures: Figure[] }> {
   const before = await Promise.all(chains.map(totalsOf));
   let clicks: Click[] = [];
-  const commands = await storeCommandsDuring(chains, async () => (clicks = await browse()));
+  let seconds = 0;
+  const commands = await storeCommandsDuring(chains, async () => {
+    const startMs = performance.now();
+    clicks = await browse();
+    seconds = (performance.now() - startMs) / 1000;
+  });
   const after = await Promise.all(chains.map(totalsOf));
   const figures = chains.flatMap(({ variant }, index) => {
     const reads = sessionsReadBy(commands.get(variant) ?? []).reduce((sum, each) => sum + each, 0);
@@ -37,5 +42,8 @@ export async function countRoundTrips(
       return cost(`${variant}: ${name}`, "", [increase / (clicks.length / chains.length)]);
     });
   });
-  return { clicks, figures };
+  const rates = [...commands].map(([variant, { length }]) =>
+    cost(`${variant}: commands per second`, "", [length / seconds]),
+  );
+  return { clicks, figures: [...figures, ...rates] };
 }

@@ -108,6 +108,18 @@ export function cpuFigures(
   ];
 }
 
+/** The CPU time per second of each variant's Redis during the rounds, including its idle CPU. */
+export function redisCpuFigures(chains: readonly Chain[], rounds: readonly Round[]): Figure[] {
+  return chains
+    .filter(({ redis }) => redis !== undefined)
+    .map(({ variant }) => {
+      const samples = rounds.map(
+        ({ cpuUs, seconds }) => (cpuUs[`${variant}: CPU of Redis`] ?? NaN) / (1000 * seconds),
+      );
+      return cost(`${variant}: total CPU of Redis`, "ms/s", samples);
+    });
+}
+
 /** The figures that show whether the machine could carry the load. */
 export function loadFigures(rounds: readonly Round[]): Figure[] {
   const failed = rounds.flatMap(({ clicks }) => clicks.filter(({ isServed }) => !isServed));

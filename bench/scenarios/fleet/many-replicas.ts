@@ -12,6 +12,7 @@ import {
   loadFigures,
   measureIdle,
   measureRound,
+  redisCpuFigures,
   type Round,
 } from "../../load/chain/rounds.js";
 import { type Chain, SIGNED_SESSIONS, startChains } from "../../load/chain/start.js";
@@ -38,12 +39,16 @@ const GATEWAYS = [1, 12];
 const CLICKS_PER_CHANGE = 5;
 const CLICKS_PER_ROLE_CHANGE = 10;
 
+/**
+ * A round ends before a touch is due. The pause is long because Linux counts CPU time in steps of
+ * 10 ms. The default rate keeps all variants together within half of a machine with two cores.
+ */
 const FULL = {
   replicas: 12,
-  users: 30,
+  users: 25,
   warmUpClicks: 4_000,
-  rounds: 3,
-  idleSeconds: 16,
+  rounds: 7,
+  idleSeconds: 80,
   stallSeconds: 10,
   recoverySeconds: 3,
 };
@@ -73,15 +78,8 @@ export const scenario: Scenario = {
   options: {
     replicas: { type: "string", description: "replicas of each service, such as 30" },
     gateways: { type: "string", description: "run only with 1 gateway, or only with 12" },
-    rate: {
-      type: "string",
-      description: "clicks per second in each variant; latency uses half",
-      default: "40",
-    },
-    users: {
-      type: "string",
-      description: "sessions of each variant in a round; latency uses half",
-    },
+    rate: { type: "string", description: "clicks per second in each variant", default: "10" },
+    users: { type: "string", description: "sessions of each variant in a round" },
   },
   tables: GATEWAYS.map(nameOf).flatMap(tablesOf),
   async run(bench) {
@@ -133,11 +131,21 @@ function tablesOf(size: string): Table[] {
       rows: LABELS,
       columns: {
         "Latency, p50": `${size}, *: latency, p50`,
+        "Latency, p99": `${size}, *: latency, p99`,
         "Added, p50": `${size}, *: added latency, p50`,
+        "Added, p99": `${size}, *: added latency, p99`,
         "Added at new replicas, p50": `${size}, *: added latency at new replicas, p50`,
-        "Round trips per click": `${size}, plain, *: round trips`,
+      },
+    },
+    {
+      heading: `Load, with ${size}`,
+      rows: LABELS,
+      columns: {
         "Added CPU per click": `${size}, *: added CPU`,
         "Idle CPU, ms per second": `${size}, *: idle CPU`,
+        "Round trips per click": `${size}, plain, *: round trips`,
+        "Commands and scripts sent to Redis per second": `${size}, plain, *: commands per second`,
+        "Redis's CPU, ms per second": `${size}, *: total CPU of Redis`,
       },
     },
     {
@@ -179,10 +187,7 @@ function roundSeconds({ plan, perSecond }: Fleet): number {
   return (plan.users * REQUESTS_PER_SESSION) / perSecond;
 }
 
-async function measureLatency(whole: Fleet): Promise<Figure[]> {
-  // All variants run at once, and queueing for the CPU would inflate their latencies.
-  const users = Math.ceil(whole.plan.users / 2);
-  const fleet = { ...whole, plan: { ...whole.plan, users }, perSecond: whole.perSecond / 2 };
+async function measureLatency(fleet: Fleet): Promise<Figure[]> {
   const { bench, plan, chains, perSecond, gateways } = fleet;
   const rounds: Round[] = [];
   while (rounds.length < plan.rounds) {
@@ -195,9 +200,14 @@ async function measureLatency(whole: Fleet): Promise<Figure[]> {
   }
   const firsts = rounds.map(({ clicks }) => ({ clicks: clicks.filter(({ isFirst }) => isFirst) }));
   const figures = [
-    ...[50, 99].flatMap((percent) => latencyFigures(chains, rounds, { percent })),
+    ...latencyFigures(chains, rounds, { percent: 50 }),
+    // One round has too few clicks for a p99.
+    ...latencyFigures(chains, [{ clicks: rounds.flatMap(({ clicks }) => clicks) }], {
+      percent: 99,
+    }),
     ...latencyFigures(chains, firsts, { percent: 50, name: "latency at new replicas" }),
     ...cpuFigures(chains, rounds, await measureIdle(chains, plan.idleSeconds)),
+    ...redisCpuFigures(chains, rounds),
     ...loadFigures(rounds),
   ];
   function addedBy(variant: Variant): Figure {
@@ -296,7 +306,7 @@ async function checkSigning(chain: Chain): Promise<string[]> {
 function notesOf(plan: typeof FULL, perSecond: number): string[] {
   return [
     `The chain and the variants are those of [a gateway and two services](#a-gateway-and-two-services), but each service has ${plan.replicas} replicas. Each click picks a gateway and both replicas at random. The replicas of a service share one process and their connections to the next service, and so do the gateways. Each has its own SDK client and cache. The variant without signed sessions has its own authority and Redis, and lacks \`signed_sessions\` in its configuration.`,
-    `Other sessions warm up the code with ${formatNumber(plan.warmUpClicks)} clicks in each variant. Each round then logs in ${plan.users} new users, who take turns at ${formatNumber(perSecond)} clicks per second until each has made ${REQUESTS_PER_SESSION}. The figures leave out those logins, and the sessions are too short to need a touch. Latency and CPU come from ${plan.rounds} rounds with half of those users at half of that rate, so that the machine stays lightly loaded. A click is at new replicas if its session has reached neither of the two before. The added CPU covers the gateways, the services, the authority and Redis. It excludes the idle CPU, which those processes use in a pause of ${plan.idleSeconds} s.`,
+    `Other sessions warm up the code with ${formatNumber(plan.warmUpClicks)} clicks in each variant. Each round then logs in ${plan.users} new users, who take turns at ${formatNumber(perSecond)} clicks per second until each has made ${REQUESTS_PER_SESSION}. The figures leave out those logins, and the sessions are too short to need a touch. Latency and CPU come from ${plan.rounds} rounds, and the added figures subtract those of the variant without a check in the same round. The p99 is that of all rounds together, and the added p99 is the difference of two p99s. A session's first click is one in ${REQUESTS_PER_SESSION}. A click is at new replicas if its session has reached neither of the two before. The added CPU covers the gateways, the services, the authority and Redis. It excludes the idle CPU, which those processes use in a pause of ${plan.idleSeconds} s. Redis's commands and CPU per second include all background work, which does not grow with the clicks. A script counts as one command, although it runs several.`,
     `Each kind of traffic is counted in one further round. With role changes, another user logs in for every ${CLICKS_PER_ROLE_CHANGE} clicks, and the gateway calls \`updateSubject\` for that user. With session changes, one of every ${CLICKS_PER_CHANGE} clicks updates its session at the gateway before it calls the services. The reads of the services and gateways are the cache misses that their SDK clients count. An exchange is a call of \`delegationHeaders\` that waits for the authority. The round trips are the reads, exchanges and updates that a click waits for. On a real network, each adds the delay to Redis, or to the authority and from there to Redis. The session reads in Redis come from \`MONITOR\`, and include those for exchanges.`,
     `For the stall, ${plan.users} new users log in and click once. Redis is then frozen while they click for ${plan.stallSeconds} s. A gateway admits a click if it accepts the session and has a delegation token for it. All SDK clients set \`maxStaleOnErrorMs: 60_000\`.`,
     SETUP_NOTE,

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 
 import { readConstants, SOURCES } from "../../../bench/runner/manual/capacity/constants.js";
+import { headlineTables } from "../../../bench/runner/manual/headline.js";
 import { PAGES, renderPage } from "../../../bench/runner/manual/pages.js";
 import { readResults } from "../../../bench/runner/report/results.js";
 import { rowsOf } from "../../../bench/runner/report/tables.js";
@@ -76,10 +77,10 @@ describe("the benchmark report", () => {
   });
 
   it("lists all figures of a scenario without tables, except in the manual", async () => {
-    const results = { "server/batch": { ...CACHED, figures: [count("bare reads", 39_512)] } };
+    const results = { "server/validate": { ...CACHED, figures: [count("bare reads", 39_512)] } };
 
     expect(await renderReport("elsewhere", results)).toMatch(/bare reads +\| 39,512/);
-    expect(await renderReport(RECORDED, results)).not.toContain("server/batch");
+    expect(await renderReport(RECORDED, results)).not.toContain("server/validate");
   });
 
   it("shows a figure with a target only once", async () => {
@@ -108,21 +109,23 @@ describe("the published figures", () => {
     expect(new Set(SOURCES.map((name) => RESULTS[name]?.machine)).size).toBe(1);
   });
 
-  it("give the README rows for the idle CPU and for many replicas", async () => {
-    const small = RESULTS["fleet/whole-system"] ?? expect.unreachable();
-    const idle = ["coatcheck", "redis", "jwt"].map((name) => cost(`${name}: idle CPU`, "", [77]));
-    const added = ["coatcheck", "unsigned", "redis", "es256"].map((name) =>
-      cost(`1 gateway, ${name}: added latency, p50`, "ms", [88]),
+  it("give the README only a run of the fleet that it describes", async () => {
+    const other = { ...RESULTS["fleet/many-replicas"], args: "--replicas 2" };
+
+    await expect(
+      renderPage("README.md", { ...RESULTS, "fleet/many-replicas": other }),
+    ).rejects.toThrow("without arguments");
+  });
+
+  it("stand in the manual too, if the README has them", async () => {
+    const figure = /(?<=[|:] )-?[\d.,]+(?= )/g;
+    const tables = Object.values(headlineTables(RESULTS)).join();
+    const figures = tables.match(figure) ?? [];
+
+    expect(figures).toHaveLength(34);
+    expect((await renderReport(RECORDED, RESULTS)).match(figure)).toEqual(
+      expect.arrayContaining(figures),
     );
-
-    const page = await renderPage("README.md", {
-      ...RESULTS,
-      "fleet/whole-system": { ...small, figures: [...idle, ...small.figures] },
-      "fleet/many-replicas": { ...small, figures: added },
-    });
-
-    expect(page).toMatch(/while idle +\| \*\*77 ms\/s/);
-    expect(page).toMatch(/12 replicas.*\| \*\*88 ms/);
   });
 
   it("agree with the SDK's comment on the size of a cached session", () => {

@@ -1,0 +1,101 @@
+// The README's figures.
+
+import { formatNumber } from "../report/format.js";
+import { mediansOf, type Results } from "../report/results.js";
+import { markdownTable } from "../report/tables.js";
+
+const CHAIN = "fleet/many-replicas";
+const SOURCES = [CHAIN, "sdk/express", "fleet/fan-out", "sdk/replacement"];
+
+const VARIANTS = {
+  coatcheck: "Coatcheck",
+  redis: "Redis at each hop",
+  es256: "JWT, ES256",
+  jwt: "JWT, HS256",
+};
+
+interface ChainRow {
+  readonly label: string;
+  /** The figure's name, with `*` for the variant. */
+  readonly figure: string;
+  readonly unit?: string;
+  /** True if only the variants with a Redis have the figure. */
+  readonly needsRedis?: true;
+}
+
+const CHAIN_ROWS: readonly ChainRow[] = [
+  { label: "Added latency, median", figure: "1 gateway, *: added latency, p50", unit: "ms" },
+  { label: "Added latency, p99", figure: "1 gateway, *: added latency, p99", unit: "ms" },
+  {
+    label: "Added CPU per request, in all processes",
+    figure: "1 gateway, *: added CPU",
+    unit: "µs",
+  },
+  { label: "CPU of those processes while idle", figure: "1 gateway, *: idle CPU", unit: "ms/s" },
+  { label: "Network calls per request for sessions", figure: "1 gateway, plain, *: round trips" },
+  {
+    label: "Commands and scripts sent to Redis per second",
+    figure: "1 gateway, plain, *: commands per second",
+    needsRedis: true,
+  },
+  {
+    label: "Redis's CPU",
+    figure: "1 gateway, *: total CPU of Redis",
+    unit: "ms/s",
+    needsRedis: true,
+  },
+  {
+    label: "Added latency, median, with 12 gateways at random",
+    figure: "12 gateways, *: added latency, p50",
+    unit: "ms",
+  },
+];
+
+/** Makes the README's tables. Throws unless all their figures come from one machine. */
+export function headlineTables(results: Results): Record<"chain" | "headline", string> {
+  const [chain, others] = [chainTable(results), otherTable(results)];
+  const machines = [...new Set(SOURCES.map((name) => results[name]?.machine))];
+  if (machines.length > 1)
+    throw new Error(`The README's figures need one machine, but have: ${machines.join("; ")}`);
+  return { chain, headline: `${others}\n\nAll processes ran on ${machines.join()}.` };
+}
+
+function chainTable(results: Results): string {
+  const medianOf = mediansOf(results, CHAIN);
+  if (results[CHAIN]?.args !== undefined)
+    throw new Error(`The README describes the defaults of ${CHAIN}. Run it without arguments`);
+  const rows = CHAIN_ROWS.map(({ label, figure, unit = "", needsRedis }) => [
+    label,
+    ...Object.keys(VARIANTS).map((variant) =>
+      needsRedis === true && !["coatcheck", "redis"].includes(variant)
+        ? "–"
+        : `${formatNumber(medianOf(figure.replace("*", variant)))} ${unit}`,
+    ),
+  ]);
+  return markdownTable(["Measurement", ...Object.values(VARIANTS)], rows);
+}
+
+function otherTable(results: Results): string {
+  function read(scenario: string, name: string): string {
+    return formatNumber(mediansOf(results, scenario)(name));
+  }
+  const adapter = read("sdk/express", "Express: CPU of adapter");
+  const bare = read("sdk/express", "Express: CPU of bare");
+  const p50 = read("fleet/fan-out", "SDKs, 100: last, p50");
+  const p99 = read("fleet/fan-out", "SDKs, 100: last, p99");
+  function rateOf(traffic: string): string {
+    const name = `Rate of ${traffic} with the replacement, relative to express-session`;
+    return `${read("sdk/replacement", name)} ×`;
+  }
+  return markdownTable(
+    ["Measurement", "Result"],
+    [
+      ["From a revocation to the last of 100 clients", `${p50} ms (p99: ${p99} ms)`],
+      ["CPU per Express request with the adapter", `${adapter} µs (without: ${bare} µs)`],
+      [
+        "The express-session replacement's rate, relative to express-session",
+        `Reads: ${rateOf("reads")}. With 9 % changes and 1 % logins: ${rateOf("mix")}`,
+      ],
+    ],
+  );
+}
