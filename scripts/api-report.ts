@@ -51,7 +51,7 @@ function extract(workspace: string, scratch: string): string {
   writeFileSync(entry, reexports(packageJsonFullPath));
   const compilerOptions = {
     module: "nodenext",
-    target: "es2023",
+    target: "es2025",
     types: ["node"],
     strict: true,
     skipLibCheck: true,

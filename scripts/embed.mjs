@@ -1,8 +1,8 @@
 // Builds the server's `embeddedDependencies` into server/dist, with their licences. Runs after `tsc`.
 //
 // Of Pico's 19 MB, the console needs one file. OpenTelemetry's exporters declare that they accept any
-// @opentelemetry/api 1.x, but their own dependencies refuse 1.10. npm therefore installs an invalid
-// tree in a project that has that version. The exporters that accept it need Node 22.
+// @opentelemetry/api 1.x, but their own dependencies accept only one minor version. npm would
+// therefore install an invalid tree in a project that has another.
 
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -24,17 +24,13 @@ const { metafile } = await build({
   bundle: true,
   format: "esm",
   platform: "node",
-  target: "es2023",
+  target: "es2025",
   sourcemap: true,
   sourcesContent: false,
   metafile: true,
   // A release is built in a copy that links to the clone's packages, whose path must not ship.
   preserveSymlinks: true,
   external: Object.keys(readManifest("server").dependencies),
-  // The libraries are CommonJS.
-  banner: {
-    js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);',
-  },
   plugins: [
     {
       name: "keep-own-modules",

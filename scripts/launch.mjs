@@ -82,12 +82,8 @@ function requireRedis(hasSelection) {
 }
 
 function refuseUnsupportedNode() {
-  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-  const supported = major === 20 ? minor >= 19 : major > 22 || (major === 22 && minor >= 12);
-  if (!supported) {
-    fail(
-      `Coatcheck needs Node 20.19 or later on 20, or 22.12 or later; this is ${process.version}`,
-    );
+  if (Number.parseInt(process.versions.node, 10) < 26) {
+    fail(`Coatcheck needs Node 26 or later; this is ${process.version}`);
   }
 }
 

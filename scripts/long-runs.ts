@@ -17,9 +17,6 @@ const LATEST_RELEASE = RELEASES.match(/^\w+/gm)?.at(-1) ?? "HEAD";
 /** The shell command of each part, in the order of a full run. */
 const PARTS: ReadonlyMap<string, string> = new Map([
   ["seeds", "npm test && npm run suite -- slow"],
-  ["node22", ".ci/with-node 22 npm run suite -- main"],
-  ["node24", ".ci/with-node 24 npm run suite -- main"],
-  ["node26", ".ci/with-node 26 npm run suite -- slow"],
   ["servers/valkey-9", "npm run suite -- servers valkey-9"],
   ["servers/redis-8", "npm run suite -- servers redis-8"],
   ["servers/redis-7", "npm run suite -- servers redis-7"],

@@ -175,8 +175,8 @@ function failure(call: Call, thrown: unknown): unknown {
     converted instanceof ConnectError
       ? converted
       : new ConnectError("internal error", Code.Internal);
-  // Build a new error, because the handler's may be shared with other calls. Connect keeps only the
-  // last `Set-Cookie` of an error, and the session cookie comes first.
+  // Build a new error, because the handler's may be shared with other calls. Connect 2.1 keeps only
+  // the last `Set-Cookie` of an error, and the session cookie comes first.
   const error = new ConnectError(rawMessage, code, [...metadata, ...[...extra].reverse()]);
   return Object.assign(error, { details, cause: thrown });
 }

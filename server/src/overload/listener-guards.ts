@@ -59,7 +59,7 @@ type StreamEvent = [
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
   flags: number,
-  rawHeaders: readonly string[],
+  rawHeaders: string[],
 ];
 
 /** Installs the guards on every listener that a server has. Call it after each bind. */

@@ -1,4 +1,4 @@
-import { type BinaryToTextEncoding, hash } from "node:crypto";
+import { hash } from "node:crypto";
 
 /*
  * Assigns sessions to partitions, and computes the digests that replace names in storage keys. Both
@@ -21,10 +21,7 @@ export function hashParts(...parts: readonly (string | Buffer)[]): Buffer {
 }
 
 /** Returns the digest of `hashParts` as a string. */
-export function digestOf(
-  parts: readonly (string | Buffer)[],
-  encoding: BinaryToTextEncoding,
-): string {
+export function digestOf(parts: readonly (string | Buffer)[], encoding: BufferEncoding): string {
   // A length below 128 is the same byte in UTF-8, so short strings need no buffer.
   let text = "";
   for (const part of parts) {
@@ -36,10 +33,7 @@ export function digestOf(
   return hash("sha256", text, encoding);
 }
 
-function digestInBuffer(
-  parts: readonly (string | Buffer)[],
-  encoding: BinaryToTextEncoding,
-): string {
+function digestInBuffer(parts: readonly (string | Buffer)[], encoding: BufferEncoding): string {
   // Hash one buffer in a single call, because creating a Hash object costs more than the hashing.
   const size = parts.reduce((sum, part) => sum + 4 + Buffer.byteLength(part), 0);
   const bytes = Buffer.allocUnsafe(size);

@@ -4,11 +4,12 @@ import { OTLPMetricExporter as JsonExporter } from "@opentelemetry/exporter-metr
 import { OTLPMetricExporter as ProtobufExporter } from "@opentelemetry/exporter-metrics-otlp-proto";
 import {
   defaultResource,
-  envDetector,
   hostDetector,
   osDetector,
+  resourceAttributesEnvDetector,
   resourceFromAttributes,
   serviceInstanceIdDetector,
+  serviceNameEnvDetector,
 } from "@opentelemetry/resources";
 import { PeriodicExportingMetricReader } from "@opentelemetry/sdk-metrics";
 import { NodeSDK } from "@opentelemetry/sdk-node";
@@ -64,7 +65,13 @@ const EXPORTERS = {
  * Later detectors take precedence. The process detector is omitted because it exports the command
  * line.
  */
-const DETECTORS = [hostDetector, osDetector, serviceInstanceIdDetector, envDetector];
+const DETECTORS = [
+  hostDetector,
+  osDetector,
+  serviceInstanceIdDetector,
+  resourceAttributesEnvDetector,
+  serviceNameEnvDetector,
+];
 
 /** The minimum time between two warnings about failed exports, in ms. */
 const WARN_INTERVAL_MS = 60_000;

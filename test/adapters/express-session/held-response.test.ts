@@ -20,7 +20,7 @@ import { createGunzip, gunzipSync } from "node:zlib";
 import { HeldResponse } from "#client/express-session/held-response.js";
 import compression from "compression";
 import express, { type ErrorRequestHandler, type RequestHandler } from "express";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import onHeaders from "on-headers";
 import { describe, expect, it, onTestFinished } from "vitest";
 
@@ -162,7 +162,7 @@ function waiting(...turns: number[]): Prepare {
 it("behaves like a real response for generated calls", async () => {
   const server = await listen();
   const step = fc.constantFrom(...Object.keys(STEPS), "pause", "pause");
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.constantFrom("GET", "GET", "HEAD"),
     fc.array(step, { maxLength: 10 }),
     fc.tuple(fc.nat(3), fc.nat(2)),

@@ -5,7 +5,7 @@ import { decode } from "#client/express-session/value-codec.js";
 import type { SessionValues } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import expressSession from "express-session";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
 import { repetitions } from "../../kit/random/scale.js";
@@ -202,7 +202,7 @@ describe("the values of a cached session", () => {
   });
 });
 
-it("decodes a text as JSON, unless it is not JSON or a number that would change", () => {
+it("decodes a text as JSON, unless it is not JSON or a number that would change", async () => {
   function reference(text: string): unknown {
     try {
       const value: unknown = JSON.parse(text);
@@ -224,5 +224,5 @@ it("decodes a text as JSON, unless it is not JSON or a number that would change"
     expect(decode(text)).toEqual(reference(text));
   });
 
-  fc.assert(property, { seed: 1, numRuns: repetitions(12_000) });
+  await fc.assert(property, { seed: 1, numRuns: repetitions(12_000) });
 });

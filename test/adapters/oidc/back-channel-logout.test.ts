@@ -285,7 +285,7 @@ describe("the logout handler", () => {
       issuer: provider.issuer,
       clientId: OIDC_CLIENT.id,
     });
-    const warning = once(process, "warning");
+    const warning = new Promise((resolve) => process.once("warning", resolve));
 
     await logout.fetch(post(await sign({ iss: "forged\n\u001b[2J" })));
 

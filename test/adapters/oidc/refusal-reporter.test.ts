@@ -1,5 +1,3 @@
-import { once } from "node:events";
-
 import { refusalReporter } from "#client/oidc/refusal-reporter.js";
 import { describe, expect, it } from "vitest";
 
@@ -39,10 +37,14 @@ describe("the reports of refused logouts", () => {
     const report = refusalReporter(logger, clock);
 
     for (let sent = 0; sent < refusals; sent += 1) report(GARBAGE);
-    expect(String(await once(process, "warning"))).toMatch(/not a signed JWT$/);
+    expect(String(await new Promise((resolve) => process.once("warning", resolve)))).toMatch(
+      /not a signed JWT$/,
+    );
     await new Promise(setImmediate);
     clock.advance(60_000);
 
-    expect(String(await once(process, "warning"))).toMatch(/JWT \(1 more in a minute\)$/);
+    expect(String(await new Promise((resolve) => process.once("warning", resolve)))).toMatch(
+      /JWT \(1 more in a minute\)$/,
+    );
   });
 });

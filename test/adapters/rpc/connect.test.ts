@@ -245,7 +245,7 @@ describe("the options", () => {
     expect([message, warnings.length]).toEqual(["[internal] internal error", 1]);
   });
 
-  it("clear the session cookie of a refused call, although Connect keeps only one cookie", async () => {
+  it("clear the cookies of a refused call, the session's last because Connect 2.1 keeps only that one", async () => {
     const csrf = { secrets: ["s".repeat(32)] };
     const { client, cookie, application } = await inProcess({ csrf }, { me });
     expect((await failureOf(client.me({}, { headers: cookie }))).code).toBe(Code.PermissionDenied);
@@ -253,7 +253,10 @@ describe("the options", () => {
 
     const { metadata } = await failureOf(client.me({}, { headers: cookie }));
 
-    expect(metadata.getSetCookie()).toEqual([expect.stringMatching(/^__Host-session=;/)]);
+    expect(metadata.getSetCookie()).toEqual([
+      expect.stringMatching(/^__Host-session-csrf=;/),
+      expect.stringMatching(/^__Host-session=;/),
+    ]);
   });
 
   it("must name methods by their full path", async () => {

@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import type { Socket } from "node:net";
 
 import { coatcheckOf } from "@coatcheck/client/grpc";
-import { createTRPCClient, httpBatchLink, httpBatchStreamLink } from "@trpc/client";
+import { createTRPCClient, httpBatchLink, httpBatchStreamLink, routerType } from "@trpc/client";
 import { Metadata } from "nice-grpc";
 import { describe, expect, it } from "vitest";
 
@@ -61,8 +61,14 @@ it("refuses a tRPC call whose body was held back past a revocation", async () =>
 it("logs in through tRPC's batch link, but not through its streaming link", async () => {
   const { application, cookie: headers } = await startApplication();
   const { url } = await serveTrpc(application);
-  const batching = createTRPCClient<Router>({ links: [httpBatchLink({ url, headers })] });
-  const streaming = createTRPCClient<Router>({ links: [httpBatchStreamLink({ url, headers })] });
+  const batching = createTRPCClient({
+    router: routerType<Router>(),
+    links: [httpBatchLink({ url, headers })],
+  });
+  const streaming = createTRPCClient({
+    router: routerType<Router>(),
+    links: [httpBatchStreamLink({ url, headers })],
+  });
   application.during = (coatcheck) => coatcheck.login({ subject: "bob" });
 
   await expect(streaming.me.mutate()).rejects.toThrow("already sent");
@@ -74,7 +80,10 @@ describe("tRPC's onError", () => {
     const { application, bearer, cookie, outage } = await startApplication();
     const { url, reported } = await serveTrpc(application);
     async function call(name: "me" | "open", headers: SentHeaders): Promise<string[]> {
-      const client = createTRPCClient<Router>({ links: [httpBatchLink({ url, headers })] });
+      const client = createTRPCClient({
+        router: routerType<Router>(),
+        links: [httpBatchLink({ url, headers })],
+      });
       await expect(client[name].mutate()).rejects.toThrow();
       return reported.splice(0);
     }
@@ -111,7 +120,10 @@ describe("tRPC's onError", () => {
   it("sees a revocation during a streaming query, which ends", async () => {
     const { application, bearer: headers, revoke, followers } = await startApplication();
     const { url, reported } = await serveTrpc(application);
-    const client = createTRPCClient<Router>({ links: [httpBatchStreamLink({ url, headers })] });
+    const client = createTRPCClient({
+      router: routerType<Router>(),
+      links: [httpBatchStreamLink({ url, headers })],
+    });
     const pages = (await client.pages.query())[Symbol.asyncIterator]();
     expect(followers()).toBe(1);
 

@@ -3,7 +3,7 @@ import { coatcheck } from "@coatcheck/client/express";
 import { SessionGate } from "@coatcheck/client/http";
 import { parseCookie } from "cookie";
 import express from "express";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import supertest from "supertest";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
@@ -13,7 +13,7 @@ import { FRAMEWORKS, openSite } from "./site.js";
 
 const csrf = { secrets: ["s".repeat(32)] };
 
-it("reads a cookie as the cookie package does", () => {
+it("reads a cookie as the cookie package does", async () => {
   const cookies = new SessionCookies({ name: "id", secure: false });
   const piece = fc.constantFrom(
     "id",
@@ -30,7 +30,7 @@ it("reads a cookie as the cookie package does", () => {
     '"',
   );
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: piece }), (header) => {
       expect(cookies.read(header) ?? "").toBe(parseCookie(header)["id"] ?? "");
     }),

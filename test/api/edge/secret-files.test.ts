@@ -36,7 +36,7 @@ describe("the secret files of an edge", () => {
   });
 
   it("may hold a signing key in UTF-16", async () => {
-    const pem = String(privateKey.export({ type: "pkcs8", format: "pem" }));
+    const pem = privateKey.export({ type: "pkcs8", format: "pem" });
 
     const { signer } = read(ASSERTIONS, Buffer.from(`\ufeff${pem}`, "utf16le"));
 

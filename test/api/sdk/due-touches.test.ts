@@ -3,7 +3,7 @@
 import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { ManualClock, startTestAuthority } from "#server/testing.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { createTestClient } from "../../kit/clients/sdk.js";
@@ -135,7 +135,7 @@ async function track(fleet: Fleet, subject: string | undefined) {
 
 it("keeps each idle deadline within one touch interval before the last activity's, S-17", async () => {
   await fc.assert(
-    fc.asyncProperty(steps, async (traffic) => {
+    fc.property(steps, async (traffic) => {
       await using fleet = await start(3);
       const sessions = [await track(fleet, "ada"), await track(fleet, undefined)];
       for (const step of traffic) {

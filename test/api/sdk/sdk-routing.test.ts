@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { constants, createServer } from "node:http2";
+import { constants, createServer, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 
 import { systemClock } from "#client/base/clock.js";
@@ -103,7 +103,7 @@ describe("the SDK keeps its connections (P-118)", () => {
   );
 
   it("and warns once if a proxy refuses its calls as a full nginx does (P-128)", async () => {
-    const server = createServer().on("stream", (stream) => {
+    const server = createServer().on("stream", (stream: ServerHttp2Stream) => {
       stream.on("error", () => undefined).respond({ ":status": 500 });
       stream.end("<html>500 Internal Server Error</html>");
     });

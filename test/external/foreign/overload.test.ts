@@ -18,7 +18,7 @@ import { installOnce, run } from "../../kit/reverse-proxies/programs.js";
 const BUILD_MS = 600_000;
 const TEST_MS = 300_000;
 /** Other versions can be given, separated by spaces. */
-const NODE_VERSIONS = (process.env["COATCHECK_TEST_NODES"] ?? "24.21.0").split(" ");
+const NODE_VERSIONS = process.env["COATCHECK_TEST_NODES"]?.match(/\S+/g) ?? [];
 
 /** A call that was served, or refused before any work on it. */
 const SERVED_OR_REFUSED = /^OK: |^ResourceExhausted: |^Unavailable: .*REFUSED_STREAM$/;

@@ -28,7 +28,12 @@ export const EMBEDDED_CELLS: readonly Cell[] = [
     isCore: true,
     run: (sandbox: Sandbox) => telemetry(sandbox, protocol),
   })),
-  { name: "embedded: a valid tree beside OpenTelemetry 1.10", isCore: true, run: besideNewerApi },
+  // One version before the server's, and one after it.
+  ...["1.9.1", "1.11.0"].map((version) => ({
+    name: `embedded: a valid tree beside OpenTelemetry ${version}`,
+    isCore: true,
+    run: (sandbox: Sandbox) => besideOtherApi(sandbox, version),
+  })),
 ];
 
 async function styleAndLicences(project: string): Promise<void> {
@@ -77,9 +82,9 @@ async function telemetry(sandbox: Sandbox, protocol: string): Promise<void> {
   }
 }
 
-async function besideNewerApi(sandbox: Sandbox): Promise<void> {
+async function besideOtherApi(sandbox: Sandbox, version: string): Promise<void> {
   // An empty package stands in for it, because CI's registry has only the locked versions.
-  const stub = JSON.stringify({ name: "@opentelemetry/api", version: "1.10.0" });
+  const stub = JSON.stringify({ name: "@opentelemetry/api", version });
   await sandbox.project(
     `mkdir package && echo '${stub}' > package/package.json && tar -czf api.tgz package`,
     "export npm_config_package_lock_only=true",

@@ -17,7 +17,7 @@ import { type Sandbox, shell } from "./sandbox.js";
 export const NEXTJS_CELL: Cell = { name: "Next.js 16.5", run };
 
 const INSTALL =
-  "npm install next@16.5.3 react@19.3.1 react-dom@19.3.1 typescript@6.0.3 @types/react@19.3.4 @types/node@20.19.43";
+  "npm install next@16.5.3 react@19.3.1 react-dom@19.3.1 typescript@6.0.3 @types/react@19.3.4 @types/node@26.6.13";
 const CHROMIUM = process.env["COATCHECK_TEST_CHROMIUM"] ?? "/usr/bin/chromium";
 
 /** The files that the page leaves to the reader, and a page whose action does not redirect. */

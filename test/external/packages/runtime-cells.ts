@@ -22,17 +22,16 @@ node "$CLI/health.js" liveness "$TARGET"`;
 const JEST_TEST = 'test("a session", main, 180000);';
 const JEST_MANIFEST = JSON.stringify({ jest: { cacheDirectory: "cache" } });
 
-const NODES = ["Node 20", "Node 22", "Node 24", "Node 26"] as const;
 const EXTENSIONS = { import: "mjs", require: "cjs" } as const;
 
-type Node = (typeof NODES)[number];
 type Loader = keyof typeof EXTENSIONS;
 
 export const RUNTIME_CELLS: readonly Cell[] = [
-  ...NODES.flatMap((node) => [onNode(node, "import"), onNode(node, "require")]),
+  onNode("import"),
+  onNode("require"),
   onOther("Deno"),
   onOther("Bun"),
-  overTls("Node 26", `node app.mjs\n${CLI_AND_HEALTH}`),
+  overTls("Node", `node app.mjs\n${CLI_AND_HEALTH}`),
   overTls("Deno", RUN_WITH.Deno),
   overTls("Bun", RUN_WITH.Bun),
   bundled("esbuild, cjs", ESBUILD, "esbuild app.mjs --bundle --platform=node --outfile=bundle.cjs"),
@@ -50,25 +49,23 @@ export const RUNTIME_CELLS: readonly Cell[] = [
     WEBPACK,
     "webpack ./app.mjs --mode production --target node -o . --output-filename bundle.cjs",
   ),
-  inJest("Node 20", "import"),
-  { ...inJest("Node 20", "require"), expectedError: /Must use import to load ES Module/ },
-  inJest("Node 24", "require"),
+  inJest("import"),
+  inJest("require"),
   inJestWith("Babel"),
   inJestWith("ts-jest"),
 ];
 
-function onNode(node: Node, loader: Loader): Cell {
+function onNode(loader: Loader): Cell {
   return {
-    name: `${node}, ${loader}`,
-    isCore: node === "Node 20",
+    name: `Node, ${loader}`,
+    isCore: true,
     run: async (sandbox) => {
       const file = `app.${EXTENSIONS[loader]}`;
       const folder = await sandbox.folderWith({
         [file]: program({ entries: ALL_ENTRIES, loader }),
       });
-      const bins = [await sandbox.runtime(node)];
-      await runProgram(`node ${file}`, folder, bins);
-      return (await shell("node --version", folder, bins)).trim();
+      await runProgram(`node ${file}`, folder);
+      return (await shell("node --version", folder)).trim();
     },
   };
 }
@@ -82,11 +79,11 @@ function onOther(name: keyof typeof RUN_WITH): Cell {
   };
 }
 
-function overTls(runtime: Node | "Deno" | "Bun", lines: string): Cell {
+function overTls(runtime: "Node" | "Deno" | "Bun", lines: string): Cell {
   return {
     name: `${runtime}, TLS to an IP address`,
     run: async (sandbox) => {
-      const bins = [await sandbox.runtime(runtime)];
+      const bins = runtime === "Node" ? [] : [await sandbox.runtime(runtime)];
       const cli = `${await sandbox.service()}/node_modules/@coatcheck/server/dist/cli`;
       const ca = new TestCa();
       const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
@@ -120,9 +117,9 @@ function bundled(name: string, tool: string, command: string): Cell {
   };
 }
 
-function inJest(node: Node, loader: Loader): Cell {
+function inJest(loader: Loader): Cell {
   return {
-    name: `Jest on ${node}, ${loader}`,
+    name: `Jest, ${loader}`,
     run: async (sandbox) => {
       const folder = await sandbox.folderWith({
         "package.json": JEST_MANIFEST,
@@ -132,8 +129,7 @@ function inJest(node: Node, loader: Loader): Cell {
           start: JEST_TEST,
         }),
       });
-      const bins = [await sandbox.runtime(node), await sandbox.tool(JEST)];
-      await runProgram(documentedLines("jest"), folder, bins);
+      await runProgram(documentedLines("jest"), folder, [await sandbox.tool(JEST)]);
     },
   };
 }
@@ -141,7 +137,7 @@ function inJest(node: Node, loader: Loader): Cell {
 function inJestWith(transformer: "Babel" | "ts-jest"): Cell {
   const isTyped = transformer === "ts-jest";
   return {
-    name: `Jest on Node 20, require, with ${transformer}`,
+    name: `Jest, require, with ${transformer}`,
     run: async (sandbox) => {
       const folder = await sandbox.folderWith({
         "package.json": "{}",
@@ -157,8 +153,7 @@ function inJestWith(transformer: "Babel" | "ts-jest"): Cell {
       const jest = await sandbox.tool(isTyped ? `${JEST} ${TS_JEST}` : JEST);
       // Jest and Babel look for transformers and plugins from the project's folder.
       await shell(`ln -s "${jest}/.." node_modules`, folder);
-      const bins = [await sandbox.runtime("Node 20"), jest];
-      await runProgram("jest --cacheDirectory cache", folder, bins);
+      await runProgram("jest --cacheDirectory cache", folder, [jest]);
     },
   };
 }

@@ -12,10 +12,6 @@ import { documentedLines } from "./documents.js";
  * binary.
  */
 const RUNTIMES = {
-  "Node 20": [`node-linux-${process.arch}@20.19.0`, "bin"],
-  "Node 22": [`node-linux-${process.arch}@22.12.0`, "bin"],
-  "Node 24": [`node-linux-${process.arch}@24.21.0`, "bin"],
-  "Node 26": [`node-linux-${process.arch}@26.15.1`, "bin"],
   Deno: [`@deno/linux-${process.arch}-glibc@2.9.6`, "."],
   Bun: ["@oven/bun-linux-x64@1.5.0", "bin"],
 } as const;

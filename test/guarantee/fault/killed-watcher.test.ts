@@ -31,7 +31,7 @@ beforeAll(() => {
   buildSync({
     entryPoints: [`${ROOT}test/guarantee/fault/killed-watcher-process.ts`],
     outfile: bundle,
-    ...{ bundle: true, platform: "node", format: "esm", target: "es2023" },
+    ...{ bundle: true, platform: "node", format: "esm", target: "es2025" },
     conditions: ["@coatcheck/source"],
     banner: {
       js: 'const require = (await import("node:module")).createRequire(import.meta.url), __dirname = "";',

@@ -13,7 +13,7 @@ import { buildSettings, limitsOf } from "#server/configuration/settings.js";
 import { noticesOf, warningsOf } from "#server/configuration/warnings.js";
 import { edgeSchema } from "#server/edge/schema.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 

@@ -7,7 +7,7 @@ import { formatToken } from "#server/session/token.js";
 import type { Session } from "@coatcheck/client";
 import { SessionCookies } from "@coatcheck/client/cookies";
 import { parseCookie } from "cookie";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { fuzz } from "./fuzz.js";

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** One change to an input. Positions are taken modulo the input's length. */
 type Edit = { readonly at: number } & (

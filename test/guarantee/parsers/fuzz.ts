@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { inject } from "vitest";
 
 import { print } from "../../kit/process/print.js";
@@ -14,7 +14,7 @@ declare module "vitest" {
 }
 
 /** `npm run suite -- parsers` stops at the first of these. */
-const LONG = { numRuns: 1_000_000, interruptAfterTimeLimit: 180_000 };
+const LONG = { numRuns: 1_000_000, plugins: [fc.interruptAfterTimeLimit(180_000)] };
 
 /** Far above what a parser needs for its largest input, unless its time is worse than linear. */
 const CPU_MS_MAX = 20_000;
@@ -41,7 +41,7 @@ export async function fuzz<Sample>(name: string, parser: Parser<Sample>): Promis
   const { samples, words = [], bytesMax, check } = parser;
   const isLong = inject("isFuzzingLong");
   let [inputs, rejected, slowestMs] = [0, 0, 0];
-  const property = fc.asyncProperty(samples, edits(words, bytesMax), async (sample, changes) => {
+  const property = fc.property(samples, edits(words, bytesMax), async (sample, changes) => {
     const valid = Buffer.from(sample.valid);
     if (inputs % 10 === 0 && !(await check(valid, sample))) {
       throw new Error("A valid input was rejected");

@@ -3,7 +3,7 @@ import { JAVA_MAGIC, parseJava } from "#server/cli/import/java-stream.js";
 import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
 import { DecodeError, UnreadableError } from "#server/cli/import/unreadable.js";
 import { ForeignSession } from "@coatcheck/proto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { SPRING_RECORDS } from "../../kit/spring/records.js";
@@ -39,8 +39,8 @@ it("a Java stream is decoded, or rejected with a DecodeError", async () => {
   });
 });
 
-it("a Java string and long survive a round trip", () => {
-  fc.assert(
+it("a Java string and long survive a round trip", async () => {
+  await fc.assert(
     fc.property(
       fc.string({ unit: "binary" }),
       fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n),

@@ -1,5 +1,5 @@
 import { decodeRequestFrames, decodeResultFrames, encodeRequestFrames } from "@coatcheck/proto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { fuzz, resultOrError } from "./fuzz.js";

@@ -7,7 +7,7 @@ import {
   stateLine,
   summarize,
 } from "#server/store/redis/journal/segment.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { fuzz } from "./fuzz.js";

@@ -6,7 +6,7 @@ import {
 } from "#server/store/redis/scripts/decode-session.js";
 import type { Reply } from "#server/store/redis/scripts/reply.js";
 import { StoreBehindError } from "#server/store/store-error.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, inject, it, onTestFinished, vi } from "vitest";
 
 import { createRedisHarness } from "../../kit/redis/harness.js";
@@ -72,10 +72,10 @@ it("a packed reply of Redis is decoded, or rejected as unexpected", async () => 
   });
 });
 
-it("a history survives a round trip, and is rejected if its last entry is cut short", () => {
+it("a history survives a round trip, and is rejected if its last entry is cut short", async () => {
   const data = fc.uint8Array({ minLength: 1 }).map((bytes) => Buffer.from(bytes));
   const entry = fc.record({ version: fc.maxSafeNat(), updatedAtMs: fc.maxSafeNat(), data });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(entry, { minLength: 1 }),
       fc.integer({ min: 1, max: 20 }),

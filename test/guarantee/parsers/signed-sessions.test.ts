@@ -15,7 +15,7 @@ import {
   sealSignedSession,
   SIGNED_SESSION_LENGTH_MAX,
 } from "@coatcheck/proto/internal/signed-session";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { fuzz } from "./fuzz.js";

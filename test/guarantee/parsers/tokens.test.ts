@@ -13,7 +13,7 @@ import {
   parseRecoveryToken,
   parseToken,
 } from "#server/session/token.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { fuzz } from "./fuzz.js";

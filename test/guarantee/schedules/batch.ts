@@ -1,5 +1,6 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
+import { runDetails } from "../../kit/random/run-details.js";
 import { type Feature, FEATURES } from "./features.js";
 import { Simulation, type SimulationOptions } from "./simulation.js";
 import { SCHEDULE, SIMULATION_OPTIONS, type Step } from "./steps.js";
@@ -39,10 +40,10 @@ const SETUP_STEPS: readonly Step[] = [
 /** Runs schedules until one violates an invariant, and then shrinks that schedule. */
 export async function runBatch({ seed, schedules, endsInMs }: Batch): Promise<BatchResult> {
   const tally = Object.fromEntries(FEATURES.map((feature) => [feature, 0])) as Tally;
-  const property = fc.asyncProperty(SIMULATION_OPTIONS, SCHEDULE, async (options, steps) => {
+  const property = fc.property(SIMULATION_OPTIONS, SCHEDULE, async (options, steps) => {
     for (const feature of await run(options, steps)) tally[feature] += 1;
   });
-  const { numRuns, counterexample, errorInstance } = await fc.check(property, {
+  const { numRuns, counterexample, errorInstance } = await runDetails(property, {
     seed,
     numRuns: schedules,
     plugins: endsInMs === undefined ? [] : [fc.interruptAfterTimeLimit(endsInMs)],

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import type { ClientOptions } from "./caching-client.js";
 import { KEY_BOUND_MS, PARTITIONS, TENANTS } from "./constants.js";

@@ -1,9 +1,9 @@
 // The tests start the server's programs more than a thousand times, and most of a start is spent
-// loading and compiling modules. So each program becomes one script with a V8 code cache, which Node 20
-// offers only for scripts. The package and deployment tests run the shipped layout.
+// loading and compiling modules. So each program becomes one script with a V8 code cache. The
+// package and deployment tests run the shipped layout.
 
 import { mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
-import { isBuiltin } from "node:module";
+import { createRequire, isBuiltin } from "node:module";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { setFlagsFromString } from "node:v8";
@@ -29,7 +29,7 @@ export async function bundle(entry: string, outfile: string): Promise<void> {
     format: "esm",
     platform: "node",
     supported: { "dynamic-import": false },
-    plugins: [requireExternals, keepModulePaths],
+    plugins: [requireExternals, commonJsExporter, keepModulePaths],
   });
   // Node reads ASCII much faster. esbuild leaves other characters in comments and regular expressions.
   const body = (outputFiles[0]?.text ?? "").replaceAll(
@@ -70,6 +70,16 @@ const requireExternals: Plugin = {
     });
     bundler.onLoad({ filter: /./, namespace: "external" }, ({ path }) => ({
       contents: `module.exports = require(${JSON.stringify(path)});`,
+    }));
+  },
+};
+
+/** The ES modules of this package load grpc-js at run time, which would be a second copy of it. */
+const commonJsExporter: Plugin = {
+  name: "commonjs-exporter",
+  setup(bundler) {
+    bundler.onResolve({ filter: /^@opentelemetry\/otlp-grpc-exporter-base$/ }, (imported) => ({
+      path: createRequire(imported.importer).resolve(imported.path),
     }));
   },
 };

@@ -81,7 +81,7 @@ export function compile(outbase: string, outdir: string): void {
     entryPoints: sourcesIn(outbase),
     outbase,
     outdir,
-    target: "es2023",
+    target: "es2025",
     platform: "node",
   });
 }

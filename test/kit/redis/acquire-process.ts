@@ -1,9 +1,10 @@
 // Holds the shared Redis as a test run does, and releases it on any IPC message.
 
-import { once } from "node:events";
-
 import { acquireRedis } from "./acquire.js";
 
-const [redis] = await Promise.all([acquireRedis(), once(process, "message")]);
+const [redis] = await Promise.all([
+  acquireRedis(),
+  new Promise((resolve) => process.once("message", resolve)),
+]);
 await redis.release();
 process.exit();

@@ -34,7 +34,7 @@ export class DatedCa {
     const identity = createIdentity("leaf");
     return {
       cert: signCertificate(identity, this.#identity, { names, ...validity(days) }),
-      key: identity.privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
+      key: identity.privateKey.export({ type: "pkcs8", format: "pem" }),
     };
   }
 }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
 import { repetitions } from "../../kit/random/scale.js";
@@ -50,7 +50,7 @@ describe("the memory store and the Redis store", () => {
     { timeout: 3_600_000 },
     async () => {
       const wanted = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(8_000));
-      const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
+      const property = fc.property(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
         stepCount += await runOnBoth(steps);
       });
       let stepCount = 0;

@@ -3,7 +3,7 @@
 import { keyDigest } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
 import { SESSIONS_PER_STEP } from "#server/store/steps.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
@@ -356,7 +356,7 @@ describe("batched writes", () => {
   it("return and store the same as the same writes one by one", async () => {
     const { url } = await deployment.startRedis();
     await fc.assert(
-      fc.asyncProperty(phases, async (generated) => {
+      fc.property(phases, async (generated) => {
         const [batched, single] = [await openTwin(url), await openTwin(url)];
         for (const [kind, writes] of generated) {
           const expected = [];

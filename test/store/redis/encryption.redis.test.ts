@@ -1,7 +1,7 @@
 // Encrypted attributes and key rotation on a real Redis (S-58).
 
 import { createRedisStore } from "#server/store/redis/redis-store.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
 import type { SessionApi } from "../../kit/clients/session-api.js";
@@ -57,7 +57,10 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
 /** Creates the records of a seed, and returns a function that reads all their state. */
 async function fill(api: SessionApi, seed: number) {
   const sessions: { sessionId: string; token: string }[] = [];
-  for (const { first, updates, isRevoked } of fc.sample(record, { seed, numRuns: RECORDS / 2 })) {
+  for (const { first, updates, isRevoked } of await fc.sample(record, {
+    seed,
+    numRuns: RECORDS / 2,
+  })) {
     const { session, token } = await api.create({
       subject: `${seed}/${sessions.length}`,
       attributes: first,

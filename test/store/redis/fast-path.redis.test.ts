@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { loadScript, spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
@@ -141,8 +141,7 @@ describe("the fast path of a validation", () => {
   it("returns and writes the same as the general path, on random records", async () => {
     const numRuns = repetitions(12_000, 600);
     let taken = 0;
-    // oxlint-disable-next-line typescript/no-deprecated -- `sample` runs no plugins
-    for (const drawn of fc.sample(cases, { numRuns, unbiased: true })) {
+    for (const drawn of await fc.sample(cases, { numRuns, plugins: [fc.unbiased()] })) {
       const [fast, slow, { reply }] = await Promise.all([
         run(fullScript, drawn),
         run(fullScript, drawn, '{"1":{}}'),
@@ -166,7 +165,7 @@ describe("the fast path of a validation", () => {
     }));
     const taken = new Set<string>();
 
-    for (const drawn of fc.sample(cases, { numRuns: 50 })) {
+    for (const drawn of await fc.sample(cases, { numRuns: 50 })) {
       const first = { ...drawn.sessions[0], subject: "alice" } as const;
       for (const subject of ["alice", "bob"] as const) {
         const both: Case["sessions"] = [first, { ...first, subject }];
@@ -185,7 +184,7 @@ describe("the fast path of a validation", () => {
 
   it("uses Redis's clock if no later time is known", async () => {
     const before = Number((await redis.time())[0]) * 1_000;
-    const drawn = fc.sample(cases, { numRuns: 50 });
+    const drawn = await fc.sample(cases, { numRuns: 50 });
 
     const runs = await Promise.all(
       drawn.map((each) => run(fastPathScript, { ...each, times: [0, 0] })),

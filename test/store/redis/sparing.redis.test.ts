@@ -3,7 +3,7 @@
 
 import { keyDigest } from "#server/session/partition.js";
 import { compareRevisions, type Revision } from "#server/session/revision.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
@@ -259,7 +259,7 @@ it("exemptions, losses and replays in any order revoke exactly the sessions that
   async function play(): Promise<void> {
     await using pair = await Instances.open();
     const empty = await pair.copy();
-    const property = fc.asyncProperty(STEPS, async (steps) => {
+    const property = fc.property(STEPS, async (steps) => {
       await pair.failOver(empty);
       const run = new Run(pair);
       for (const by of [0, 1, 0] as const) await run.take({ kind: "create", by });

@@ -1,7 +1,7 @@
 // The hand-written framing of stream items, against the generated codecs.
 
 import * as wire from "@coatcheck/proto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 const { SessionServiceService: SERVICE } = wire;
@@ -18,11 +18,11 @@ const ANY_FIELD = { has: () => true };
 const UINT32 = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 
 describe("the frames of stream items", () => {
-  it.each(STREAMS)("agree with %s for %s", (stream, method) => {
+  it.each(STREAMS)("agree with %s for %s", async (stream, method) => {
     const field = wire.ITEM_FIELDS[method];
     const { requestSerialize, requestDeserialize, responseSerialize } = SERVICE[stream];
     const item = fc.record({ id: UINT32, timeoutMs: UINT32, traceparent: fc.string() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(item), UINT32, fc.boolean(), (items, credit, retiring) => {
         const call = { $case: method, value: {} };
         const frames = items.map((one) => ({ ...one, field, bytes: Buffer.alloc(0) }));

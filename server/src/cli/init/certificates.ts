@@ -168,5 +168,5 @@ function toPem(certificate: x509.X509Certificate): string {
 }
 
 function keyToPem(key: webcrypto.CryptoKey): string {
-  return KeyObject.from(key).export({ type: "pkcs8", format: "pem" }).toString();
+  return KeyObject.from(key).export({ type: "pkcs8", format: "pem" });
 }

@@ -77,7 +77,7 @@ it("finds at least 95 % of planted differences", { timeout: HOUR }, async () => 
   const planted: Planted[] = [];
   let steps = 0;
   // The seed is fixed, because the share varies too much between small samples.
-  for (const program of draw(programs("express-session", "sequential"), 1)) {
+  for await (const program of draw(programs("express-session", "sequential"), 1)) {
     const run = await new Run(shared, program).execute();
     planted.push(...plant(await repeat(shared, program, run)));
     steps += run.log.length;

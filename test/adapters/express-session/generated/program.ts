@@ -1,6 +1,6 @@
 // A program is what one browser, one operator and the network do to one application.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const SECOND = 1_000;
 export const MINUTE = 60 * SECOND;

@@ -2,7 +2,7 @@
 
 import { inspect } from "node:util";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { print } from "../../../kit/process/print.js";
 import { SEED } from "../../../kit/random/seed.js";
@@ -14,11 +14,14 @@ import { Run } from "./run.js";
 import { describeProgram, shrink } from "./shrink.js";
 
 /** Draws programs without end. */
-export function* draw(arbitrary: fc.Arbitrary<Program>, seed: number): Generator<Program, never> {
+export async function* draw(
+  arbitrary: fc.Arbitrary<Program>,
+  seed: number,
+): AsyncGenerator<Program, never> {
   const random = seededRandom(seed);
   for (;;) {
-    const drawing = { seed: Math.floor(random() * 2 ** 31), numRuns: 1, unbiased: true };
-    yield* fc.sample(arbitrary, drawing);
+    const drawing = { seed: Math.floor(random() * 2 ** 31), numRuns: 1 };
+    yield* await fc.sample(fc.noBias(arbitrary), drawing);
   }
 }
 
@@ -62,7 +65,7 @@ export async function search(
   function count(name: string, added = 1): void {
     counts[name] = (counts[name] ?? 0) + added;
   }
-  for (const program of draw(arbitrary, SEED)) {
+  for await (const program of draw(arbitrary, SEED)) {
     const result = await check(shared, program, compares);
     count("steps", Math.max(result.steps, 1));
     count("programs");

@@ -1,5 +1,5 @@
 import type { RequestSession } from "@coatcheck/client/http";
-import { createTRPCClient, httpBatchLink, httpSubscriptionLink } from "@trpc/client";
+import { createTRPCClient, httpBatchLink, httpSubscriptionLink, routerType } from "@trpc/client";
 import type { initTRPC } from "@trpc/server";
 import { createHTTPServer } from "@trpc/server/adapters/standalone";
 
@@ -84,7 +84,10 @@ export const onTrpc: Framework = async (application) => {
     },
     codeOf: (error) => (error as { data?: { code: string } }).data?.code,
     me: (headers) =>
-      createTRPCClient<Router>({ links: [httpBatchLink({ url, headers })] }).me.mutate(),
+      createTRPCClient({
+        router: routerType<Router>(),
+        links: [httpBatchLink({ url, headers })],
+      }).me.mutate(),
     feed: (headers, onData, signal) =>
       new Promise((onComplete, onError) => {
         const link = httpSubscriptionLink({
@@ -92,7 +95,10 @@ export const onTrpc: Framework = async (application) => {
           EventSource: FetchEventSource as never,
           eventSourceOptions: { headers } as never,
         });
-        const subscription = createTRPCClient<Router>({ links: [link] }).feed.subscribe(undefined, {
+        const subscription = createTRPCClient({
+          router: routerType<Router>(),
+          links: [link],
+        }).feed.subscribe(undefined, {
           onData,
           onComplete,
           onError,

@@ -20,7 +20,7 @@ const ONE_WAY_MS = 10;
 const STREAM_AGE_MAX_MS = 361_000;
 
 /** One Sync stream between the SDK and the authority. */
-export class Link {
+class Link {
   /** True if nothing reaches the client any more, not even the end of the stream. */
   isStalled = false;
   /** The last response that the client has received. */

@@ -1,5 +1,5 @@
 import type { RotationTrigger } from "#server/session/outcome.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect } from "vitest";
 
 import { repetitions } from "../../../kit/random/scale.js";
@@ -239,11 +239,11 @@ export function describeModel(test: ContractCase): void {
   describe("random sequences of commands", () => {
     for (let run = 0; run < 20; run += 1) {
       const seed = SEED + run;
-      const steps = fc.sample(fc.array(step, { minLength: 30, maxLength: 60 }), {
-        seed,
-        numRuns: repetitions(12),
-      });
       test(`the store and a reference model agree on which sessions are valid, seed ${seed}, S-08`, async (world) => {
+        const steps = await fc.sample(fc.array(step, { minLength: 30, maxLength: 60 }), {
+          seed,
+          numRuns: repetitions(12),
+        });
         const model = new Run(world);
         for (const next of steps.flat()) {
           await model.take(next);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /*
  * A step of a random sequence is an operation plus small numbers that select its arguments. The

@@ -1,5 +1,5 @@
 import { BoundedMap } from "#client/base/bounded-map.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 const step = fc.tuple(
@@ -7,8 +7,8 @@ const step = fc.tuple(
   fc.nat(12),
 );
 
-it("evicts the keys in the order in which they were last set or refreshed", () => {
-  fc.assert(
+it("evicts the keys in the order in which they were last set or refreshed", async () => {
+  await fc.assert(
     fc.property(fc.nat(4), fc.array(step, { maxLength: 200, size: "max" }), (capacity, steps) => {
       const evicted: number[] = [];
       const map = new BoundedMap<number, number>(capacity, (_value, key) => evicted.push(key));

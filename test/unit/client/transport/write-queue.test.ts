@@ -8,7 +8,7 @@ import {
   StreamRevokerWritesResponse,
 } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
@@ -117,7 +117,7 @@ describe("`applied` of a streamed write (P-113)", () => {
       "long-wait",
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 25, size: "max" }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 25, size: "max" }), async (steps) => {
         const { channel, context, advance, write, respond } = start();
         channel.onCall = (call) => (call.peer = "target");
         const results: Promise<string>[] = [];

@@ -1,5 +1,5 @@
 import { formatDuration, parseDuration } from "#server/base/duration.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 describe("a duration", () => {
@@ -37,8 +37,8 @@ describe("a duration", () => {
     expect(parseDuration(text)).toBeNaN();
   });
 
-  it("parses to the same value after it is formatted", () => {
-    fc.assert(
+  it("parses to the same value after it is formatted", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 999_999_999 }), (ms) => {
         expect(parseDuration(formatDuration(ms))).toBe(ms);
       }),

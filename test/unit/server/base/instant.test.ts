@@ -1,5 +1,5 @@
 import { parseInstant } from "#server/base/instant.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 describe("parseInstant", () => {
@@ -59,8 +59,8 @@ describe("parseInstant", () => {
     expect(() => parseInstant(text)).toThrow(why);
   });
 
-  it("reads every form that a Date prints", () => {
-    fc.assert(
+  it("reads every form that a Date prints", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1e9, max: 4e9 }), (seconds) => {
         const date = new Date(seconds * 1000);
         for (const text of [date.toISOString(), date.toUTCString(), date.toString()]) {

@@ -1,12 +1,12 @@
 import { printableJson, sanitizeLine } from "#server/base/sanitize.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-it("printableJson leaves no control or format character, and keeps the value", () => {
+it("printableJson leaves no control or format character, and keeps the value", async () => {
   const unit = fc.constantFrom(
     ...Array.from('a\\"ë😀\n\u001b\u007f\u009b\u200b\u202e\u2028\u2066\u{e0041}'),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit }), (text) => {
       const json = printableJson(JSON.stringify({ [text]: text }, undefined, 2));
 

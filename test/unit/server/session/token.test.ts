@@ -14,7 +14,7 @@ import {
   randomSecret,
   tokenDigest,
 } from "#server/session/token.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { TOKEN_VECTORS } from "../../token-vectors.js";
@@ -75,8 +75,8 @@ describe("token", () => {
     }
   });
 
-  it("survives 10,000 random byte strings", () => {
-    for (const bytes of fc.sample(fc.uint8Array({ maxLength: 120 }), 10_000)) {
+  it("survives 10,000 random byte strings", async () => {
+    for (const bytes of await fc.sample(fc.uint8Array({ maxLength: 120 }), { numRuns: 10_000 })) {
       expect(parseToken(Buffer.from(bytes).toString("latin1"))).toBeUndefined();
     }
   });

@@ -40,7 +40,7 @@ beforeEach(async () => {
   onArrival = () => undefined;
   server = createServer({ settings: { maxConcurrentStreams: 256 } });
   server.on("session", (session) => backpressure.open(session));
-  server.on("stream", (stream, headers) => {
+  server.on("stream", (stream: ServerHttp2Stream, headers) => {
     // Uses up the turn's starts, so that the call has to wait.
     if (headers[":path"] === "/queued") while (backpressure.queue.tryStart(1));
     backpressure.admit({

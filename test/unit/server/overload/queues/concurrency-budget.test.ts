@@ -1,5 +1,5 @@
 import { ConcurrencyBudget, fairShare } from "#server/overload/queues/concurrency-budget.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 const LIMITS = { callsInFlightMax: 4000, callsPerCallerMax: 0, queueDelayTargetMs: 50 };
@@ -14,8 +14,8 @@ function times(count: number, value: number): number[] {
 }
 
 describe("fairShare", () => {
-  it("hands out the whole total, and no more, if the demands exceed it", () => {
-    fc.assert(
+  it("hands out the whole total, and no more, if the demands exceed it", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(500), { minLength: 1 }), fc.nat(2000), (demands, total) => {
         const share = fairShare(total, demands);
         const totalDemand = demands.reduce((sum, demand) => sum + demand, 0);

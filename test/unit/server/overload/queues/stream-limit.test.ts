@@ -6,6 +6,7 @@ import {
   constants,
   createServer,
   type ServerHttp2Session,
+  type ServerHttp2Stream,
 } from "node:http2";
 import type { AddressInfo } from "node:net";
 
@@ -28,7 +29,7 @@ beforeEach(async () => {
     session = opened;
     limit = new StreamLimit(opened, 256, batching);
   });
-  server.on("stream", (stream) => {
+  server.on("stream", (stream: ServerHttp2Stream) => {
     stream.on("error", () => undefined);
     setImmediate(() => {
       if (!stream.destroyed) stream.respond({}, { endStream: true });

@@ -2,7 +2,7 @@ import { GroupEvents } from "#server/revocations/log/group-events.js";
 import type { RevocationEvent } from "#server/session/event.js";
 import type { Revision } from "#server/session/revision.js";
 import type { PullResult } from "#server/store/revocation-log.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 function at(sequence: number, generation = 1): Revision {
@@ -43,30 +43,26 @@ it("returns exactly the log's group events, whatever happens during a lookup", a
     maxLength: 60,
   });
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(fc.boolean(), { maxLength: 30 }),
-      steps,
-      async (before, generated) => {
-        const { log, write, index } = createLog(before);
-        const lookups: Promise<void>[] = [];
-        async function look(from: number): Promise<void> {
-          const known = log.events.length;
-          const range = await index.after(at(from));
-          const through = range?.through.sequence ?? NaN;
-          expect(through).toBeGreaterThanOrEqual(Math.max(from, known));
-          expect(range?.events).toEqual(
-            log.events.slice(from, through).filter(({ target }) => target.kind === "all"),
-          );
-        }
-        for (const [step, number] of generated) {
-          if (step === "append") index.append(write(number % 2 === 0));
-          else if (step === "evict") index.evict(number, number % 7);
-          else if (step === "look") lookups.push(look(number));
-          else await Promise.resolve();
-        }
-        await Promise.all(lookups);
-      },
-    ),
+    fc.property(fc.array(fc.boolean(), { maxLength: 30 }), steps, async (before, generated) => {
+      const { log, write, index } = createLog(before);
+      const lookups: Promise<void>[] = [];
+      async function look(from: number): Promise<void> {
+        const known = log.events.length;
+        const range = await index.after(at(from));
+        const through = range?.through.sequence ?? NaN;
+        expect(through).toBeGreaterThanOrEqual(Math.max(from, known));
+        expect(range?.events).toEqual(
+          log.events.slice(from, through).filter(({ target }) => target.kind === "all"),
+        );
+      }
+      for (const [step, number] of generated) {
+        if (step === "append") index.append(write(number % 2 === 0));
+        else if (step === "evict") index.evict(number, number % 7);
+        else if (step === "look") lookups.push(look(number));
+        else await Promise.resolve();
+      }
+      await Promise.all(lookups);
+    }),
   );
 });
 

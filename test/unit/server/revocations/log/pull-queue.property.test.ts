@@ -6,7 +6,7 @@ import {
   type PullQueueEvent,
   pullInFlight,
 } from "#server/revocations/log/pull-queue.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { repetitions } from "../../../../kit/random/scale.js";
@@ -200,8 +200,8 @@ class PullQueueModel {
 }
 
 describe("the pull queue", () => {
-  it("keeps its invariants under any order of events (I4)", () => {
-    fc.assert(
+  it("keeps its invariants under any order of events (I4)", async () => {
+    await fc.assert(
       fc.property(commands, (script) => {
         const model = new PullQueueModel();
 
@@ -214,8 +214,8 @@ describe("the pull queue", () => {
     );
   });
 
-  it("starts no pull and serves no caller once it is stopped", () => {
-    fc.assert(
+  it("starts no pull and serves no caller once it is stopped", async () => {
+    await fc.assert(
       fc.property(commands, commands, (script, after) => {
         const model = new PullQueueModel();
         for (const command of script) model.run(command);

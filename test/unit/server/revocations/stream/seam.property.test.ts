@@ -1,5 +1,5 @@
 import { compareRevisions, type Revision } from "#server/session/revision.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { repetitions } from "../../../../kit/random/scale.js";
@@ -124,7 +124,7 @@ const BUSY_LOOP_REGRESSION: Command[] = [
 describe("the transition from Opened through the backlog to live events", () => {
   it("neither loses nor repeats an event under any interleaving (R3, I5–I8)", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.oneof(...always), { minLength: 1, maxLength: 40 }),
         async (commands) => {
           const { bench, streams } = await runCommands(commands, new ScriptedLog());
@@ -161,7 +161,7 @@ describe("the transition from Opened through the backlog to live events", () => 
 
   it("has no silent gap if the log forks and is trimmed (I6)", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.oneof(...always, forks), { minLength: 1, maxLength: 40 }),
         async (commands) => {
           const { bench, streams } = await runCommands(commands, new ScriptedLog(50));

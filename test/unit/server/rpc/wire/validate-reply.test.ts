@@ -13,7 +13,7 @@ import {
   ValidateSessionResponse,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { repetitions } from "../../../../kit/random/scale.js";
@@ -62,9 +62,11 @@ const reply = fc
   })
   .map((fields): ValidateReply => ({ ...fields, outcome: "valid", end: undefined }));
 
+const [generated] = await fc.sample(record, { numRuns: 1 });
+
 describe("a spliced reply", () => {
-  it("decodes to the same message as the generated encoder's output, for any record", () => {
-    fc.assert(
+  it("decodes to the same message as the generated encoder's output, for any record", async () => {
+    await fc.assert(
       fc.property(reply, fc.boolean(), (input, cacheable) => {
         if (input.record === undefined) throw new Error("no record");
         const bytes = encodeValidateReply(input, { maxStalenessMs: 3000, cacheable });
@@ -92,8 +94,8 @@ describe("a spliced reply", () => {
     );
   });
 
-  it("is not changed by later replies that share its buffer", () => {
-    fc.assert(
+  it("is not changed by later replies that share its buffer", async () => {
+    await fc.assert(
       fc.property(reply, reply, (first, second) => {
         const caching = { maxStalenessMs: 3000, cacheable: true };
         const bytes = encodeValidateReply(first, caching);
@@ -193,7 +195,6 @@ describe("session data", () => {
 });
 
 function sample(): SessionRecord {
-  const [generated] = fc.sample(record, 1);
   if (generated === undefined) throw new Error("no sample");
   return generated;
 }

@@ -1,6 +1,6 @@
 import { rotateImmediately, rotateWithGrace } from "#server/session/rules/rotation.js";
 import { findToken, type TokenSlots } from "#server/session/rules/token-slots.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 // test/store/contract/rules covers single rotations. These tests cover sequences of them.
@@ -46,13 +46,13 @@ describe("the tokens of a session", () => {
     }
   });
 
-  it("are bounded, have one current token, and never revive a retired one", () => {
+  it("are bounded, have one current token, and never revive a retired one", async () => {
     const rotation = fc.record({
       kind: fc.constantFrom("grace", "at-once"),
       afterMs: fc.nat({ max: 60_000 }),
     });
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(rotation, { maxLength: 12 }), (rotations) => {
         let slots = fresh;
         let nowMs = 0;

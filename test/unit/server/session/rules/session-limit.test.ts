@@ -1,5 +1,5 @@
 import { applySessionLimit } from "#server/session/rules/session-limit.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 // test/store/contract/rules covers which sessions are evicted.
@@ -14,11 +14,11 @@ describe("a session limit", () => {
     });
   });
 
-  it("evicts just enough sessions to admit one more", () => {
+  it("evicts just enough sessions to admit one more", async () => {
     const candidates = fc.array(fc.nat({ max: 5 }), { maxLength: 20 });
     const action = fc.constantFrom("evict-oldest" as const, "evict-least-recently-used" as const);
 
-    fc.assert(
+    await fc.assert(
       fc.property(candidates, fc.integer({ min: 1, max: 10 }), action, (uses, max, chosen) => {
         const sessions = uses.map((lastSeenAtMs, index) => ({
           sessionId: `s${index}`,

@@ -1,16 +1,16 @@
 import { ReapQueue } from "#server/store/memory/partition/reap-queue.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 describe("the reaper's queue", () => {
-  it("returns each id once, ordered by its latest due time and then by id, as Redis does", () => {
+  it("returns each id once, ordered by its latest due time and then by id, as Redis does", async () => {
     const id = fc.nat({ max: 20 }).map((number) => `s${number}`);
     const change = fc.oneof(
       fc.record({ kind: fc.constant("set"), id, atMs: fc.nat({ max: 100 }) }),
       fc.record({ kind: fc.constant("delete"), id, atMs: fc.constant(0) }),
     );
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 80 }), (changes) => {
         const queue = new ReapQueue();
         const expected = new Map<string, number>();
