@@ -101,6 +101,15 @@ export class SessionRefusal extends Error {
     return this.status;
   }
 
+  /**
+   * True below status 500, as in the `http-errors` package. NestJS 12 ignores `statusCode` without it.
+   *
+   * @public
+   */
+  get expose(): boolean {
+    return this.status < 500;
+  }
+
   /** Returns the JSON body of the response. */
   toJSON(): {
     /** The reason why the request was refused. */

@@ -1,5 +1,6 @@
 import "reflect-metadata";
 
+import type { Server } from "node:http";
 import { promisify } from "node:util";
 
 import * as forExpress from "@coatcheck/client/express";
@@ -60,12 +61,33 @@ async function runRecipe(sessions: unknown, url: string): Promise<common.INestAp
   return app;
 }
 
-it("gives a refusal the property from which NestJS's default filter takes the status", () => {
-  const refusal = new forExpress.SessionRefusal("revoked");
+it.each([
+  ["revoked", 401, "Your session was ended. Please log in again."],
+  ["insufficient-aal", 403, "Please confirm who you are with another factor."],
+  ["unavailable", 503, "Service Unavailable"],
+] as const)(
+  "keeps the status of %s in NestJS's default filter",
+  async (code, statusCode, message) => {
+    const source = `${APPLICATION}
+    import { NestFactory } from "@nestjs/core";
+    export const app = await NestFactory.create(AppModule, { logger: false });
+    await app.init();
+  `;
+    const { app } = (await runModule(source, {
+      SessionGuard: class {
+        canActivate(): never {
+          throw new forExpress.SessionRefusal(code);
+        }
+      },
+      require: (name: string) => MODULES[name],
+    })) as { app: common.INestApplication<Server> };
+    onTestFinished(() => app.close());
 
-  expect(new core.BaseExceptionFilter().isHttpError(refusal)).toBeTruthy();
-  expect(refusal.statusCode).toBe(401);
-});
+    const response = await supertest(app.getHttpServer()).get("/pay").expect(statusCode);
+
+    expect(response.body).toEqual({ statusCode, message });
+  },
+);
 
 it("refuses with the right HTTP and gRPC statuses in NestJS, as the manual sets it up", async () => {
   const { sessions } = await openSite(onNode);
