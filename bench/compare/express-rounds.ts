@@ -31,7 +31,6 @@ export interface SiteWithStore extends Site {
 }
 
 interface SiteOptions extends BuildOptions {
-  readonly variant?: string;
   /** @default a Redis of its own */
   readonly redis?: BenchRedis;
 }
@@ -51,14 +50,14 @@ export function sdkEnvironment(bench: Bench, setup: Setup): Setup["variables"] {
 export async function startSite(
   bench: Bench,
   name: string,
-  { build, variant = "", ...options }: SiteOptions = {},
+  { build, ...options }: SiteOptions = {},
 ): Promise<SiteWithStore> {
   const redis = options.redis ?? (await startRedis(bench, APPEND_ONLY));
   const setup = COATCHECK_APPS.includes(name)
-    ? await startSetup(bench, { build, name: `authority-of-${name}${variant}` })
+    ? await startSetup(bench, { build, name: `authority-of-${name}` })
     : undefined;
   const env = setup ? sdkEnvironment(bench, setup) : {};
-  const app = await startApp(bench, name, { args: [redis.url, variant], build, env });
+  const app = await startApp(bench, name, { args: [redis.url], build, env });
   if (name !== "no-sessions") assert.equal(await visit(app, ""), 401);
   const store: Processes = setup
     ? { server: setup.child.pid, Redis: [setup.redis.pid, redis.pid] }

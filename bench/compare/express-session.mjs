@@ -3,7 +3,7 @@ import express from "express";
 import session from "express-session";
 import { createClient } from "redis";
 
-import { serve, storeUrl, useVariant } from "./serve.mjs";
+import { serve, storeUrl } from "./serve.mjs";
 import { addRoutes } from "./session-routes.mjs";
 
 /* express-session with connect-redis, set up as in "Full setup" in the README of connect-redis. */
@@ -13,7 +13,6 @@ client.on("error", (error) => console.error(error.message));
 await client.connect();
 
 const app = express();
-useVariant(app);
 app.use(
   session({
     store: new RedisStore({ client }),

@@ -1,11 +1,10 @@
 import express from "express";
 
-import { serve, useVariant } from "./serve.mjs";
+import { serve } from "./serve.mjs";
 
 /* The baseline: the same routes without any session handling. */
 
 const app = express();
-useVariant(app);
 
 app.post("/login", (_request, response) => {
   response.sendStatus(204);

@@ -4,7 +4,7 @@ import express from "express";
 import { createClient } from "redis";
 
 import { sessions } from "./sdk.mjs";
-import { serve, storeUrl as oldStoreUrl, useVariant } from "./serve.mjs";
+import { serve, storeUrl as oldStoreUrl } from "./serve.mjs";
 import { addRoutes } from "./session-routes.mjs";
 
 /* express-session.mjs after the change that docs/sdk/express-session.md describes. */
@@ -14,7 +14,6 @@ client.on("error", (error) => console.error(error.message));
 await client.connect();
 
 const app = express();
-useVariant(app);
 app.use(
   session(sessions, {
     store: new SessionStore(sessions, { oldStore: new RedisStore({ client }) }),

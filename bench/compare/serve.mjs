@@ -12,19 +12,6 @@ export async function work(request) {
   await sleep(Number(request.query.ms));
 }
 
-/** Makes the switch of client/src/web/node-http.ts on any Node version, if the variant asks for it. */
-export function useVariant(app) {
-  if (variant !== "dictionary-mode") return;
-  const scratch = Symbol("scratch");
-  app.use((request, response, next) => {
-    for (const object of [request, response]) {
-      object[scratch] = true;
-      Reflect.deleteProperty(object, scratch);
-    }
-    next();
-  });
-}
-
 /** Serves the application on a free port, and prints the port. */
 export function serve(app) {
   process.once("SIGTERM", () => process.exit());

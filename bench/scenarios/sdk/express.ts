@@ -54,15 +54,11 @@ async function compareLibraries(bench: Bench): Promise<Findings> {
   const expressSession = await startSite(bench, "express-session");
   const nodeRedis = await startSite(bench, "node-redis");
   const bare = { app: await startApp(bench, "no-sessions", {}) };
-  const bareTuned = {
-    app: await startApp(bench, "no-sessions", { args: ["", "dictionary-mode"] }),
-  };
   const cookies = await logUsersIn(bench, adapter);
   const rounds = {
     ...(await interleave(bench, 5, {
       "pages with no sessions": pagesOf(bench, bare, cookies),
       "pages with the adapter": pagesOf(bench, adapter, cookies),
-      "pages with no sessions in dictionary mode": pagesOf(bench, bareTuned, cookies),
       "pages with express-session": pagesOf(
         bench,
         expressSession,
@@ -86,14 +82,12 @@ async function compareLibraries(bench: Bench): Promise<Findings> {
     figures: [
       compare("pages with the adapter", "pages with no sessions", { atLeast: 0.85 }),
       compare("pages with the adapter", "pages with express-session", { atLeast: 1 }),
-      compare("pages with the adapter", "pages with no sessions in dictionary mode", {}),
       compare("pages with the adapter", "pages with the node-redis cache"),
       compare("logins with the adapter", "logins with express-session", {}),
       ...throughputFigures(rounds),
     ],
     notes: [
       `The same application runs with each library and its own Redis. With Coatcheck, the middleware has default options and \`require()\` guards the page. The page is only a status line, so a real page dilutes the cost of every library. wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn, also to the baseline. No request failed, each library rejected a page request without a cookie, and every login stored a session.`,
-      "Before Node 24, the adapter switches Express's request and response objects to V8's dictionary mode, which there also speeds up Express itself. On those versions, the ratio to the baseline in dictionary mode shows the cost of sessions alone.",
     ],
   };
 }

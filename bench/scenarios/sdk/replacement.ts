@@ -22,15 +22,13 @@ import { cost, crossing, median, ratio } from "../../runner/statistics.js";
 
 const ROUNDS = 15;
 
-/** The applications, each with its file and variant. */
+/** The applications, each with its file. */
 const APPS = {
-  "the replacement": ["replacement"],
-  "express-session": ["express-session"],
-  "the replacement in dictionary mode": ["replacement", "dictionary-mode"],
-  "express-session in dictionary mode": ["express-session", "dictionary-mode"],
-  "no sessions": ["no-sessions"],
-  "only the old store's calls": ["old-store-calls"],
-  "only the SDK's calls": ["sdk-calls"],
+  "the replacement": "replacement",
+  "express-session": "express-session",
+  "no sessions": "no-sessions",
+  "only the old store's calls": "old-store-calls",
+  "only the SDK's calls": "sdk-calls",
 } as const;
 
 type AppName = keyof typeof APPS;
@@ -51,10 +49,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     label: "Pages that read the session",
     changes: 0,
     atLeast: 1.5,
-    pairs: [
-      ["the replacement in dictionary mode", "express-session in dictionary mode"],
-      ["no sessions", "express-session"],
-    ],
+    pairs: [["no sessions", "express-session"]],
     prepare: async (bench, site) => pagesOf(bench, site, await logUsersIn(bench, site)),
   },
   "large-reads": {
@@ -157,9 +152,8 @@ export const scenario: Scenario = {
     const sites = new Map<AppName, SiteWithStore>([["express-session", oldSite]]);
     const build = bench.options["release"] === true ? "e436f6c3" : "current";
     for (const name of workloads.flatMap(([, workload]) => appsOf(workload))) {
-      const [file, variant = ""] = APPS[name];
       if (!sites.has(name))
-        sites.set(name, await startSite(bench, file, { redis: oldSite.redis, variant, build }));
+        sites.set(name, await startSite(bench, APPS[name], { redis: oldSite.redis, build }));
     }
     const pinning =
       bench.options["pinned"] === true ? pin([...sites.values()]) : "No process is pinned.";
@@ -189,7 +183,6 @@ export const scenario: Scenario = {
       notes: [
         `The same handlers run with each library. express-session uses a Redis with an append-only file, which is also the replacement's old store. The replacement is set up as the migration guide shows. ${SETUP_NOTE} ${pinning}`,
         `wrk sends the cookies of ${formatNumber(userCount(bench))} users in turn over 50 connections, or over one for the latency. Logins carry no cookie. A moved session was created by express-session, and its requests carry both cookies. The page is only a status line. Applications without sessions, or with only the old store's or the SDK's calls, are baselines. No request failed, every change was saved and every login stored a session. Each workload has ${ROUNDS} rounds of 2 s. The share of changes at which both libraries are equal is interpolated from the median ratios at 0, 3, 10 and 100 % changes.`,
-        "Before Node 24, the replacement switches Express's request and response objects to V8's dictionary mode, which there also speeds up Express itself. The rows in dictionary mode make that switch on both sides, on any Node version.",
       ],
     };
   },

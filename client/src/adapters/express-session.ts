@@ -16,7 +16,6 @@ import {
   isHttpResponse,
   missingResponse,
   NodeHeaders,
-  useDictionaryMode,
   writeHeadersInTime,
 } from "../web/node-http.js";
 
@@ -75,7 +74,6 @@ export function session(sessions: ClientLike, given: SessionOptions = {}): Sessi
     }
     try {
       await endOfTurn();
-      useDictionaryMode(request, response);
       attach(await loader.load(request, response), response, fail);
       next();
     } catch (error) {

@@ -3,12 +3,7 @@ import type { NextFunction, Request, Response } from "express";
 import { andThen, attempt, type Awaitable } from "../base/awaitable.js";
 import type { ClientLike } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import {
-  describeRoutedRequest,
-  refuseRequest,
-  useDictionaryMode,
-  writeHeadersInTime,
-} from "../web/node-http.js";
+import { describeRoutedRequest, refuseRequest, writeHeadersInTime } from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { RequestSlot } from "../web/request-slot.js";
@@ -69,7 +64,6 @@ export function coatcheck(
   const visits = new RequestSlot<Visit>();
 
   function open(request: Request, response: Response): Awaitable<Visit> {
-    useDictionaryMode(request, response);
     return andThen(openVisit(gate, describeRoutedRequest(request, request, response)), (visit) => {
       writeHeadersInTime(visit, response);
       return visits.set(request, visit);

@@ -11,26 +11,6 @@ import type { GateRequest, ResponseHeaders } from "./gate-context.js";
 import type { SessionRefusal } from "./refusal.js";
 import type { Visit } from "./session-gate.js";
 
-const SCRATCH = Symbol("scratch");
-/** True before Node 24. */
-const NEEDS_DICTIONARY_MODE = Number.parseInt(process.versions.v8, 10) < 13;
-
-/**
- * Makes V8 keep both objects' properties in hash tables, by deleting one. It has no visible effect.
- *
- * Express replaces the prototype of every request and response. After that, V8 12 and older create a
- * new hidden class for each property that is added to such an object and share it with no other
- * request, so every later property access misses its inline cache. Objects in dictionary mode share
- * one class. Later versions share the classes, so there the switch would only cost time.
- */
-export function useDictionaryMode(request: object, response: object): void {
-  if (!NEEDS_DICTIONARY_MODE || !isHttpResponse(response)) return;
-  for (const object of [request, response]) {
-    Reflect.set(object, SCRATCH, true);
-    Reflect.deleteProperty(object, SCRATCH);
-  }
-}
-
 /** A Node request as a `GateRequest`. It is a class for the same reason as `OpenVisit`. */
 class NodeRequest<Native> implements GateRequest<Native> {
   readonly native: Native;

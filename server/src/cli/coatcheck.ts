@@ -9,8 +9,7 @@ const command = args.find((word) => Object.hasOwn(DESCRIPTIONS, word));
 if (command === "serve" || command === "edge") exitOnUnhandledSignals();
 else await leaveProcessOne();
 
-// Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
-// and an operator cannot fix.
+// Hides the deprecation warnings that libraries trigger, because an operator cannot fix them.
 process.noDeprecation = true;
 // A closed pipe is not an error, as in `coatcheck audit | head`.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
@@ -30,8 +29,8 @@ if (!isServer && process.stdout.writableLength + process.stderr.writableLength =
   process.exit();
 
 /**
- * Lets Node 22 and later cache compiled code in the user's cache directory. Node's default is the
- * temporary directory, where another user could plant code.
+ * Lets Node cache compiled code in the user's cache directory. Node's default is the temporary
+ * directory, where another user could plant code.
  */
 function enableCompileCache(): void {
   // eslint-disable-next-line no-restricted-syntax -- this runs before the program is loaded
@@ -44,9 +43,8 @@ function enableCompileCache(): void {
   } catch {
     return;
   }
-  const { enableCompileCache: enable } = process.getBuiltinModule("node:module") as {
-    enableCompileCache?: (directory: string) => unknown;
-  };
   // Node ignores a directory that it cannot write to.
-  enable?.(`${base}${isXdg ? "" : "/.cache"}/coatcheck`);
+  process
+    .getBuiltinModule("node:module")
+    .enableCompileCache(`${base}${isXdg ? "" : "/.cache"}/coatcheck`);
 }
