@@ -8,7 +8,7 @@ import { checkGrpcInternals, type Connector } from "./grpc-internals.js";
  * Changes TLS credentials so that they send no server name (SNI) to an IP address, and returns them.
  *
  * grpc-js sends the target's host as the server name and has no option to omit it. RFC 6066 forbids
- * an address there, and Node 26 refuses to connect. Verification is unchanged: without a server
+ * an address there, and Node refuses to connect. Verification is unchanged: without a server
  * name, Node checks the certificate against `host`, which grpc-js sets to the same address.
  *
  * Throws if the private members of grpc-js that this relies on have changed.

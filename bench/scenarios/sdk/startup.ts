@@ -86,7 +86,7 @@ export const scenario: Scenario = {
     return {
       figures: [...figures, cost("node", "ms", empty)],
       notes: [
-        "Each time is that of a whole process, from its start to its exit, with the files in the page cache. Only the command line uses Node's compile cache, and only from Node 22. Every process printed the right result.",
+        "Each time is that of a whole process, from its start to its exit, with the files in the page cache. Only the command line uses Node's compile cache. Every process printed the right result.",
         SETUP_NOTE,
       ],
     };

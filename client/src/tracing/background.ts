@@ -32,7 +32,8 @@ for (const symbol of Object.getOwnPropertySymbols(EMPTY)) {
 }
 
 function withoutStores<Result>(tracing: Context, work: () => Result): Result {
-  // Before Node 24, `run` and `enterWith` write to the current resource, so it must not be shared.
+  // With `--no-async-context-frame`, `run` and `enterWith` write to the current resource, so it
+  // must not be shared.
   const resource = EMPTY.runInAsyncScope(() => new AsyncResource(RESOURCE_TYPE));
   return resource.runInAsyncScope(() => context.with(tracing, work));
 }

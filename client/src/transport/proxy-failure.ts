@@ -63,8 +63,8 @@ const RESETS: Readonly<Record<string, Pick<StatusObject, "code" | "details">>> =
 };
 
 /**
- * Node 26 and later releases of Node 24 fail a pending write if the peer resets its stream, and
- * grpc-js then reports the write error. This returns the status of the reset instead.
+ * Node fails a pending write if the peer resets its stream, and grpc-js then reports the write
+ * error. This returns the status of the reset instead.
  */
 export function unwrapReset(status: StatusObject): StatusObject {
   const name = WRITE_RESET.exec(status.details)?.[1];

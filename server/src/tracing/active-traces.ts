@@ -1,10 +1,10 @@
 /*
  * Passes the traces of sampled calls down to the Redis scripts that run for those calls.
  *
- * A trace is active only during the synchronous part of a function. AsyncLocalStorage would carry
- * it across every `await`, but on Node 20 that slows every promise in the process, including those
- * of unsampled calls. So code that runs a script after an `await` uses `bindTraces`, and code that
- * runs one script for several calls collects their `activeTraces` and passes them to `withTraces`.
+ * A trace is active only during the synchronous part of a function. Unlike a store of
+ * AsyncLocalStorage, it does not follow an `await`. So code that runs a script after an `await` uses
+ * `bindTraces`, and code that runs one script for several calls collects their `activeTraces` and
+ * passes them to `withTraces`.
  * Forgetting either loses a span, but never adds a span to another call's trace.
  */
 

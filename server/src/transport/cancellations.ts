@@ -21,7 +21,7 @@ export const CANCELLATION_OPTIONS = {
   // because nghttp2 stops it first.
   maxSessionRejectedStreams: 2 ** 32 - 1,
   // nghttp2 also counts the cancellations of calls that have already ended, which Node does not
-  // report. Node 20 ignores these two options.
+  // report.
   streamResetBurst: 20 * BURST,
   streamResetRate: 10 * PER_SECOND,
 };
