@@ -1,7 +1,7 @@
 # The authority as a container: docker build -f server/Dockerfile -t coatcheck .
 
-# Any base with a shell, npm and Node 22.14 or later.
-ARG BASE_IMAGE=docker.io/library/node:24-bookworm-slim
+# Any base with a shell, npm and Node 26 or later.
+ARG BASE_IMAGE=docker.io/library/node:26-bookworm-slim
 
 FROM ${BASE_IMAGE} AS base
 WORKDIR /coatcheck

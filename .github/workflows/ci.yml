@@ -22,7 +22,7 @@ jobs:
     # .ci/run installs Debian packages as root. The tests kill processes, which an init must reap.
     # The deploy suite creates mount and PID namespaces.
     container:
-      image: node:20.20.2-bookworm
+      image: node:26.15.1-bookworm
       options: --init ${{ matrix.part == 'integration' && '--privileged' || '' }}
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
@@ -41,5 +41,5 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: { persist-credentials: false }
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - run: npm run suite -- compose

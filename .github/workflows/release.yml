@@ -18,7 +18,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: { persist-credentials: false }
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - name: The tag names the version
         run: test "$GITHUB_REF" = "refs/tags/v$(node -p 'require("./package.json").version')"
       - run: npm run release -- --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
@@ -40,7 +40,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: { persist-credentials: false }
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - run: gh run download "$GITHUB_RUN_ID" --name release --dir release
         env: { GH_TOKEN: "${{ github.token }}" }
       - run: sudo apt-get update && sudo apt-get install -y redis-server
@@ -83,7 +83,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: { persist-credentials: false }
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - run: gh run download "$GITHUB_RUN_ID" --name release --dir release
         env: { GH_TOKEN: "${{ github.token }}" }
       - name: The checksums are those that were packed
