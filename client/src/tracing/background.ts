@@ -13,8 +13,15 @@ import type { Clock } from "../base/clock.js";
 
 const RESOURCE_TYPE = "CoatcheckBackground";
 
-/** The symbols under which Node copies the current stores to a resource, before and from Node 24. */
-const STORE_SYMBOLS: ReadonlySet<unknown> = new Set(["kResourceStore", "context_frame"]);
+/**
+ * The symbols under which Node copies the current stores to a resource. With
+ * `--no-async-context-frame` it uses one of the last two, depending on its version.
+ */
+const STORE_SYMBOLS: ReadonlySet<unknown> = new Set([
+  "context_frame",
+  "kAsyncLocalStorageContext",
+  "kResourceStore",
+]);
 
 /** What `suppressTracing` of `@opentelemetry/core` sets. The API package has no equivalent. */
 const UNTRACED = ROOT_CONTEXT.setValue(

@@ -9,7 +9,7 @@ const CALL = "grpc.coatcheck.v1.SessionService";
 
 let report: ContextReport;
 
-beforeAll(async () => {
+async function runClient(...nodeArgs: string[]): Promise<ContextReport> {
   await using deployment = new Deployment();
   const authority = await deployment.startAuthority({
     // Every cache hit is then reported.
@@ -24,12 +24,16 @@ beforeAll(async () => {
   const child = deployment.startChild("test/api/sdk/sdk-context-process.ts", {
     // A host name, so that the client also looks it up.
     args: [`localhost:${proxy.port}`],
-    nodeArgs: ["--expose-gc"],
+    nodeArgs: ["--expose-gc", ...nodeArgs],
   });
   await child.waitForLine(/^idle$/);
   proxy.cut();
   proxy.heal();
-  report = JSON.parse((await child.waitForLine(/^\{.*/))[0]) as ContextReport;
+  return JSON.parse((await child.waitForLine(/^\{.*/))[0]) as ContextReport;
+}
+
+beforeAll(async () => {
+  report = await runClient();
 });
 
 describe("a client that is loaded, created and first used inside requests", () => {
@@ -50,6 +54,13 @@ describe("a client that is loaded, created and first used inside requests", () =
 
   it("leaves each caller its own context", () => {
     expect(report.lost).toEqual([]);
+  });
+
+  it("does the same with --no-async-context-frame", async () => {
+    const { callbacks, retained, lost } = await runClient("--no-async-context-frame");
+
+    expect(new Set(Object.values(callbacks).flat())).toEqual(new Set(["none"]));
+    expect({ retained, lost }).toEqual({ retained: [], lost: [] });
   });
 });
 
