@@ -9,8 +9,8 @@ import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 
 /*
- * The client is ESM only, and CommonJS services `require` it: Node can since
- * 20.19 and 22.12, as long as no module in it uses top-level await. The consumer
+ * The client is ESM only, and CommonJS services `require` it: Node can,
+ * as long as no module in it uses top-level await. The consumer
  * here stands in a folder of its own and sees the built package, as theirs do.
  */
 

@@ -44,7 +44,7 @@ export async function serveTrpc(application: Application) {
 
 export type Router = Awaited<ReturnType<typeof serveTrpc>>["router"];
 
-/** Node 20 has no `EventSource`. This one sends headers, and does not reconnect. */
+/** An `EventSource` that sends headers, and does not reconnect. */
 class FetchEventSource extends EventTarget {
   readonly CONNECTING = 0;
   readonly OPEN = 1;
