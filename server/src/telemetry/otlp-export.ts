@@ -1,4 +1,9 @@
-import { setGlobalErrorHandler } from "@opentelemetry/core";
+import { Metadata } from "@grpc/grpc-js";
+import {
+  getStringFromEnv,
+  parseKeyPairsIntoRecord,
+  setGlobalErrorHandler,
+} from "@opentelemetry/core";
 import { OTLPMetricExporter as GrpcExporter } from "@opentelemetry/exporter-metrics-otlp-grpc";
 import { OTLPMetricExporter as JsonExporter } from "@opentelemetry/exporter-metrics-otlp-http";
 import { OTLPMetricExporter as ProtobufExporter } from "@opentelemetry/exporter-metrics-otlp-proto";
@@ -87,6 +92,8 @@ export function startOtlpExport(
 ): OtlpExport {
   // eslint-disable-next-line no-restricted-syntax -- the SDK reads these from the environment itself
   Object.assign(process.env, respelled);
+  if (hasTraces) checkGrpcHeaders("TRACES");
+  if (metrics !== undefined) checkGrpcHeaders("METRICS");
   let warnedAtMs = -Infinity;
   // The error is not logged, because it may quote an endpoint URL with a password (S-44).
   function warn(): void {
@@ -129,4 +136,19 @@ export function startOtlpExport(
     throw error;
   }
   return { stop: () => sdk.shutdown().catch(warn) };
+}
+
+/**
+ * Throws if a signal is exported over gRPC with an invalid header. The exporter would silently omit
+ * the header, which may name the collector's tenant or hold its credentials.
+ */
+function checkGrpcHeaders(signal: "TRACES" | "METRICS"): void {
+  const [own, shared] = [`OTEL_EXPORTER_OTLP_${signal}`, "OTEL_EXPORTER_OTLP"];
+  const protocol = getStringFromEnv(`${own}_PROTOCOL`) ?? getStringFromEnv(`${shared}_PROTOCOL`);
+  if (protocol?.trim() !== "grpc") return;
+  const headers = {
+    ...parseKeyPairsIntoRecord(getStringFromEnv(`${shared}_HEADERS`)),
+    ...parseKeyPairsIntoRecord(getStringFromEnv(`${own}_HEADERS`)),
+  };
+  for (const [name, value] of Object.entries(headers)) new Metadata().set(name, value);
 }
