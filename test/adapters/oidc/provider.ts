@@ -65,6 +65,8 @@ export async function startProvider(
     jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "test" }] },
     cookies: { keys: ["a cookie key for tests"] },
     features: { backchannelLogout: { enabled: true } },
+    // By default, the provider sends no request to a loopback address, where the tests' applications are.
+    fetch: (url, options) => fetch(url, { ...options, dispatcher: undefined }),
     findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub }) }),
     ttl: {
       AccessToken: 600,
