@@ -48,11 +48,7 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
       globalSetup: (name === "tests" ? MODE_SETUP[mode] : undefined) ?? [],
       // The mixed fleets of a feature of the newest release have no release in the middle.
       ...(FLEET_SELECTION === "middle" && { passWithNoTests: true }),
-      setupFiles: [
-        "kit/random/property-setup.ts",
-        "kit/process/worker-setup.ts",
-        "kit/process/cpu-setup.ts",
-      ],
+      setupFiles: ["kit/random/property-setup.ts", "kit/process/cpu-setup.ts"],
       provide: { isModelDeep: mode === "model", isFuzzingLong: mode === "parsers" },
       env: {
         // Otherwise each temporary build of the command line would leave files in the home directory.

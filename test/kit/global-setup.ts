@@ -1,6 +1,7 @@
 import { bundlePrograms } from "./process/bundle.js";
 import { compileTree } from "./process/compile.js";
 import { print } from "./process/print.js";
+import { endWatchdogOnExit } from "./process/watchdog.js";
 import { SCALE } from "./random/scale.js";
 import { SEED } from "./random/seed.js";
 
@@ -11,6 +12,7 @@ export interface Selection {
 
 /** Prints the seed and the scale, and builds the server once for the processes that tests start. */
 export async function setup({ vitest }: Selection): Promise<void> {
+  endWatchdogOnExit();
   print(`Seed: ${SEED} (set COATCHECK_TEST_SEED for another)`);
   print(`Scale: ${SCALE} (set COATCHECK_TEST_SCALE for another)`);
   // One or two files may start no process. If they do, `startChild` compiles the server.
