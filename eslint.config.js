@@ -19,7 +19,7 @@ const PACKAGE_DIRS = {
   "client/**/*.ts": ["client"],
   "server/**/*.{ts,tsx}": ["server"],
   // scripts/embed.mjs bundles these with their libraries.
-  "server/src/telemetry/{exposition,otlp-export}.ts": [".", "server"],
+  "server/src/telemetry/{exporters,exposition,otlp-export}.ts": [".", "server"],
   // They see everything, nothing sees them.
   "{demo,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
 };

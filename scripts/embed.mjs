@@ -19,7 +19,9 @@ copyFileSync(join(ROOT, PICO, "css/pico.min.css"), join(DIST, "console/pico.min.
 
 const { metafile } = await build({
   absWorkingDir: ROOT,
-  entryPoints: ["server/src/telemetry/exposition.ts", "server/src/telemetry/otlp-export.ts"],
+  entryPoints: ["exporters", "exposition", "otlp-export"].map(
+    (name) => `server/src/telemetry/${name}.ts`,
+  ),
   outdir: join(DIST, "telemetry"),
   bundle: true,
   format: "esm",

@@ -1,12 +1,4 @@
-import { Metadata } from "@grpc/grpc-js";
-import {
-  getStringFromEnv,
-  parseKeyPairsIntoRecord,
-  setGlobalErrorHandler,
-} from "@opentelemetry/core";
-import { OTLPMetricExporter as GrpcExporter } from "@opentelemetry/exporter-metrics-otlp-grpc";
-import { OTLPMetricExporter as JsonExporter } from "@opentelemetry/exporter-metrics-otlp-http";
-import { OTLPMetricExporter as ProtobufExporter } from "@opentelemetry/exporter-metrics-otlp-proto";
+import { setGlobalErrorHandler } from "@opentelemetry/core";
 import {
   defaultResource,
   hostDetector,
@@ -24,13 +16,14 @@ import { systemClock } from "../base/clock.js";
 import type { Log } from "../base/log.js";
 import { SERVER_VERSION } from "../base/version.js";
 import { omitIpServerNameGlobally } from "../transport/internals/grpc-tls.js";
+import { createMetricExporter, createSpanProcessors } from "./exporters.js";
 import type { MetricsSource } from "./metrics-snapshot.js";
 import { createProducer } from "./metrics.js";
 
 /*
  * Exports traces and metrics to a collector. The OpenTelemetry SDK is slow to load, so this file is
- * imported only if an export is configured. The SDK itself reads the endpoints, headers, sampler
- * and queue sizes from the standard OTEL_ variables.
+ * imported only if an export is configured. The SDK itself reads the endpoints, headers and
+ * sampler from the standard OTEL_ variables.
  */
 
 /**
@@ -60,12 +53,6 @@ export interface OtlpExport {
   stop(): Promise<void>;
 }
 
-const EXPORTERS = {
-  "http/protobuf": ProtobufExporter,
-  "http/json": JsonExporter,
-  grpc: GrpcExporter,
-};
-
 /**
  * Later detectors take precedence. The process detector is omitted because it exports the command
  * line.
@@ -92,8 +79,6 @@ export function startOtlpExport(
 ): OtlpExport {
   // eslint-disable-next-line no-restricted-syntax -- the SDK reads these from the environment itself
   Object.assign(process.env, respelled);
-  if (hasTraces) checkGrpcHeaders("TRACES");
-  if (metrics !== undefined) checkGrpcHeaders("METRICS");
   let warnedAtMs = -Infinity;
   // The error is not logged, because it may quote an endpoint URL with a password (S-44).
   function warn(): void {
@@ -108,7 +93,7 @@ export function startOtlpExport(
   const reader =
     metrics &&
     new PeriodicExportingMetricReader({
-      exporter: new EXPORTERS[metrics.protocol](),
+      exporter: createMetricExporter(metrics.protocol),
       exportIntervalMillis: metrics.intervalMs,
       metricProducers: [createProducer(source, "with-values")],
     });
@@ -121,34 +106,13 @@ export function startOtlpExport(
       }),
     ),
     ...(hasOwnDetectors ? {} : { resourceDetectors: DETECTORS }),
-    ...(hasTraces ? {} : { spanProcessors: [] }),
+    spanProcessors: hasTraces ? createSpanProcessors() : [],
     metricReaders: reader === undefined ? [] : [reader],
     logRecordProcessors: [],
     // The default is AsyncLocalStorage, which slows every promise: see tracing/active-traces.ts.
     contextManager: new StackContextManager(),
     textMapPropagator: null,
   });
-  try {
-    sdk.start();
-  } catch (error) {
-    // The metric export starts before the trace exporter reads its variables.
-    sdk.shutdown().catch(warn);
-    throw error;
-  }
+  sdk.start();
   return { stop: () => sdk.shutdown().catch(warn) };
-}
-
-/**
- * Throws if a signal is exported over gRPC with an invalid header. The exporter would silently omit
- * the header, which may name the collector's tenant or hold its credentials.
- */
-function checkGrpcHeaders(signal: "TRACES" | "METRICS"): void {
-  const [own, shared] = [`OTEL_EXPORTER_OTLP_${signal}`, "OTEL_EXPORTER_OTLP"];
-  const protocol = getStringFromEnv(`${own}_PROTOCOL`) ?? getStringFromEnv(`${shared}_PROTOCOL`);
-  if (protocol?.trim() !== "grpc") return;
-  const headers = {
-    ...parseKeyPairsIntoRecord(getStringFromEnv(`${shared}_HEADERS`)),
-    ...parseKeyPairsIntoRecord(getStringFromEnv(`${own}_HEADERS`)),
-  };
-  for (const [name, value] of Object.entries(headers)) new Metadata().set(name, value);
 }

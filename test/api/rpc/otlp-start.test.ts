@@ -1,11 +1,17 @@
 // An authority process with invalid OTEL_ variables.
 
-import { describe, expect, it } from "vitest";
+import { once } from "node:events";
+import { createServer, type Server } from "node:http";
+import { createServer as createTlsServer } from "node:https";
+import type { AddressInfo } from "node:net";
+
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import type { Child } from "../../kit/process/child.js";
 import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 /** Starts an authority, and creates a session there. */
 async function serve(env: Readonly<Record<string, string>>): Promise<Child> {
@@ -50,4 +56,51 @@ describe("an invalid OTEL_ variable", () => {
     expect(child.stderr).toMatch(new RegExp(`no telemetry is exported.*${name}`));
     expect(child.stderr).not.toContain("hunter2");
   });
+});
+
+/** Listens on a free port, and records the paths of the requests. */
+async function record(server: Server): Promise<{ address: string; paths: Set<unknown> }> {
+  const paths = new Set();
+  server.on("request", (request, response) => {
+    paths.add(request.url);
+    request.resume().on("end", () => response.end());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    server.close().closeAllConnections();
+  });
+  return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, paths };
+}
+
+it("exports over HTTPS with the variables' CA and client certificate", async () => {
+  const ca = new TestCa();
+  onTestFinished(() => {
+    ca.remove();
+  });
+  const { cert, key, certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
+  const collector = await record(createTlsServer({ cert, key, ca: ca.cert, requestCert: true }));
+
+  const child = await serve({
+    OTEL_EXPORTER_OTLP_ENDPOINT: `https://${collector.address}`,
+    OTEL_EXPORTER_OTLP_CERTIFICATE: ca.path,
+    OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE: certPath,
+    OTEL_EXPORTER_OTLP_CLIENT_KEY: keyPath,
+  });
+  await child.kill("SIGTERM");
+
+  expect(collector.paths).toEqual(new Set(["/v1/traces", "/v1/metrics"]));
+});
+
+it("sends traces to every exporter that is listed", async () => {
+  const collector = await record(createServer());
+
+  const child = await serve({
+    OTEL_TRACES_EXPORTER: "otlp,zipkin,console",
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://${collector.address}/otlp`,
+    OTEL_EXPORTER_ZIPKIN_ENDPOINT: `http://${collector.address}/zipkin`,
+  });
+  await child.kill("SIGTERM");
+
+  expect(collector.paths).toEqual(new Set(["/otlp", "/zipkin"]));
+  expect(child.stdout).toContain("SessionService/CreateSession");
 });
