@@ -78,7 +78,9 @@ function childOf(parent: Command | undefined, name: string | undefined): Command
 /** Commander does not suggest `--env` for `--env-file`, its name in Docker and Node. */
 function writeUsageError(text: string): void {
   const meansEnv = /^error: unknown option '--env[-_]?file\b/.test(text);
-  writeFatal(flattenQuotedValues(meansEnv ? `${text}(Did you mean --env?)\n` : text));
+  // Commander lists excess arguments, and one may be a service key.
+  const shown = text.replace(/^(error: too many arguments.*? but got \d+): .*/s, "$1.\n");
+  writeFatal(flattenQuotedValues(meansEnv ? `${shown}(Did you mean --env?)\n` : shown));
 }
 
 /** Creates the top-level command with the global options. */

@@ -6,6 +6,7 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { startChild } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
 
 // Environment variables that the platform sets, and that are not meant for Coatcheck.
 
@@ -55,6 +56,22 @@ describe("a proxy named in environment variables", () => {
     expect(await check.exited, check.stdout).toMatchObject({ code: 0 });
     expect(proxy.acceptedCount).toBe(0);
   });
+
+  it.each(["http/protobuf", "http/json"])("gets no OTLP export over %s", async (protocol) => {
+    await using receiver = await startOtlpReceiver(protocol);
+    const { child, api } = await deployment.startAuthorityProcess({
+      env: { ...env, ...receiver.env, no_proxy: "", NO_PROXY: "" },
+    });
+    await api.create({ subject: "ada" });
+    api.close();
+
+    // The authority flushes both signals when it stops.
+    await child.kill("SIGTERM");
+
+    expect(proxy.acceptedCount).toBe(0);
+    expect(receiver.spans()).not.toEqual([]);
+    expect(receiver.exports.some(({ resourceMetrics }) => resourceMetrics)).toBe(true);
+  });
 });
 
 describe("a Kubernetes Service named coatcheck", () => {
@@ -89,6 +106,14 @@ it("an error at start-up has no token and no control character of a variable", a
   expect(child.stderr).toContain(
     "Unknown environment variable COATCHECK_\u00b7[2J\u00b7[redacted]. ",
   );
+});
+
+it("does not print an excess argument, which may be a service key", async () => {
+  const { code, stderr } = await runCli(["stats", "hunter2"]);
+
+  expect(code).toBe(2);
+  expect(stderr).toContain("Expected 0 arguments but got 1.");
+  expect(stderr).not.toContain("hunter2");
 });
 
 describe("a Redis URL in the wrong place", () => {
