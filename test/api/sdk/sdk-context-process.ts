@@ -93,7 +93,7 @@ await serve("listen", () => {
   service.onRevoked(() => {
     recordContext("onRevoked");
     traces.tracerProvider.getTracer("service").startSpan("listener").end();
-    // Before Node 24, this changes the asynchronous resource that the listener runs in.
+    // With `--no-async-context-frame`, this changes the resource that the listener runs in.
     storages[0]?.enterWith({ name: "listener" });
   });
 });

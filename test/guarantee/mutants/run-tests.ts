@@ -90,8 +90,6 @@ async function runVitest(
     process.execPath,
     [
       ...["--conditions=@coatcheck/source", vitest, "run", "--config", "test/vitest.config.ts"],
-      // Cached by a file's content, so that only the mutated one is compiled again.
-      "--experimental.fsModuleCache",
       ...["--reporter=json", `--outputFile=${reportFile}`, ...options, ...tests],
     ],
     {

@@ -28,7 +28,7 @@ const COPIED = [
   "tsconfig.json",
 ];
 /** The modules and caches that each copy has for itself. */
-const UNSHARED = new Set(["@coatcheck", ".vite", ".vite-temp", ".experimental-vitest-cache"]);
+const UNSHARED = new Set(["@coatcheck", ".vite", ".vite-temp", ".vitest-cache"]);
 
 /** Copies the repository, so that `@coatcheck/*` resolves to the copied workspaces. */
 export function copyTree(): string {

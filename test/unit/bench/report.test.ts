@@ -132,7 +132,7 @@ describe("the published figures", () => {
     const source = readFileSync(`${ROOT}client/src/options/client-options.ts`, "utf8");
     const stated = /Each takes about[\s*]+([\d.]+) KB/.exec(source)?.[1];
 
-    // An entry is 10 % larger on Node 20 than on Node 24.
+    // The size of an entry depends on the version of Node.
     expect(Math.abs((1000 * Number(stated)) / readConstants(RESULTS).entry - 1)).toBeLessThan(0.1);
   });
 });
