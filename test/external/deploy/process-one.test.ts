@@ -20,14 +20,16 @@ const COMMAND = compiledEntry(root, "server/src/cli/coatcheck.ts");
 const HEALTH = compiledEntry(root, "server/src/cli/health.ts");
 const UNSHARE = ["--pid", "--fork", "--kill-child", "setsid"];
 
-/** Makes the import of the first library wait forever. */
+/** Makes the first module that imports a large library wait forever. */
 const STALLED_IMPORT = moduleUrl(`
-  import { writeSync } from "node:fs";
-  export function resolve(name, context, next) {
-    if (!["commander", "pino"].includes(name)) return next(name, context);
-    writeSync(1, "loading\\n");
-    return new Promise(() => setInterval(() => {}, 1000));
-  }`);
+  const stall = 'console.log("loading"); await new Promise(() => setInterval(() => {}, 1000));';
+  process.getBuiltinModule("node:module").registerHooks({
+    load(url, context, next) {
+      const loaded = next(url, context);
+      const source = String(loaded.source);
+      return /from "(commander|pino)"/.test(source) ? { ...loaded, source: stall + source } : loaded;
+    },
+  });`);
 
 beforeAll(() => {
   execFileSync("unshare", [...UNSHARE, "true"]);
@@ -41,8 +43,7 @@ describe.each([
     ["the authority", MAIN],
     ["the command line", COMMAND],
   ])("ends %s while it loads modules", async (_name, entry) => {
-    const hook = `process.getBuiltinModule("node:module").register("${STALLED_IMPORT}")`;
-    const child = start([`--import=${moduleUrl(hook)}`, entry]);
+    const child = start([`--import=${STALLED_IMPORT}`, entry]);
     await child.waitForLine(/loading/);
 
     expect(await stop(child, signal)).toBe(status);
