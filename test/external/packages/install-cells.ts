@@ -93,7 +93,8 @@ async function besideOlderFrameworks(sandbox: Sandbox): Promise<void> {
 }
 
 async function lowestOfSdk(sandbox: Sandbox): Promise<string> {
-  const own = lowest(readManifest(ROOT, "client").peerDependencies);
+  // Before 4.15, Express itself fails on Node 26: it reads a response's `_headers`.
+  const own = lowest({ ...readManifest(ROOT, "client").peerDependencies, express: "^4.15.0" });
   const project = await sandbox.project(installing(own), SDK);
   assert.deepEqual(sharedIn(project), SHARED);
   await runIn(
