@@ -46,7 +46,7 @@ export interface ReadyOptions {
 export const READY: Schema<ReadyOptions> = { signal };
 
 /** The SDK version that is reported to the authority. */
-export const SDK_VERSION = "0.5.0";
+export const SDK_VERSION = "0.6.0";
 
 /** The options of {@link createSessionClient}. */
 export interface SessionClientOptions {
