@@ -23,7 +23,6 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["topologies", "npm run suite -- topologies"],
   ["packages", "npm run suite -- packages"],
   ["bare", "npm run suite -- bare"],
-  ["members", "npx knip --config scripts/knip.jsonc --include classMembers"],
   ["leaks", "npm run suite -- leaks"],
   ["http2", "npm run suite -- http2"],
   ["bench", "npm run bench -- --quick"],

@@ -5,7 +5,7 @@ import { createSessionClient, type SessionClientOptions } from "@coatcheck/clien
 import * as web from "@coatcheck/client/express";
 import * as rpc from "@coatcheck/client/grpc";
 import { type Metadata, type ServerInterceptor, status } from "@grpc/grpc-js";
-import { parse } from "cookie";
+import { parseCookie } from "cookie";
 import type { Request, RequestHandler, Response } from "express";
 import { importPKCS8, importSPKI, jwtVerify, SignJWT } from "jose";
 import { createClient } from "redis";
@@ -159,7 +159,7 @@ function jwtGuard(
 function tokenGuard(tokens: Tokens): Guard {
   let reads = 0;
   function cookieOf(request: Request): string {
-    return parse(request.headers.cookie ?? "")[COOKIE] ?? "";
+    return parseCookie(request.headers.cookie ?? "")[COOKIE] ?? "";
   }
   async function admit(token: string): Promise<Caller> {
     if (tokens.isRemote === true) reads += 1;

@@ -1,4 +1,4 @@
-// `npm run test:proxies` tests the effect of these lines. This check needs no installed proxy.
+// `npm run suite -- proxies` tests the effect of these lines. This check needs no installed proxy.
 
 import { readFileSync } from "node:fs";
 

@@ -29,7 +29,7 @@ describe("the dependencies of a fresh clone", { timeout: INSTALL_MS }, () => {
     await clone.run("npm run demo");
     await clone.start("npm run example", { PORT: "0" }).waitForLine(/Shop +http/, INSTALL_MS);
     expect(installed(clone, "typescript", "vitest")).toEqual([]);
-    await clone.run("npm run test:quick -- manifests", env);
+    await clone.run("npm run suite -- quick manifests", env);
 
     expect(statSync(inUse)).toMatchObject({ ino, ctimeMs });
     const api = deployment.api(address);

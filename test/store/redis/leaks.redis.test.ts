@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { leakScan } from "../../guarantee/leaks/leak-scan.js";
 
-/** `npm run test:leaks` does the same with 100,000. */
+/** `npm run suite -- leaks` does the same with 100,000. */
 const REQUESTS = 3_000;
 const PLANTED_REQUESTS = 200;
 

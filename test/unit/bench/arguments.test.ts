@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-
 import { describe, expect, it } from "vitest";
 
 import {
@@ -9,19 +7,12 @@ import {
   selectionFor,
 } from "../../../bench/runner/arguments.js";
 import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.js";
-import { ROOT } from "../../kit/process/child.js";
 
-const { scripts } = JSON.parse(readFileSync(`${ROOT}package.json`, "utf8")) as {
-  scripts: Record<string, string>;
-};
 // Loading every scenario can take longer than the timeout of a test.
 await Promise.allSettled(findScenarios([]).map(loadScenario));
 
-/** Parses an npm script's own arguments, followed by those in `command`. */
 async function parse(command: string) {
-  const [script = "", ...args] = command.split(" ");
-  const words = scripts[script]?.split(" ") ?? [];
-  return await parseArguments([...words.slice(words.indexOf("bench/run.ts") + 1), ...args]);
+  return await parseArguments(command.split(" "));
 }
 
 describe("the benchmark command", () => {
@@ -34,17 +25,14 @@ describe("the benchmark command", () => {
   });
 
   it.each([
-    ["bench validate subject --quick", "server/validate; store/subject"],
-    ["bench:scripts", "store/blocking"],
-    ["bench:flood batches lists-tls", "server/flood batches lists-tls"],
-    ["bench:fsync --kills 1000", "durability/fsync --kills 1000"],
-    ["bench:fsync --kills", "durability/fsync --kills 20"],
-    ["bench:failover --rounds 5 --no-journal", "durability/failover --rounds 5 --no-journal"],
-    ["bench:journal restores", "durability/journal restores"],
-    [
-      "bench:rivals --races 9 --watch 2",
-      "compare/logout-race --races 9; compare/lost-store --watch 2",
-    ],
+    ["validate subject --quick", "server/validate; store/subject"],
+    ["store/blocking", "store/blocking"],
+    ["server/flood batches lists-tls", "server/flood batches lists-tls"],
+    ["durability/fsync --kills 1000", "durability/fsync --kills 1000"],
+    ["durability/fsync --kills", "durability/fsync --kills 20"],
+    ["durability/failover --rounds 5 --no-journal", "durability/failover --rounds 5 --no-journal"],
+    ["durability/journal restores", "durability/journal restores"],
+    ["compare --races 9 --watch 2", "compare/logout-race --races 9; compare/lost-store --watch 2"],
   ])("runs `%s` as %s", async (command, expected) => {
     const { positionals, selection } = await parse(command);
     const runs = findScenarios(positionals).map(async (name) =>
@@ -55,15 +43,15 @@ describe("the benchmark command", () => {
   });
 
   it("takes a directory for the capacity tables", async () => {
-    expect(await parse("bench:capacity out")).toMatchObject({
+    expect(await parse("--capacity out")).toMatchObject({
       values: { capacity: true },
       positionals: ["out"],
     });
   });
 
   it.each([
-    ["bench:flood batches typo", 'Unexpected argument "typo"'],
-    ["bench:memory --kills 5", "Unknown option '--kills'"],
+    ["server/flood batches typo", 'Unexpected argument "typo"'],
+    ["store/memory --kills 5", "Unknown option '--kills'"],
   ])("rejects `%s`", async (command, message) => {
     await expect(parse(command)).rejects.toThrow(message);
   });
