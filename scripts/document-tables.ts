@@ -23,7 +23,10 @@ import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
 import { INSPECTION_TIMEOUT_MS } from "#server/store/redis/connection/with-client.js";
 import { COMMAND_TIMEOUT_MS } from "#server/store/redis/redis-store.js";
 import { type Instrument, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.js";
-import { CONNECTION_FAILURES, type ConnectionFailure } from "@coatcheck/proto";
+import {
+  CONNECTION_FAILURES,
+  type ConnectionFailure,
+} from "@coatcheck/proto/internal/connection-failure";
 import { WHOLE_ADDRESS } from "@coatcheck/proto/internal/ip-address";
 import { z } from "zod";
 

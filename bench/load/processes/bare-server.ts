@@ -5,14 +5,13 @@
 import { promisify } from "node:util";
 
 import {
-  decodeRequestFrames,
-  encodeItem,
   RevocationServiceService,
   RevokeSessionResponse,
   StreamSyncsResponse,
   SyncRevocationsResponse,
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
+import { decodeRequestFrames, encodeItem } from "@coatcheck/proto/internal/item-frames";
 import {
   type sendUnaryData,
   Server,

@@ -6,21 +6,29 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:h
 import { isDeepStrictEqual } from "node:util";
 
 import * as wire from "@coatcheck/proto";
+import {
+  decodeResultFrames,
+  encodeItem,
+  encodeRequestFrames,
+  ITEM_FIELDS,
+  ITEM_STATUS_FIELD,
+  type ResultFrame,
+} from "@coatcheck/proto/internal/item-frames";
 
 import { runConcurrently } from "../../runner/concurrency.js";
 import { TENANT } from "../../runner/seed.js";
 import { serveCalls } from "./serve-calls.js";
 
 const { streamSyncs, watchRevocations } = wire.RevocationServiceService;
-const { sync: SYNC, renewal: RENEWAL } = wire.ITEM_FIELDS;
+const { sync: SYNC, renewal: RENEWAL } = ITEM_FIELDS;
 const BOUND_MS = 3_000;
 const TIMEOUT_MS = BOUND_MS / 4;
 const KEEPALIVE_MS = 20_000;
 const LIFETIME_MIN_MS = 180_000;
 const ALL_PARTITIONS = 0xffff;
 const PREFIX_BYTES = 5;
-const RESULT_FIELDS = new Set([wire.ITEM_STATUS_FIELD, SYNC, RENEWAL]);
-const FAILURE = { field: wire.ITEM_STATUS_FIELD, bytes: new Uint8Array() };
+const RESULT_FIELDS = new Set([ITEM_STATUS_FIELD, SYNC, RENEWAL]);
+const FAILURE = { field: ITEM_STATUS_FIELD, bytes: new Uint8Array() };
 const RENEWAL_REQUEST = encodeSync({ mayWait: true });
 
 const [address = ""] = process.argv.slice(2);
@@ -28,7 +36,7 @@ const clients: LeanClient[] = [];
 const counts = { syncs: 0, lateSyncs: 0, lapses: 0 };
 
 function encodeSync(request: Partial<wire.SyncRevocationsRequest>): Uint8Array {
-  return wire.encodeItem(wire.SyncRevocationsRequest, wire.SyncRevocationsRequest.create(request));
+  return encodeItem(wire.SyncRevocationsRequest, wire.SyncRevocationsRequest.create(request));
 }
 
 function withPrefix(message: Uint8Array): Buffer {
@@ -80,7 +88,7 @@ class LeanClient {
         call(session, watchRevocations.path)
           .on("data", resolve)
           .on("close", () => setTimeout(open, (BOUND_MS / 3) * (1 + Math.random())))
-          .end(withPrefix(wire.encodeItem(wire.WatchRevocationsRequest, request)));
+          .end(withPrefix(encodeItem(wire.WatchRevocationsRequest, request)));
       }
       open();
     });
@@ -99,10 +107,7 @@ class LeanClient {
       while (unread.length >= PREFIX_BYTES) {
         const end = PREFIX_BYTES + unread.readUInt32BE(1);
         if (unread.length < end) return;
-        const { items } = wire.decodeResultFrames(
-          unread.subarray(PREFIX_BYTES, end),
-          RESULT_FIELDS,
-        );
+        const { items } = decodeResultFrames(unread.subarray(PREFIX_BYTES, end), RESULT_FIELDS);
         unread = unread.subarray(end);
         for (const item of items) this.#receive(item);
       }
@@ -131,7 +136,7 @@ class LeanClient {
     const item = { id: ++this.#id, ...request, timeoutMs: TIMEOUT_MS, traceparent: "" };
     this.#sentAtMs = performance.now();
     this.#isWaiting = true;
-    this.#stream.write(withPrefix(wire.encodeRequestFrames([item])));
+    this.#stream.write(withPrefix(encodeRequestFrames([item])));
   };
 
   /** Moves the position to the heads, as after a reset. Returns false if a partition is missing. */
@@ -152,12 +157,12 @@ class LeanClient {
     return partitions === ALL_PARTITIONS;
   }
 
-  #receive({ id, field, bytes }: wire.ResultFrame): void {
+  #receive({ id, field, bytes }: ResultFrame): void {
     const nowMs = performance.now();
     assert.equal(id, this.#id);
     this.#isWaiting = false;
     counts.syncs += 1;
-    const isFailure = field === wire.ITEM_STATUS_FIELD;
+    const isFailure = field === ITEM_STATUS_FIELD;
     const isInTime = !isFailure && nowMs - this.#sentAtMs <= TIMEOUT_MS;
     if (!isInTime) counts.lateSyncs += 1;
     const response = isFailure ? undefined : wire.SyncRevocationsResponse.decode(bytes);

@@ -3,7 +3,7 @@ import {
   CLOCK_METADATA_KEY,
   isExpiringWrite,
   parseClockEntries,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata } from "@grpc/grpc-js";
 
 import type { Clock } from "../base/clock.js";

@@ -1,4 +1,7 @@
-import { explainExpiredCertificate, renewableCredentials } from "@coatcheck/proto";
+import {
+  explainExpiredCertificate,
+  renewableCredentials,
+} from "@coatcheck/proto/internal/client-certificates";
 import type { ChannelCredentials, Interceptor } from "@grpc/grpc-js";
 
 import {

@@ -5,10 +5,10 @@ import {
   type GetSessionResponse,
   ListSessionsRequest,
   type RevokeImportedSessionResponse,
-  selectAttributes,
   type SessionServiceClient,
   type ValidateSessionResponse,
 } from "@coatcheck/proto";
+import { selectAttributes } from "@coatcheck/proto/internal/select-attributes";
 
 import type { Session, ValidationReply } from "../base/session.js";
 import { sliceSessionId } from "../base/token.js";

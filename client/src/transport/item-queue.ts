@@ -1,4 +1,4 @@
-import { isExpiringWrite } from "@coatcheck/proto";
+import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import { status as Code } from "@grpc/grpc-js";
 import type { Span } from "@opentelemetry/api";
 

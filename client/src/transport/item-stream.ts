@@ -1,14 +1,13 @@
+import { type SessionServiceClient, Status } from "@coatcheck/proto";
 import {
   decodeResultFrames,
   encodeRequestFrames,
-  isExpiringWrite,
   ITEM_STATUS_FIELD,
   type RequestFrame,
   type ResultFrame,
   type ResultFrames,
-  type SessionServiceClient,
-  Status,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/item-frames";
+import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import { status as Code, type ClientDuplexStream, type ServiceError } from "@grpc/grpc-js";
 
 import type { Timer } from "../base/clock.js";

@@ -1,11 +1,9 @@
+import { ErrorInfo, RetryInfo, Status } from "@coatcheck/proto";
 import {
   CONNECTION_FAILURES,
   connectionFailureOf,
   describeConnectionFailure,
-  ErrorInfo,
-  RetryInfo,
-  Status,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/connection-failure";
 import { status as Code, type StatusObject } from "@grpc/grpc-js";
 
 import {

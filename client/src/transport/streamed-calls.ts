@@ -1,4 +1,5 @@
 import * as wire from "@coatcheck/proto";
+import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import type { ClientUnaryCall } from "@grpc/grpc-js";
 
 import { toSessionAuthorityError } from "../base/errors.js";
@@ -42,7 +43,7 @@ const PROBE_INTERVAL_MS = 60_000;
 /** Failures that show that a call has reached the authority. */
 const AUTHORITY_REASONS = new Set(["invalid-field", "key-unavailable", "store-unavailable"]);
 
-const VALIDATE = itemMethod("ValidateSession", wire.ITEM_FIELDS.validateSession);
+const VALIDATE = itemMethod("ValidateSession", ITEM_FIELDS.validateSession);
 
 /** A write that can be sent as an item or as a unary call. */
 interface WriteMethod<Request, Response, Reply> extends ItemMethod {
@@ -65,43 +66,43 @@ function writeMethod<Request, Response, Reply>(
 }
 
 export const METHODS = {
-  create: writeMethod("CreateSession", wire.ITEM_FIELDS.createSession, {
+  create: writeMethod("CreateSession", ITEM_FIELDS.createSession, {
     request: wire.CreateSessionRequest,
     response: wire.CreateSessionResponse,
     send: (client, ...rest) => client.createSession(...rest),
     read: fromCreateResponse,
   }),
-  update: writeMethod("UpdateSession", wire.ITEM_FIELDS.updateSession, {
+  update: writeMethod("UpdateSession", ITEM_FIELDS.updateSession, {
     request: wire.UpdateSessionRequest,
     response: wire.UpdateSessionResponse,
     send: (client, ...rest) => client.updateSession(...rest),
     read: fromUpdateResponse,
   }),
-  rotate: writeMethod("RotateSession", wire.ITEM_FIELDS.rotateSession, {
+  rotate: writeMethod("RotateSession", ITEM_FIELDS.rotateSession, {
     request: wire.RotateSessionRequest,
     response: wire.RotateSessionResponse,
     send: (client, ...rest) => client.rotateSession(...rest),
     read: fromRotateResponse,
   }),
-  delegate: writeMethod("DelegateSession", wire.ITEM_FIELDS.delegateSession, {
+  delegate: writeMethod("DelegateSession", ITEM_FIELDS.delegateSession, {
     request: wire.DelegateSessionRequest,
     response: wire.DelegateSessionResponse,
     send: (client, ...rest) => client.delegateSession(...rest),
     read: fromDelegateResponse,
   }),
-  revoke: writeMethod("RevokeSession", wire.ITEM_FIELDS.revokeSession, {
+  revoke: writeMethod("RevokeSession", ITEM_FIELDS.revokeSession, {
     request: wire.RevokeSessionRequest,
     response: wire.RevokeSessionResponse,
     send: (client, ...rest) => client.revokeSession(...rest),
     read: fromRevokeResponse,
   }),
-  revokeSubject: writeMethod("RevokeSubjectSessions", wire.ITEM_FIELDS.revokeSubjectSessions, {
+  revokeSubject: writeMethod("RevokeSubjectSessions", ITEM_FIELDS.revokeSubjectSessions, {
     request: wire.RevokeSubjectSessionsRequest,
     response: wire.RevokeSubjectSessionsResponse,
     send: (client, ...rest) => client.revokeSubjectSessions(...rest),
     read: fromRevokeSubjectResponse,
   }),
-  touch: writeMethod("TouchSessions", wire.ITEM_FIELDS.touchSessions, {
+  touch: writeMethod("TouchSessions", ITEM_FIELDS.touchSessions, {
     request: wire.TouchSessionsRequest,
     response: wire.TouchSessionsResponse,
     send: (client, ...rest) => client.touchSessions(...rest),
@@ -141,7 +142,7 @@ export function writeStream(context: Context, name: string, batching: boolean): 
     if (!batching || needsOwnCall(context, options)) return callUnary(options, callWithRetries);
     let bytes: Uint8Array;
     try {
-      bytes = wire.encodeItem(writeMethod.request, request);
+      bytes = encodeItem(writeMethod.request, request);
     } catch {
       // The unary call reports this error, as one that changed nothing.
       return callUnary(options);
@@ -214,7 +215,7 @@ export function validationStream(
   return ({ call, partition, deadlineMs, isNeeded, onSend, onLate }) => {
     let request: Uint8Array;
     try {
-      request = wire.encodeItem(wire.ValidateSessionRequest, toValidateRequest(call));
+      request = encodeItem(wire.ValidateSessionRequest, toValidateRequest(call));
     } catch (thrown) {
       return Promise.reject(toSessionAuthorityError(thrown));
     }

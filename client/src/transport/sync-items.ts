@@ -1,4 +1,11 @@
 import * as wire from "@coatcheck/proto";
+import {
+  encodeItem,
+  ITEM_FIELDS,
+  ITEM_STATUS_FIELD,
+  type RequestFrame,
+  type ResultFrame,
+} from "@coatcheck/proto/internal/item-frames";
 
 import { unusableReply } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
@@ -36,31 +43,31 @@ export class SyncItems {
   }
 
   /** Returns the next item. */
-  request(call: SyncCall, timeoutMs: number): wire.RequestFrame {
+  request(call: SyncCall, timeoutMs: number): RequestFrame {
     const moved = this.#previous && movedSince(this.#previous, call);
     this.#outstanding = { call, previous: moved && this.#previous };
     this.#previous = undefined;
     const request = toSyncRequest(moved ? { ...call, ...OMITTED, position: moved } : call);
     return {
       id: ++this.#lastId,
-      field: moved ? wire.ITEM_FIELDS.renewal : wire.ITEM_FIELDS.sync,
-      bytes: wire.encodeItem(wire.SyncRevocationsRequest, request),
+      field: moved ? ITEM_FIELDS.renewal : ITEM_FIELDS.sync,
+      bytes: encodeItem(wire.SyncRevocationsRequest, request),
       timeoutMs: Math.ceil(timeoutMs),
       traceparent: "",
     };
   }
 
   /** Returns the reply to the outstanding item. Throws its error, or if the result is not for it. */
-  read({ id, field, bytes }: wire.ResultFrame): SyncReply {
+  read({ id, field, bytes }: ResultFrame): SyncReply {
     if (this.#outstanding === undefined || id !== this.#lastId) {
       throw unusableReply(`no item with the id ${id} is outstanding`);
     }
     const { call, previous } = this.#outstanding;
     this.#outstanding = undefined;
-    if (field === wire.ITEM_STATUS_FIELD) {
+    if (field === ITEM_STATUS_FIELD) {
       throw fromItemStatus("SyncRevocations", wire.Status.decode(bytes));
     }
-    if (field !== (previous ? wire.ITEM_FIELDS.renewal : wire.ITEM_FIELDS.sync)) {
+    if (field !== (previous ? ITEM_FIELDS.renewal : ITEM_FIELDS.sync)) {
       throw unusableReply("the result of a Sync does not have the form of its request");
     }
     const response = wire.SyncRevocationsResponse.decode(bytes);

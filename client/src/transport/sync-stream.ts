@@ -1,12 +1,11 @@
+import { type RevocationServiceClient, RevocationServiceService } from "@coatcheck/proto";
 import {
   decodeResultFrames,
   encodeRequestFrames,
   ITEM_FIELDS,
   ITEM_STATUS_FIELD,
   type ResultFrames,
-  type RevocationServiceClient,
-  RevocationServiceService,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/item-frames";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 
 import type { Timer } from "../base/clock.js";

@@ -1,9 +1,8 @@
+import { ErrorInfo, Status } from "@coatcheck/proto";
 import {
   connectionFailureOf,
   describeConnectionFailure,
-  ErrorInfo,
-  Status,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/connection-failure";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
 import type { Failure } from "./page/api.js";

@@ -8,7 +8,7 @@ import {
   type SessionClientOptions,
   type WatchEvent,
 } from "@coatcheck/client";
-import { describeConnectionFailure } from "@coatcheck/proto";
+import { describeConnectionFailure } from "@coatcheck/proto/internal/connection-failure";
 
 import { type Clock, systemClock } from "../base/clock.js";
 import { ConsoleError } from "./failure.js";

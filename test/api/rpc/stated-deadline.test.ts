@@ -1,11 +1,11 @@
 // The deadline that a write states on the authority's clock (P-139).
 
 import {
-  CLOCK_METADATA_KEY,
   RevokeSessionRequest,
   SessionServiceService,
   UpdateSessionRequest,
 } from "@coatcheck/proto";
+import { CLOCK_METADATA_KEY } from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 

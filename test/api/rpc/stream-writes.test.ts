@@ -3,8 +3,6 @@
 
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
-  encodeRequestFrames,
-  ITEM_FIELDS,
   ListAuditEventsRequest,
   Propagation,
   RevocationReason,
@@ -12,6 +10,7 @@ import {
   SessionServiceService,
   ValidationOutcome,
 } from "@coatcheck/proto";
+import { encodeRequestFrames, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { failure, invoke, readDetails } from "../../kit/clients/session-api.js";

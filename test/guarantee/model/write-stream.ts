@@ -7,6 +7,7 @@ import { LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import type { AdmittedCall } from "#server/rpc/pipeline/admitted-call.js";
 import { sharedHandlers } from "#server/rpc/session/session-service.js";
 import * as wire from "@coatcheck/proto";
+import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import { status } from "@grpc/grpc-js";
 
 import { ManualClock } from "../../kit/time/manual-clock.js";
@@ -32,7 +33,7 @@ const DEADLINE_STEP_MS = 1_000_000;
 const STEP_MS = 100;
 const UNCONNECTED = "target";
 
-const METHOD = itemMethod("UpdateSession", wire.ITEM_FIELDS.updateSession);
+const METHOD = itemMethod("UpdateSession", ITEM_FIELDS.updateSession);
 const CALL: AdmittedCall = {
   caller: LOCAL_CALLER,
   callerKey: "local",
@@ -173,7 +174,7 @@ class Run {
     this.#queue
       .send({
         method: METHOD,
-        request: wire.encodeItem(wire.UpdateSessionRequest, request),
+        request: encodeItem(wire.UpdateSessionRequest, request),
         partition: 0,
         deadlineMs: (write + 1) * DEADLINE_STEP_MS,
         read: () => undefined,

@@ -1,4 +1,8 @@
-import { decodeRequestFrames, decodeResultFrames, encodeRequestFrames } from "@coatcheck/proto";
+import {
+  decodeRequestFrames,
+  decodeResultFrames,
+  encodeRequestFrames,
+} from "@coatcheck/proto/internal/item-frames";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 

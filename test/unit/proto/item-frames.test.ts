@@ -1,6 +1,13 @@
 // The hand-written framing of stream items, against the generated codecs.
 
 import * as wire from "@coatcheck/proto";
+import {
+  decodeRequestFrames,
+  decodeResultFrames,
+  encodeItem,
+  encodeRequestFrames,
+  ITEM_FIELDS,
+} from "@coatcheck/proto/internal/item-frames";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
@@ -19,7 +26,7 @@ const UINT32 = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 
 describe("the frames of stream items", () => {
   it.each(STREAMS)("agree with %s for %s", async (stream, method) => {
-    const field = wire.ITEM_FIELDS[method];
+    const field = ITEM_FIELDS[method];
     const { requestSerialize, requestDeserialize, responseSerialize } = SERVICE[stream];
     const item = fc.record({ id: UINT32, timeoutMs: UINT32, traceparent: fc.string() });
     await fc.assert(
@@ -31,13 +38,11 @@ describe("the frames of stream items", () => {
         } as never);
         const results = { items: items.map(({ id }) => ({ id, result: call })), credit, retiring };
 
-        expect(wire.decodeRequestFrames(requests, ANY_FIELD)).toEqual(frames);
-        expect(requestDeserialize(wire.encodeRequestFrames(frames)).items).toMatchObject(
+        expect(decodeRequestFrames(requests, ANY_FIELD)).toEqual(frames);
+        expect(requestDeserialize(encodeRequestFrames(frames)).items).toMatchObject(
           items.map((one) => ({ ...one, request: { $case: method } })),
         );
-        expect(
-          wire.decodeResultFrames(responseSerialize(results as never), ANY_FIELD),
-        ).toMatchObject({
+        expect(decodeResultFrames(responseSerialize(results as never), ANY_FIELD)).toMatchObject({
           items: items.map(({ id }) => ({ id, field })),
           credit,
           retiring,
@@ -51,15 +56,15 @@ describe("the frames of stream items", () => {
     ["a request that extends beyond its item", [0x0a, 0x02, 0x2a, 0x02, 0x00, 0x00]],
     ["an unknown wire type", [0x0f]],
   ])("reject %s", (_, bytes) => {
-    expect(() => wire.decodeRequestFrames(Buffer.from(bytes), ANY_FIELD)).toThrow();
+    expect(() => decodeRequestFrames(Buffer.from(bytes), ANY_FIELD)).toThrow();
   });
 
   it("are unaffected by an earlier message that could not be encoded", () => {
     const request = wire.CreateSessionRequest.create({ tenantId: "acme" });
 
-    expect(() => wire.encodeItem(wire.CreateSessionRequest, { ...request, aal: -1 })).toThrow();
+    expect(() => encodeItem(wire.CreateSessionRequest, { ...request, aal: -1 })).toThrow();
 
-    expect(wire.encodeItem(wire.CreateSessionRequest, request)).toEqual(
+    expect(encodeItem(wire.CreateSessionRequest, request)).toEqual(
       wire.CreateSessionRequest.encode(request).finish(),
     );
   });

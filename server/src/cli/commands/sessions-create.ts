@@ -95,7 +95,7 @@ async function createWhenReady(
 
 /** False for a failure that waiting does not fix, such as a rejected certificate. */
 async function mayBeStarting(error: unknown): Promise<boolean> {
-  const { connectionFailureOf } = await import("@coatcheck/proto");
+  const { connectionFailureOf } = await import("@coatcheck/proto/internal/connection-failure");
   const { status } = await import("@grpc/grpc-js");
   const { cause } = error as { cause?: ServiceError };
   if (cause?.code !== status.UNAVAILABLE) return false;

@@ -1,11 +1,9 @@
+import { ErrorInfo, RetryInfo, Status } from "@coatcheck/proto";
 import {
   type ConnectionFailure,
   connectionFailureOf,
   describeConnectionFailure,
-  ErrorInfo,
-  RetryInfo,
-  Status,
-} from "@coatcheck/proto";
+} from "@coatcheck/proto/internal/connection-failure";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
 import { ceilMillis } from "../../session/codec/convert.js";

@@ -1,8 +1,5 @@
-import {
-  AdminServiceClient,
-  explainExpiredCertificate,
-  SessionServiceClient,
-} from "@coatcheck/proto";
+import { AdminServiceClient, SessionServiceClient } from "@coatcheck/proto";
+import { explainExpiredCertificate } from "@coatcheck/proto/internal/client-certificates";
 import {
   makeGenericClientConstructor,
   type Metadata,

@@ -1,4 +1,5 @@
-import { omitIpServerName, renewableCredentials } from "@coatcheck/proto";
+import { omitIpServerName } from "@coatcheck/proto";
+import { renewableCredentials } from "@coatcheck/proto/internal/client-certificates";
 import { type ChannelCredentials, credentials, Metadata } from "@grpc/grpc-js";
 
 import { isLoopback } from "../../base/address.js";

@@ -1,4 +1,4 @@
-import { ITEM_STATUS_FIELD, type RequestFrame } from "@coatcheck/proto";
+import { ITEM_STATUS_FIELD, type RequestFrame } from "@coatcheck/proto/internal/item-frames";
 import { status as GrpcCode } from "@grpc/grpc-js";
 
 import { NotStartedError, type RpcError, toLoggedRpcError } from "../../calls/status.js";

@@ -1,4 +1,4 @@
-import { CLOCK_METADATA_KEY, parseClockEntries } from "@coatcheck/proto";
+import { CLOCK_METADATA_KEY, parseClockEntries } from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata, type ServerUnaryCall } from "@grpc/grpc-js";
 
 import type { Clock } from "../../base/clock.js";

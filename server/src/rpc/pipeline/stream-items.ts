@@ -1,4 +1,5 @@
-import { decodeRequestFrames, isExpiringWrite, type RequestFrame } from "@coatcheck/proto";
+import { decodeRequestFrames, type RequestFrame } from "@coatcheck/proto/internal/item-frames";
+import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import type { handleBidiStreamingCall, MethodDefinition } from "@grpc/grpc-js";
 
 import { toLoggedRpcError } from "../../calls/status.js";

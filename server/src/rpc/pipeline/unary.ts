@@ -1,4 +1,4 @@
-import { isExpiringWrite } from "@coatcheck/proto";
+import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
 
 import { toLoggedRpcError, toServiceError } from "../../calls/status.js";

@@ -1,4 +1,5 @@
-import { ITEM_FIELDS, RevocationServiceService, SyncRevocationsRequest } from "@coatcheck/proto";
+import { RevocationServiceService, SyncRevocationsRequest } from "@coatcheck/proto";
+import { ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 
 import { RpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";

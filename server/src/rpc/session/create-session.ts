@@ -1,4 +1,5 @@
-import { type CreateSessionResponse, CreateSessionRequest, encodeItem } from "@coatcheck/proto";
+import { type CreateSessionResponse, CreateSessionRequest } from "@coatcheck/proto";
+import { encodeItem } from "@coatcheck/proto/internal/item-frames";
 
 import { toWireRevision } from "../../session/codec/convert.js";
 import type { SessionPolicy } from "../../session/policy.js";

@@ -1,9 +1,5 @@
-import {
-  type GetSessionRequest,
-  type GetSessionResponse,
-  selectAttributes,
-  Session,
-} from "@coatcheck/proto";
+import { type GetSessionRequest, type GetSessionResponse, Session } from "@coatcheck/proto";
+import { selectAttributes } from "@coatcheck/proto/internal/select-attributes";
 
 import { RpcError } from "../../calls/status.js";
 import type { Caller } from "../../configuration/callers/caller.js";

@@ -3,7 +3,6 @@ import {
   BatchValidateSessionsResponse,
   type CreateSessionRequest,
   type CreateSessionResponse,
-  type ITEM_FIELDS,
   type RotateSessionRequest,
   type RotateSessionResponse,
   type SessionServiceServer,
@@ -12,6 +11,7 @@ import {
   type ValidateSessionRequest,
   ValidateSessionResponse,
 } from "@coatcheck/proto";
+import type { ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import type { handleUnaryCall } from "@grpc/grpc-js";
 
 import { toLoggedRpcError } from "../../calls/status.js";

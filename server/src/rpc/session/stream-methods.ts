@@ -1,4 +1,5 @@
 import * as wire from "@coatcheck/proto";
+import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import type { handleBidiStreamingCall } from "@grpc/grpc-js";
 
 import type { ItemMethod } from "../pipeline/admitted-item.js";
@@ -33,11 +34,11 @@ export function createStreamMethods(
     return {
       path,
       name: path.slice(1),
-      field: wire.ITEM_FIELDS[name],
+      field: ITEM_FIELDS[name],
       decode: (bytes) => request.decode(bytes),
       handle: handlers[name],
       encode: response
-        ? (value: ResponseOf<Name>) => wire.encodeItem(response, value)
+        ? (value: ResponseOf<Name>) => encodeItem(response, value)
         : (bytes: Buffer) => bytes,
     };
   }

@@ -1,7 +1,6 @@
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import {
   type Coverage as WireCoverage,
-  encodeItem,
   type MessageFns,
   type Revision as WireRevision,
   Range as WireRange,
@@ -12,6 +11,7 @@ import {
   SyncRevocationsResponse,
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
+import { encodeItem } from "@coatcheck/proto/internal/item-frames";
 
 import type { Coverage } from "../../revocations/log/tenant-filter.js";
 import type { EventRange, ResetReason, WatchCodec } from "../../revocations/log/watch-codec.js";

@@ -1,4 +1,5 @@
-import { encodeItem, Session, SessionState, type SessionUsage } from "@coatcheck/proto";
+import { Session, SessionState, type SessionUsage } from "@coatcheck/proto";
+import { encodeItem } from "@coatcheck/proto/internal/item-frames";
 
 import {
   floorMillis,

@@ -1,13 +1,15 @@
 import { machineNowMs } from "#server/base/clock.js";
 import {
-  decodeRequestFrames,
-  ITEM_FIELDS,
-  type ResultFrames,
   RevocationServiceClient,
   RevocationServiceService,
   SessionServiceClient,
   SessionServiceService,
 } from "@coatcheck/proto";
+import {
+  decodeRequestFrames,
+  ITEM_FIELDS,
+  type ResultFrames,
+} from "@coatcheck/proto/internal/item-frames";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 
 import type { CallCounts, TransportCounts } from "../history.js";

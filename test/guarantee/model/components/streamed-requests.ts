@@ -2,12 +2,11 @@ import type { PendingValidation } from "#client/cache/verdict.js";
 import { ItemBacklog, itemMethod, type PendingItem } from "#client/transport/item-backlog.js";
 import { ItemStream } from "#client/transport/item-stream.js";
 import {
-  encodeItem,
-  ITEM_FIELDS,
   ValidateSessionRequest,
   ValidateSessionResponse,
   ValidationOutcome,
 } from "@coatcheck/proto";
+import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import { status } from "@grpc/grpc-js";
 
 import { FakeValidationChannel } from "../../../unit/client/support/fake-validation-streams.js";

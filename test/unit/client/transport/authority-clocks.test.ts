@@ -1,5 +1,5 @@
 import { AuthorityClocks } from "#client/transport/authority-clocks.js";
-import { CLOCK_METADATA_KEY } from "@coatcheck/proto";
+import { CLOCK_METADATA_KEY } from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 

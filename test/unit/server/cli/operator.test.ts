@@ -5,7 +5,7 @@ import { toCommandError } from "#server/cli/common/call-error.js";
 import { exitCodeOf } from "#server/cli/common/exit.js";
 import { createPrinter } from "#server/cli/common/print.js";
 import { runCommandLine } from "#server/cli/program.js";
-import { CONNECTION_FAILURES } from "@coatcheck/proto";
+import { CONNECTION_FAILURES } from "@coatcheck/proto/internal/connection-failure";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 

@@ -6,7 +6,7 @@
 
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 
-import type { MessageFns } from "./contract-support.js";
+import type { MessageFns } from "../contract-support.js";
 
 /** An item of a request message. */
 export interface RequestFrame {
