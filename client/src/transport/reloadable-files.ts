@@ -2,6 +2,8 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
+import { legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
+
 import type { Clock, Timer } from "../base/clock.js";
 import { argumentError, type InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Logger } from "../base/logger.js";
@@ -36,11 +38,17 @@ export class OptionFile {
     }
   }
 
-  /** Reads ASCII text that was saved as UTF-8 or UTF-16, without white space around its lines. */
+  /**
+   * Reads the file as UTF-8, or as UTF-16 if it begins with that byte-order mark. Each line is
+   * trimmed, which also removes the marks of concatenated files.
+   */
   read(): string {
-    const text = this.#bytes()
-      .toString("latin1")
-      .replaceAll(/\0|\xff\xfe|\xfe\xff|\xef\xbb\xbf/g, "");
+    const text = legacyHookDecode(this.#bytes());
+    if (/\0[^\0]\0/.test(text)) {
+      throw this.unusable(
+        "it is binary, or UTF-16 without a byte-order mark: save it as text in UTF-8",
+      );
+    }
     return text
       .split(/\r\n?|\n/)
       .map((line) => line.trim())

@@ -1,3 +1,4 @@
+import { UnreadableFileError } from "./files.js";
 import { decodeText } from "./text.js";
 
 /**
@@ -14,20 +15,18 @@ export class PemError extends Error {
   }
 }
 
+const BINARY = "is binary (DER or PKCS#12), not PEM: convert it with openssl x509, pkey or pkcs12";
+
 /**
  * Normalizes the encoding, line endings and indentation of a PEM file so that OpenSSL accepts it.
  * Throws a `PemError` if the file has no usable block with the given label.
  */
 export function readPem(bytes: Buffer, label: "CERTIFICATE" | "PRIVATE KEY"): string {
   // Trimming each line also removes the byte-order marks of concatenated files.
-  const lines = decodeText(bytes).split("\n");
+  const lines = decodePem(bytes).split("\n");
   const pem = lines.map((line) => line.trim()).join("\n");
   if (!pem.includes(`${label}-----`)) {
-    throw new PemError(
-      isDer(bytes)
-        ? "is binary (DER or PKCS#12), not PEM: convert it with openssl x509, pkey or pkcs12"
-        : `has no ${label} in PEM`,
-    );
+    throw new PemError(isDer(bytes) ? BINARY : `has no ${label} in PEM`);
   }
   if (label === "CERTIFICATE") return pem;
   if (/BEGIN ENCRYPTED PRIVATE KEY|^Proc-Type: ?4,ENCRYPTED/m.test(pem)) {
@@ -39,6 +38,15 @@ export function readPem(bytes: Buffer, label: "CERTIFICATE" | "PRIVATE KEY"): st
     throw new PemError("is in OpenSSH format, not PKCS#8: make a key with openssl genpkey");
   }
   return pem;
+}
+
+function decodePem(bytes: Buffer): string {
+  try {
+    return decodeText(bytes, "a PEM file");
+  } catch (error) {
+    if (!(error instanceof UnreadableFileError)) throw error;
+    throw new PemError(isDer(bytes) ? BINARY : error.why);
+  }
 }
 
 /** DER and PKCS#12 begin with an ASN.1 sequence and, after its length, an integer or a sequence. */

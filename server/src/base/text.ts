@@ -1,41 +1,42 @@
-import { readSmallFile } from "./files.js";
+import type * as Encoding from "@exodus/bytes/encoding-lite.js";
 
-const { TextDecoder } = process.getBuiltinModule("node:util");
+import { readSmallFile, UnreadableFileError } from "./files.js";
+import { require } from "./require.js";
+
+/** Loads the WHATWG's Encoding Standard, which a command that reads no text does not need. */
+export function encodingStandard(): typeof Encoding {
+  return require("@exodus/bytes/encoding-lite.js") as typeof Encoding;
+}
+
+/** Says why text was refused, and how to fix it. It is phrased to follow "it". */
+export const UNMARKED_UTF16 =
+  "has zero bytes between its characters, as UTF-16 without a byte-order mark does: save it as UTF-8";
+
+/** True for decoded text that was UTF-16 without a byte-order mark, or that has such a part. */
+export function isUnmarkedUtf16(text: string): boolean {
+  return /\0[^\0]\0/.test(text);
+}
 
 /**
- * Decodes text as an editor or a shell saved it: UTF-8 or UTF-16, with or without a byte-order
- * mark. The result has no mark, and every line ends in `\n`.
+ * Decodes text as UTF-8, or as UTF-16 if it begins with that byte-order mark. The result has no
+ * mark, and every line ends in `\n`. Throws an `UnreadableFileError` that refers to the text as
+ * `name` if it is UTF-16 without a mark.
  *
  * Invalid bytes become U+FFFD instead of an error, because they are harmless in a comment. A
  * caller must refuse a value that contains that character.
  */
-export function decodeText(bytes: Buffer): string {
-  return decoderFor(bytes).decode(bytes).replaceAll(/\r\n?/g, "\n");
+export function decodeText(bytes: Buffer, name: string): string {
+  const text = encodingStandard().legacyHookDecode(bytes);
+  if (isUnmarkedUtf16(text)) throw new UnreadableFileError(name, UNMARKED_UTF16);
+  return text.replaceAll(/\r\n?/g, "\n");
 }
 
-/** Reads a file with `decodeText`. Throws an `UnreadableFileError` as `readSmallFile` does. */
+/** Reads a file with `readSmallFile` and `decodeText`, and throws as they do. */
 export function readTextFile(path: string, bytesMax: number): string {
-  return decodeText(readSmallFile(path, bytesMax));
+  return decodeText(readSmallFile(path, bytesMax), path);
 }
 
 /** Reads a file that holds one secret, without the white space around it. */
 export function readSecretFile(path: string, bytesMax: number): string {
   return readTextFile(path, bytesMax).trim();
-}
-
-/** Creates a text decoder for the encoding detected from a stream's first bytes. */
-export function decoderFor(start: Buffer): InstanceType<typeof TextDecoder> {
-  return new TextDecoder(encodingOf(start));
-}
-
-/**
- * Detects the encoding from the byte-order mark. Without a mark, it recognizes UTF-16 by the zero
- * bytes in the first two characters, which works if they are ASCII.
- */
-function encodingOf([first, second, third, fourth]: Buffer): string {
-  if (first === 0xff && second === 0xfe) return "utf-16le";
-  if (first === 0xfe && second === 0xff) return "utf-16be";
-  if (first !== 0 && second === 0 && third !== 0 && fourth === 0) return "utf-16le";
-  if (first === 0 && second !== 0 && third === 0 && fourth !== 0) return "utf-16be";
-  return "utf-8";
 }

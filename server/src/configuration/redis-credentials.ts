@@ -1,9 +1,9 @@
 import { fileChains } from "../base/certificate-expiry.js";
 import type { ExpiryMonitor } from "../base/expiry-monitor.js";
-import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.js";
+import { nameOfSecretFile, UnreadableFileError } from "../base/files.js";
 import type { Log } from "../base/log.js";
 import { Reloadable, stateOf } from "../base/reloadable.js";
-import { decodeText } from "../base/text.js";
+import { readSecretFile } from "../base/text.js";
 import type { RedisCredentials } from "../store/redis/connection/login.js";
 import {
   CertificateError,
@@ -13,7 +13,7 @@ import {
 
 /** The files and names with which to log in to Redis and its Sentinels. */
 export interface RedisCredentialFiles {
-  /** A file that contains only the password, optionally followed by a line break. */
+  /** A file that contains only the password. White space around it is ignored. */
   readonly passwordPath: string | undefined;
   /** A PEM file with the CA certificates that verify Redis. */
   readonly caPath: string | undefined;
@@ -67,11 +67,11 @@ export function redisCredentials(
       return value.current;
     };
   }
-  function passwordsIn(path: string | undefined, variable: string): () => readonly string[] {
-    return path === undefined ? () => [] : reloadOnUse([path], () => readPasswords(path, variable));
+  function passwordIn(path: string | undefined, variable: string): (() => string) | undefined {
+    return path === undefined ? undefined : reloadOnUse([path], () => readPassword(path, variable));
   }
-  const passwords = passwordsIn(passwordPath, "COATCHECK_REDIS_PASSWORD_FILE");
-  const sentinelPasswords = passwordsIn(
+  const password = passwordIn(passwordPath, "COATCHECK_REDIS_PASSWORD_FILE");
+  const sentinelPassword = passwordIn(
     sentinelPasswordPath,
     "COATCHECK_REDIS_SENTINEL_PASSWORD_FILE",
   );
@@ -83,16 +83,14 @@ export function redisCredentials(
       : reloadOnUse([certPath, keyPath], cached([certPath, keyPath], readIdentity));
   expiry?.start(() => fileChains([certPath, identity?.().cert], [caPath, caCertificates?.()]));
   function current(): RedisCredentials {
-    const [password, ...others] = passwords();
     return {
-      password,
-      ...(others.length > 0 && { otherPasswords: others }),
+      password: password?.(),
       tlsAuthority: caCertificates?.(),
       tlsIdentity: identity?.(),
       tlsServerName: files.serverName,
       onHandshake: expiry?.onHandshake,
       sentinelUser: files.sentinelUser,
-      ...(sentinelPasswordPath !== undefined && { sentinelPasswords: sentinelPasswords() }),
+      sentinelPassword: sentinelPassword?.(),
     };
   }
   function reload(): void {
@@ -132,29 +130,20 @@ function cached<Paths extends string[], Value>(
   };
 }
 
-/**
- * Returns the possible passwords in a file, in the order to try. A leading or trailing space may be
- * part of the password or a typo, and the password in Redis may include the file's byte-order mark.
- */
-function readPasswords(path: string, variable: string): readonly string[] {
-  const bytes = readBytes(path, variable);
-  const lines = decodeText(bytes).split("\n");
-  const [line, second] = lines.filter((each) => each.trim() !== "");
-  const undecoded = bytes.toString("utf8").replace(/\r?\n$/, "");
-  const candidates = [line, line?.trim(), /[\r\n]/.test(undecoded) ? undefined : undecoded];
-  const passwords = candidates.filter((candidate): candidate is string => Boolean(candidate));
-  if (passwords.length === 0 || second !== undefined) {
-    const found = second === undefined ? "is empty" : "has several lines";
+function readPassword(path: string, variable: string): string {
+  const password = readPasswordFile(path, variable);
+  if (password === "" || password.includes("\n")) {
+    const found = password === "" ? "is empty" : "has several lines";
     throw new PasswordFileError(
       `Cannot use ${path}: it must contain one line with the Redis password, but ${found}`,
     );
   }
-  return [...new Set(passwords)];
+  return password;
 }
 
-function readBytes(path: string, variable: string): Buffer {
+function readPasswordFile(path: string, variable: string): string {
   try {
-    return readSmallFile(path, PASSWORD_BYTES_MAX);
+    return readSecretFile(path, PASSWORD_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof UnreadableFileError)) throw error;
     const name = nameOfSecretFile(path, `the file that ${variable} names`);

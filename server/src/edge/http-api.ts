@@ -226,7 +226,7 @@ function isForwardAuth({ method, headers }: IncomingMessage, route: string): boo
 /** Returns undefined if the body is too long or is not JSON. */
 function parseJson(body: Buffer): unknown {
   try {
-    return body.length > JSON_BYTES_MAX ? undefined : JSON.parse(decodeText(body));
+    return body.length > JSON_BYTES_MAX ? undefined : JSON.parse(decodeText(body, "the body"));
   } catch {
     return undefined;
   }

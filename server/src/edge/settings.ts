@@ -2,10 +2,11 @@ import { createPrivateKey, type KeyObject } from "node:crypto";
 
 import type { SessionClientOptions } from "@coatcheck/client";
 import { expressSessionCookie, type GateOptions, type Rule } from "@coatcheck/client/http";
+import { legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
 
 import { readSmallFile, UnreadableFileError } from "../base/files.js";
 import { PemError, readPem } from "../base/pem.js";
-import { decodeText } from "../base/text.js";
+import { UNMARKED_UTF16 } from "../base/text.js";
 import { ConfigurationFileError, parseYaml } from "../configuration/read-file.js";
 import type { CorsOrigins } from "./cors.js";
 import type { LoginPage } from "./login-redirect.js";
@@ -64,14 +65,15 @@ type ResolvePath = (path: string) => string;
 /** The maximum size of a key or secret file, with a wide margin. */
 const SECRET_BYTES_MAX = 4_096;
 
-/** The maximum number of secrets that the SDK accepts, and the minimum length of each. */
-interface SecretBounds {
-  readonly countMax: number;
-  readonly bytesMin: number;
-}
+/** One line in the Latin, Greek or Cyrillic script. */
+const TEXT_SECRET = /^[ -~\u00a0-\u052f]+$/;
 
-const CSRF_SECRETS: SecretBounds = { countMax: 4, bytesMin: 32 };
-const EXPRESS_SECRETS: SecretBounds = { countMax: 16, bytesMin: 1 };
+/**
+ * The bytes of such a line in UTF-16LE or UTF-16BE without a mark. The whole file must match,
+ * because a binary secret can have zero bytes anywhere.
+ */
+// eslint-disable-next-line no-control-regex -- these are the high bytes of UTF-16 code units
+const UNMARKED_SECRET = /^(?:[^\0]\0){2}(?:.[\0-\x05])*$|^(?:\0[^\0]){2}(?:[\0-\x05].)*$/s;
 
 /**
  * Parses the edge's YAML and reads the files that it refers to. Throws a `ConfigurationFileError`.
@@ -172,14 +174,10 @@ function toGateOptions(
   resolvePath: ResolvePath,
 ): GateOptions<EdgeRule> {
   const secrets =
-    csrf.secret_files &&
-    secretsOf(readFiles(resolvePath, "csrf.secret_files", csrf.secret_files), CSRF_SECRETS);
+    csrf.secret_files && readSecrets(resolvePath, "csrf.secret_files", csrf.secret_files);
   const imported = expressSession && {
     ...expressSessionCookie(
-      secretsOf(
-        readFiles(resolvePath, "express_session.secret_files", expressSession.secret_files),
-        EXPRESS_SECRETS,
-      ),
+      readSecrets(resolvePath, "express_session.secret_files", expressSession.secret_files),
     ),
     name: expressSession.name,
     ...(expressSession.domain !== undefined && { domain: expressSession.domain }),
@@ -215,7 +213,7 @@ function readFiles(resolvePath: ResolvePath, key: string, paths: readonly string
   return paths.map((path, index) => {
     try {
       const bytes = readSmallFile(resolvePath(path), SECRET_BYTES_MAX);
-      if (decodeText(bytes).trim() !== "") return bytes;
+      if (legacyHookDecode(bytes).trim() !== "") return bytes;
       throw new ConfigurationFileError(`${key}[${index}]: the file is empty`);
     } catch (error) {
       if (!(error instanceof UnreadableFileError)) throw error;
@@ -225,19 +223,18 @@ function readFiles(resolvePath: ResolvePath, key: string, paths: readonly string
 }
 
 /**
- * Converts secret files to strings. A file with one line of text is decoded by its detected
- * encoding, and any other file, such as random bytes, is read as UTF-8. For UTF-16 files the two
- * results differ. Earlier versions signed with the UTF-8 reading, so it is also accepted if the
- * list has capacity.
+ * Reads one secret from each file: its line of text, or else its bytes as UTF-8. The two differ only
+ * after a UTF-16 mark, with which random bytes can begin too. Every edge of a fleet must derive the
+ * same key from a file, so this rule cannot change.
  */
-function secretsOf(files: readonly Buffer[], { countMax, bytesMin }: SecretBounds): string[] {
-  const asUtf8 = files.map((bytes) => bytes.toString("utf8").trim());
-  const decoded = files.map((bytes, index) => {
-    const text = decodeText(bytes).trim();
-    const isText = /^[ -~\u00a0-\u052f]+$/.test(text) && Buffer.byteLength(text) >= bytesMin;
-    return isText ? text : (asUtf8[index] ?? "");
+function readSecrets(resolvePath: ResolvePath, key: string, paths: readonly string[]): string[] {
+  return readFiles(resolvePath, key, paths).map((bytes, index) => {
+    if (UNMARKED_SECRET.test(bytes.toString("latin1"))) {
+      throw new ConfigurationFileError(`${key}[${index}]: the file ${UNMARKED_UTF16}`);
+    }
+    const text = legacyHookDecode(bytes).trim();
+    return TEXT_SECRET.test(text) ? text : bytes.toString("utf8").trim();
   });
-  return [...new Set([...decoded, ...asUtf8])].slice(0, countMax);
 }
 
 function toKey(bytes: Buffer, index: number): KeyObject {

@@ -10,6 +10,8 @@ import { suiteDeployment } from "../../kit/deployment/vitest.js";
 const SECRET = "s".repeat(32);
 const CSRF = "csrf: { secret_files: [file] }";
 const ASSERTIONS = "assertions: { issuer: a, key_files: [file] }";
+const EXPRESS = "express_session: { secret_files: [file] }";
+const TAIL = "\ufffd\r\ufffdA\r\n\u0003\ufffd".repeat(4);
 const folder = suiteDeployment().folder();
 const { privateKey } = generateKeyPairSync("ed25519");
 
@@ -18,21 +20,44 @@ function read(section: string, content: string | Buffer): EdgeSettings {
   return readSettings(`tenant: a\nrules: {}\n${section}`, (name) => join(folder, name));
 }
 
+/** Returns `start`, followed by bytes that `TAIL` is the reading of. */
+function binary(start: string): Buffer {
+  return Buffer.from(start + "9c0de7410d0a03ff".repeat(4), "hex");
+}
+
 describe("the secret files of an edge", () => {
   it("are read without a byte-order mark and the space around them", () => {
     expect(read(CSRF, `\ufeff${SECRET} \r\n\r\n`).gateOptions.csrf?.secrets).toEqual([SECRET]);
   });
 
-  it("are decoded from UTF-16, and signatures made with the undecoded bytes stay valid", () => {
-    const bytes = Buffer.from(`\ufeff${SECRET}\r\n`, "utf16le");
-
-    expect(read(CSRF, bytes).gateOptions.csrf?.secrets).toEqual([SECRET, String(bytes)]);
+  // Each key is the one that 0.5.0 signs with, so that a fleet of both accepts all signatures.
+  it.each([
+    ["UTF-16LE", Buffer.from(`\ufeff${SECRET}\r\n`, "utf16le"), SECRET],
+    ["UTF-16BE", Buffer.from(`\ufeff${SECRET}é\r\n`, "utf16le").swap16(), `${SECRET}é`],
+    ["several lines", Buffer.from(`${SECRET}\r\n${SECRET}\r\n`), `${SECRET}\r\n${SECRET}`],
+    ["random bytes", binary("9c"), `\ufffd${TAIL}`],
+    ["random bytes that begin like UTF-16LE", binary("fffe"), `\ufffd\ufffd${TAIL}`],
+    ["random bytes that begin like UTF-16BE", binary("feff"), `\ufffd\ufffd${TAIL}`],
+    ["random bytes that begin like UTF-8", binary("efbbbf"), TAIL],
+    ["random bytes that begin with white space", binary("0d0a41"), `A${TAIL}`],
+    ["random bytes with zeros", binary("41004200"), `A\0B\0${TAIL}`],
+  ])("give one key for %s", (_name, bytes, key) => {
+    expect(read(CSRF, bytes).gateOptions.csrf?.secrets).toEqual([key]);
   });
 
-  it.each([["fffe"], ["0d0a41"], ["41004200"]])("keep raw bytes that begin with %s", (start) => {
-    const bytes = Buffer.from(start + "9c0de7410d0a03f1".repeat(4), "hex");
-
-    expect(read(CSRF, bytes).gateOptions.csrf?.secrets).toEqual([String(bytes).trim()]);
+  it.each([
+    ["csrf.secret_files", CSRF, Buffer.from(`${SECRET}\r\n`, "utf16le")],
+    ["csrf.secret_files", CSRF, Buffer.from(`${SECRET}я`, "utf16le").swap16()],
+    ["express_session.secret_files", EXPRESS, Buffer.from("cat", "utf16le")],
+    [
+      "assertions.key_files",
+      ASSERTIONS,
+      Buffer.from(privateKey.export({ type: "pkcs8", format: "pem" }).toString(), "utf16le"),
+    ],
+  ])("are refused in UTF-16 without a byte-order mark (%s)", (key, section, bytes) => {
+    expect(() => read(section, bytes)).toThrow(
+      new RegExp(`${key}\\[0\\]: .* without a byte-order mark does: save it as UTF-8$`),
+    );
   });
 
   it("may hold a signing key in UTF-16", async () => {

@@ -24,6 +24,8 @@ it("keeps attributes encrypted in the archive, and decrypts them only with their
 
   const opened = await runCli(decrypt, {}, line);
   const resaved = await runCli(decrypt, {}, `\ufeff${line.trim()}\r\n\r\n`);
+  const wide = await runCli(decrypt, {}, Buffer.from(`\ufeff${line}`, "utf16le"));
+  const unmarked = await runCli(decrypt, {}, Buffer.from(line, "utf16le"));
   const endless = await runCli(decrypt, {}, `${line}${"[".repeat(1024 * 1024 + 1)}`);
   file.write(keyedConfiguration(deployment, { ids: ["two"] }));
   const closed = await runCli(decrypt, {}, line);
@@ -35,6 +37,9 @@ it("keeps attributes encrypted in the archive, and decrypts them only with their
     attributes: { diagnosis: "hay fever" },
   });
   expect(resaved).toEqual(opened);
+  expect(wide).toEqual(opened);
+  expect(unmarked).toMatchObject({ code: 2, stdout: "" });
+  expect(unmarked.stderr).toMatch(/standard input: .* byte-order mark does: save it as UTF-8/);
   expect(endless).toMatchObject({ code: 2, stdout: opened.stdout });
   expect(endless.stderr).toContain("line 2 is longer than 1048576 characters");
   expect(closed).toMatchObject({ code: 1, stdout: line });

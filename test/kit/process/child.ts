@@ -17,7 +17,7 @@ export interface ChildOptions {
   /** If set, the child gets an IPC channel, which `send` also needs. */
   readonly onMessage?: (message: unknown) => void;
   /** The complete standard input. @default none */
-  readonly input?: string | undefined;
+  readonly input?: string | Buffer | undefined;
   /** The destination of stdout and stderr. @default collected in `Child` */
   readonly output?: number | Stream | undefined;
   /** Runs it through tsx, as `npm start` does. @default true, unless `isCompiled` */

@@ -9,7 +9,7 @@ export interface CliResult extends ChildExit {
 export async function runCli(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
-  input?: string,
+  input?: string | Buffer,
 ): Promise<CliResult> {
   const child = startChild("server/src/cli/coatcheck.ts", { args, env, input });
   const exit = await child.exited;

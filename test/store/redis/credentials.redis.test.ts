@@ -93,8 +93,6 @@ describe("a password in a file", () => {
     ["redis", "first", "\ufefffirst\r\n"],
     ["redis", "first", "first \n\n"],
     ["redis+cluster", "first", " first\n"],
-    ["redis", " first ", " first \n"],
-    ["redis", "\ufefffirst", "\ufefffirst"],
   ] as const)(
     "logs in to %s with the password %j from the file %j",
     async (kind, password, text) => {

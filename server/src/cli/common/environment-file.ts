@@ -54,7 +54,7 @@ export function environmentFileOption(): Option {
  * line, because it may contain a secret.
  */
 function readEnvironmentFile(path: string, file: string): Record<string, string> {
-  const lines = readInput(path, file, FILE_BYTES_MAX).split(/\r{0,2}\n|\r/);
+  const lines = readInput(path, file, FILE_BYTES_MAX).split("\n");
   const directory = dirname(resolve(path)) + sep;
   const pairs = lines.flatMap((line, index) => {
     if (/^\s*(#|$)/.test(line)) return [];

@@ -1,5 +1,5 @@
-import { describeFileError } from "../../base/files.js";
-import { decoderFor, decodeText } from "../../base/text.js";
+import { describeFileError, UnreadableFileError } from "../../base/files.js";
+import { decodeText, encodingStandard, isUnmarkedUtf16, UNMARKED_UTF16 } from "../../base/text.js";
 import { CommandError, EXIT } from "./exit.js";
 
 const { closeSync, openSync, readSync } = process.getBuiltinModule("node:fs");
@@ -30,17 +30,43 @@ export function readInput(path: string | typeof STDIN, name: string, bytesMax: n
       `Cannot read ${name}: it is larger than the limit of ${bytesMax} bytes`,
     );
   }
-  return decodeText(bytes.subarray(0, length));
+  try {
+    return decodeText(bytes.subarray(0, length), name);
+  } catch (error) {
+    if (!(error instanceof UnreadableFileError)) throw error;
+    throw new CommandError(EXIT.usage, error.message);
+  }
 }
 
-/** Yields the lines of standard input as they arrive, decoded as `decodeText` does. */
+/** Decodes a stream by its byte-order mark, as `decodeText` does for a whole file. */
+async function* decodeStream(chunks: AsyncIterable<Buffer>): AsyncGenerator<string, void> {
+  const { getBOMEncoding, TextDecoder } = encodingStandard();
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  let start = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    if (decoder !== undefined) {
+      yield decoder.decode(chunk, { stream: true });
+      continue;
+    }
+    start = Buffer.concat([start, chunk]);
+    // Wait for the second half of a UTF-16 mark, but not after any other byte, such as a typed Enter.
+    if (start.length === 1 && start.readUint8() >= 0xfe) continue;
+    decoder = new TextDecoder(getBOMEncoding(start) ?? "utf-8");
+    yield decoder.decode(start, { stream: true });
+  }
+  yield decoder?.decode() ?? start.toString();
+}
+
+/** Yields the lines of standard input as they arrive. */
 export async function* standardInputLines(): AsyncGenerator<string, void> {
-  let decoder: ReturnType<typeof decoderFor> | undefined;
   let [rest, count] = ["", 0];
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
-    decoder ??= decoderFor(chunk);
+  for await (const text of decodeStream(process.stdin)) {
     // A CR at the end of a chunk can be the first half of a CRLF.
-    const lines = (rest + decoder.decode(chunk, { stream: true })).split(/\r?\n|\r(?!$)/);
+    const lines = (rest + text).split(/\r?\n|\r(?!$)/);
+    // Only the first line is checked, so that a damaged line does not end the reading of an archive.
+    if (count === 0 && isUnmarkedUtf16(lines[0] ?? "")) {
+      throw new CommandError(EXIT.usage, `Cannot read standard input: it ${UNMARKED_UTF16}`);
+    }
     rest = lines.pop() ?? "";
     count += lines.length;
     yield* lines;

@@ -59,7 +59,6 @@ const COMMAND_TIMEOUT_MS = 10_000;
 /** A read-only client for the source Redis. Every failure is a `ForeignRedisError`. */
 export class ForeignRedis {
   readonly #client: ScriptClient;
-  readonly #credentials: () => RedisCredentials;
 
   constructor(target: RedisTarget, credentials: () => RedisCredentials) {
     this.#client = createPlainClient(target, {
@@ -67,13 +66,12 @@ export class ForeignRedis {
       commandTimeoutMs: COMMAND_TIMEOUT_MS,
       credentials,
     });
-    this.#credentials = credentials;
   }
 
   /** Connects, and returns the total number of keys. */
   async open(): Promise<number> {
     try {
-      await connectOnce(this.#client, this.#credentials());
+      await connectOnce(this.#client);
       let keys = 0;
       for (const node of primariesOf(this.#client)) keys += await node.dbsize();
       return keys;

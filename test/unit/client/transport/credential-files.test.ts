@@ -133,6 +133,15 @@ describe("the SDK's certificate files", () => {
     expect(openRoots(path).current).toEqual(ca.cert);
   });
 
+  it("are refused in UTF-16 without a byte-order mark, with the file and the fix", () => {
+    const path = join(ca.folder, "unmarked");
+    writeFileSync(path, ca.cert.toString(), "utf16le");
+
+    expect(() => openRoots(path)).toThrow(
+      `(${path}): it is binary, or UTF-16 without a byte-order mark: save it as text in UTF-8`,
+    );
+  });
+
   it("do not keep a process alive", async () => {
     const options = { ...BASE, credentials: identity().files.credentials };
     const path = join(ca.folder, "idle.mjs");

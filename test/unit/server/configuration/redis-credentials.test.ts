@@ -29,7 +29,7 @@ describe("the credentials for Redis (S-49)", () => {
     ["\ufeffhunter2\r\n", "hunter2"],
     ["\nhunter2\n \n", "hunter2"],
     [Buffer.from("\ufeffhunter2\r\n", "utf16le"), "hunter2"],
-    [" with spaces: and colons ", " with spaces: and colons "],
+    [" with spaces: and colons ", "with spaces: and colons"],
   ])("read the file content %j as the password %j", (text, password) => {
     expect(read(text)().password).toBe(password);
   });
@@ -38,6 +38,7 @@ describe("the credentials for Redis (S-49)", () => {
     ["is empty", ""],
     ["holds only a line end", "\n"],
     ["holds two lines", "hunter2\nhunter3\n"],
+    ["is UTF-16 without a byte-order mark", Buffer.from("hunter2", "utf16le")],
     ["is larger than a password", "h".repeat(16_385)],
   ])("are rejected at startup, without quoting the password file, if it %s", (_, text) => {
     function reading(): void {

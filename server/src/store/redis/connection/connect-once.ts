@@ -2,7 +2,6 @@ import { Cluster, type Redis } from "ioredis";
 
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { failureReason } from "./failure-reason.js";
-import type { RedisCredentials } from "./login.js";
 import { replyCode } from "./redis-error.js";
 
 /** Reason codes that only say that a connection has ended, and not why. */
@@ -26,31 +25,24 @@ export class UnreachablePrimaryError extends Error {
 }
 
 /**
- * Connects a client for a command that must not wait for Redis. It makes one attempt, or one for
- * each reading of an ambiguous password file. Rejects with the cause of the failure, which the
- * driver reports only through events. The caller must then disconnect the client.
+ * Connects a client for a command that must not wait for Redis. It makes one attempt. Rejects with
+ * the cause of the failure, which the driver reports only through events. The caller must then
+ * disconnect the client.
  */
-export async function connectOnce(
-  client: ScriptClient,
-  { otherPasswords = [] }: RedisCredentials = {},
-): Promise<void> {
+export async function connectOnce(client: ScriptClient): Promise<void> {
   const nodeErrors = new Map<string, Error>();
   client.on("node error", (error: Error, address: string) => {
     if (!UNSPECIFIC_CODES.has(failureReason(error))) nodeErrors.set(address, error);
   });
   await new Promise<void>((resolve, reject) => {
-    let attemptsLeft = 1 + otherPasswords.length;
     let cause = new Error("Connection is closed.");
     for (const event of ["error", "node error"]) {
       client.on(event, (error: Error) => {
         if (!UNSPECIFIC_CODES.has(failureReason(error))) cause = error;
       });
     }
-    client.on("connecting", () => {
-      attemptsLeft -= 1;
-    });
     client.on("close", () => {
-      if (attemptsLeft <= 0 || failureReason(cause) !== "WRONGPASS") reject(cause);
+      reject(cause);
     });
     client.once("ready", resolve);
     client.connect().catch(() => undefined);

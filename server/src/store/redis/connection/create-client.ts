@@ -101,7 +101,7 @@ export async function readOnce<Result>(
   const options = { name: "check", commandTimeoutMs: WORKING_TIMEOUT_MS, credentials };
   const client = createPlainClient(node, options);
   try {
-    await connectOnce(client, credentials?.());
+    await connectOnce(client);
     return await read(client);
   } finally {
     client.disconnect();

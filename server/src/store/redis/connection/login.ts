@@ -2,15 +2,12 @@ import type { Redis, RedisOptions } from "ioredis";
 
 import { systemClock, type Timer } from "../../../base/clock.js";
 import type { Handshake } from "../../../base/expiry-monitor.js";
-import { replyCode } from "./redis-error.js";
 import type { RedisTarget } from "./redis-url.js";
 
 /** The passwords and TLS settings for Redis and its Sentinels. */
 export interface RedisCredentials {
   /** Overrides the password in the URL. */
   readonly password?: string | undefined;
-  /** Other readings of an ambiguous password file, tried in turn if Redis refuses the password. */
-  readonly otherPasswords?: readonly string[];
   /**
    * The CA certificate that signed Redis's certificate, in PEM. If undefined, the system's CAs are
    * used.
@@ -24,25 +21,17 @@ export interface RedisCredentials {
   readonly onHandshake?: ((handshake: Handshake) => void) | undefined;
   /** Overrides the user in the URL for the Sentinels. */
   readonly sentinelUser?: string | undefined;
-  /** The readings of the Sentinels' own password file, in the order to try. */
-  readonly sentinelPasswords?: readonly string[];
+  /** Overrides the password for the Sentinels. */
+  readonly sentinelPassword?: string | undefined;
 }
 
 /** The interval at which an open connection checks for a new password, in ms. */
 const RENEWAL_INTERVAL_MS = 5_000;
 
-/** Returns the passwords to try for Redis, in order. The list is empty if there is no password. */
-export function passwordsOf(target: RedisTarget, credentials: RedisCredentials): readonly string[] {
-  const { password = target.password, otherPasswords = [] } = credentials;
-  return password === undefined ? [] : [password, ...otherPasswords];
-}
-
 /** Keeps the connections of one client logged in to Redis with the current password (S-49). */
 export class Login {
   readonly #target: RedisTarget;
   readonly #credentials: () => RedisCredentials;
-  /** Selects a reading of the password file. It advances when Redis refuses that reading. */
-  #attempt = 0;
 
   constructor(target: RedisTarget, credentials: () => RedisCredentials) {
     this.#target = target;
@@ -52,14 +41,14 @@ export class Login {
   /** Writes the current user and password to the options of a connection. */
   applyTo(options: RedisOptions): void {
     const { username } = this.#target;
-    const password = this.#current();
+    const { password = this.#target.password } = this.#credentials();
     if (username !== undefined) options.username = username;
     if (password !== undefined) options.password = password;
   }
 
   /**
-   * Watches a connection for refused logins, and sends AUTH on it whenever the password changes.
-   * Cloud services close a connection that does not renew its access token.
+   * Sends AUTH on a connection whenever the password changes. Cloud services close a connection
+   * that does not renew its access token.
    */
   maintain(connection: Redis): void {
     let timer: Timer | undefined;
@@ -72,9 +61,6 @@ export class Login {
     };
     connection.on("ready", schedule);
     connection.on("close", () => timer?.cancel());
-    connection.on("error", (error) => {
-      this.#onRejected(error, connection.options.password);
-    });
   }
 
   /** Sends AUTH once for a new password. If Redis refuses it, the previous login stays valid. */
@@ -85,19 +71,6 @@ export class Login {
     const { username, password: current } = options;
     if (typeof current !== "string" || current === before) return;
     const login = typeof username === "string" ? [username, current] : [current];
-    connection.call("AUTH", login).catch((error: unknown) => {
-      this.#onRejected(error, current);
-    });
-  }
-
-  #current(): string | undefined {
-    const passwords = passwordsOf(this.#target, this.#credentials());
-    return passwords[this.#attempt % passwords.length];
-  }
-
-  #onRejected(error: unknown, password: RedisOptions["password"]): void {
-    // Several connections may report the same password, which must advance the turn only once.
-    // eslint-disable-next-line no-restricted-syntax -- both come from our own settings, not a peer
-    if (replyCode(error) === "WRONGPASS" && password === this.#current()) this.#attempt += 1;
+    connection.call("AUTH", login).catch(() => undefined);
   }
 }

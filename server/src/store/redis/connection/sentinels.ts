@@ -2,7 +2,7 @@ import { systemClock, waitWithDeadline } from "../../../base/clock.js";
 import type { Attempt } from "./connector.js";
 import { gather, shareNext } from "./epochs.js";
 import { explainReason } from "./failure-reason.js";
-import { passwordsOf, type RedisCredentials } from "./login.js";
+import type { RedisCredentials } from "./login.js";
 import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.js";
 import type { Address, RedisTarget } from "./redis-url.js";
 import { type SentinelCensus, takeCensus } from "./sentinel-census.js";
@@ -297,12 +297,14 @@ export function sentinelOptionsOf(
 
 /** Returns the logins to try. Each of the user and the password defaults to that for Redis. */
 function loginsOf(target: RedisTarget, credentials: RedisCredentials): (readonly string[])[] {
-  const { sentinelUser, sentinelPasswords = passwordsOf(target, credentials) } = credentials;
+  const { sentinelUser } = credentials;
+  const password = credentials.sentinelPassword ?? credentials.password ?? target.password;
+  if (password === undefined) return [];
   const user = sentinelUser ?? target.username;
   return [
-    ...(user === undefined ? [] : sentinelPasswords.map((password) => [user, password])),
+    ...(user === undefined ? [] : [[user, password]]),
     // A Sentinel with `requirepass` has only the default user.
-    ...(sentinelUser === undefined ? sentinelPasswords.map((password) => [password]) : []),
+    ...(sentinelUser === undefined ? [[password]] : []),
   ];
 }
 

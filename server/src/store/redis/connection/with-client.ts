@@ -33,7 +33,7 @@ export async function withClient<Result>(
     credentials,
   });
   try {
-    await connectOnce(client, credentials?.());
+    await connectOnce(client);
     return await work(client);
   } catch (error) {
     if (error instanceof UnreachablePrimaryError) {
