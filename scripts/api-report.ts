@@ -17,8 +17,6 @@ const NOISE = [
   /^ *\/\/(?!.*@deprecated).*\n/gm,
   // The overloads that every method of a gRPC client has.
   /^ +\w+\(request: \w+, metadata\??: .*\n/gm,
-  // The generator's name for the module of an enum.
-  /\bcoatcheck_v1_\w+\./g,
   // No exported function accepts this option, and it would pull in the whole store.
   /^ +readonly createStore\?: [^]*?=> Store;\n/gm,
 ];

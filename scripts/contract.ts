@@ -4,17 +4,14 @@ import { join } from "node:path";
 import { createFileRegistry, fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 
-import { type OriginalMembers, renderContractTypes } from "./contract-types.js";
-import { ROOT, runTool } from "./run-tool.js";
+import { renderContractTypes } from "./contract-types.js";
+import { runTool } from "./run-tool.js";
 
 /** The contract as a FileDescriptorSet, with its comments. */
 export const DESCRIPTORS = "proto/descriptors.binpb";
 
-/** Read and written: the generator appends new types, so this file is never deleted or edited. */
-const ORIGINAL_MEMBERS = "proto/original-members.json";
-
 /** The generated files of the contract, relative to the output root. */
-export const GENERATED = ["proto/src/gen", DESCRIPTORS, ORIGINAL_MEMBERS] as const;
+export const GENERATED = ["proto/src/gen", DESCRIPTORS] as const;
 
 /** The committed image `buf breaking` compares with. */
 export const BASELINE = "proto/baseline.binpb";
@@ -33,15 +30,7 @@ export function generateInto(root: string): string | undefined {
   writeFileSync(join(root, "proto/src/gen/messages.ts"), takeMessages(join(root, "proto/src/gen")));
   const descriptors = readFileSync(join(root, DESCRIPTORS));
   writeFileSync(join(root, "proto/src/gen/enums.ts"), renderEnums(descriptors));
-  const { source, original } = renderContractTypes(
-    descriptors,
-    JSON.parse(readFileSync(join(ROOT, ORIGINAL_MEMBERS), "utf8")) as OriginalMembers,
-  );
-  writeFileSync(
-    join(root, "proto/src/gen/contract.ts"),
-    source.replaceAll(/from "\.\/.+"/g, 'from "./messages.js"'),
-  );
-  writeFileSync(join(root, ORIGINAL_MEMBERS), `${JSON.stringify(original, undefined, 2)}\n`);
+  writeFileSync(join(root, "proto/src/gen/contract.ts"), renderContractTypes(descriptors));
   return undefined;
 }
 
@@ -71,25 +60,9 @@ function takeMessages(folder: string): string {
       ([from, names]) => `import { ${[...new Set(names)].join(", ")} } from "${from}";`,
     ),
     "",
-    ...sources.map((source) => omitIfUnset(source.replaceAll(IMPORT, "").replace(HELPERS, ""))),
+    ...sources.map((source) => source.replaceAll(IMPORT, "").replace(HELPERS, "")),
     HELPERS.exec(sources[0] ?? "")?.[0],
   ].join("\n");
-}
-
-/** A released program may compare a message with a literal that lacks these members. */
-const OMITTED_IF_UNSET = [
-  "forHeader|renewIn|delegationKey|wantsProof|tokenProof",
-  "wantsSignedSession|signedSession|signedSessionKeysId|signedSessionKeys|storeTime|partitionLags",
-].join("|");
-
-/** Keeps `decode` and `create` from adding those members with the value `undefined`. */
-function omitIfUnset(source: string): string {
-  return source
-    .replaceAll(new RegExp(`,\\s+(?:${OMITTED_IF_UNSET}): undefined`, "g"), "")
-    .replaceAll(
-      new RegExp(`message\\.(${OMITTED_IF_UNSET}) = (?=\\(?object\\.)`, "g"),
-      "if (object.$1 !== undefined) $&",
-    );
 }
 
 /** Copies the enums into a module without imports, so that a command's help loads no codec. */

@@ -3,48 +3,46 @@
 import type { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import type { ChannelCredentials, ClientOptions } from "@grpc/grpc-js";
 
-type OrUndefined<Members> = { [Name in keyof Members]: Members[Name] | undefined };
-
 /**
- * Members that were added to a type after its first version. An object literal may omit them, so
- * older programs still compile. Reading one does not yield `undefined`, because a decoded or created
- * message has every field.
- *
- * No type modifier keeps the `?` while removing `undefined`, so this infers through a mapped type.
- * A mapped type such as `Pick` restores the `undefined`: apply it to `Required<Message>`.
+ * A message as an argument or a reply. Any field may be missing or `undefined`, at any depth, and
+ * is then sent as its protobuf default.
  */
-export type Added<Members> = Partial<Members> extends OrUndefined<infer Read> ? Read : never;
+export type PartialMessage<Message> = {
+  [Name in keyof Message]?: PartialField<Message[Name]> | undefined;
+};
 
-/**
- * A message as an argument. It may have a mapped type, in which added members can be `undefined`.
- * Overloads for the plain message would break programs that pass one to a function from `promisify`,
- * or call `encode` on a union of messages.
- *
- * @public
- */
-export type Input<Message> = Message | Mapped<Message>;
-type Mapped<T> = T extends Uint8Array | Map<unknown, unknown>
+type PartialField<T> = T extends Uint8Array | string | number | bigint | boolean | undefined
   ? T
-  : { [Name in keyof T]: Mapped<T[Name]> };
+  : T extends readonly (infer Item)[]
+    ? readonly PartialField<Item>[]
+    : T extends ReadonlyMap<infer Key, infer Value>
+      ? ReadonlyMap<Key, PartialField<Value>>
+      : T extends { $case: infer Case; value: infer Value }
+        ? { $case: Case; value: PartialField<Value> }
+        : PartialMessage<T>;
 
-type DeepPartial<T> = T extends bigint
+/** Like `PartialMessage`, with the conversions of `create`, such as a number for a 64-bit field. */
+type Initializer<T> = T extends bigint
   ? string | number | bigint
   : T extends Uint8Array | string | number | boolean | undefined
     ? T
-    : T extends (infer Item)[]
-      ? DeepPartial<Item>[]
-      : T extends Map<unknown, unknown>
-        ? Partial<T>
-        : T extends { $case: string; value: unknown }
-          ? { $case: T["$case"]; value?: DeepPartial<T["value"]> }
-          : { [Name in keyof T]?: DeepPartial<T[Name]> };
+    : T extends readonly (infer Item)[]
+      ? readonly Initializer<Item>[]
+      : T extends ReadonlyMap<infer Key, infer Value>
+        ? ReadonlyMap<Key, Initializer<Value>>
+        : T extends { $case: infer Case; value: infer Value }
+          ? { $case: Case; value?: Initializer<Value> }
+          : { [Name in keyof T]?: Initializer<T[Name]> | undefined };
 
-/** Encodes, decodes and creates one message type. `encode` treats a missing field as its default, at any depth. */
+// The unions with `Message` below are for generic code, in which the compiler cannot tell that a
+// message is also a partial one.
+
+/** Encodes, decodes and creates one message type. A decoded or created message has every field. */
 export interface MessageFns<Message> {
-  encode(message: Input<Message>, writer?: BinaryWriter): BinaryWriter;
+  encode(message: Message | PartialMessage<Message>, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): Message;
-  create(base?: DeepPartial<Message>): Message;
-  fromPartial(object: DeepPartial<Message>): Message;
+  create(base?: Initializer<Message>): Message;
+  fromPartial(object: Initializer<Message>): Message;
 }
 
 /** The definition of one RPC, in the form that grpc-js expects. */
@@ -52,9 +50,9 @@ export interface ServiceMethod<Path, Request, Response, IsStream, IsRequestStrea
   readonly path: Path;
   readonly requestStream: IsRequestStream;
   readonly responseStream: IsStream;
-  readonly requestSerialize: (value: Request) => Buffer;
+  readonly requestSerialize: (value: Request | PartialMessage<Request>) => Buffer;
   readonly requestDeserialize: (value: Buffer) => Request;
-  readonly responseSerialize: (value: Response) => Buffer;
+  readonly responseSerialize: (value: Response | PartialMessage<Response>) => Buffer;
   readonly responseDeserialize: (value: Buffer) => Response;
 }
 

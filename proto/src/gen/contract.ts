@@ -2,18 +2,8 @@
 
 import type * as grpc from "@grpc/grpc-js";
 
-import type { Added, ClientClass, Input, MessageFns, ServiceMethod } from "../contract-support.js";
-import * as coatcheck_v1_revision from "./messages.js";
-import * as google_protobuf_duration from "./messages.js";
-import * as google_protobuf_timestamp from "./messages.js";
-import * as coatcheck_v1_session from "./messages.js";
-import * as google_protobuf_any from "./messages.js";
-import * as google_rpc_status from "./messages.js";
-import * as coatcheck_v1_session_service from "./messages.js";
-import * as coatcheck_v1_admin_service from "./messages.js";
-import * as coatcheck_v1_error_reason from "./messages.js";
-import * as coatcheck_v1_revocation_service from "./messages.js";
-import * as google_rpc_error_details from "./messages.js";
+import type { ClientClass, MessageFns, PartialMessage, ServiceMethod } from "../contract-support.js";
+import * as messages from "./messages.js";
 
 /**
  * A position in one partition's revocation log.
@@ -32,7 +22,7 @@ export interface Revision {
   /** The event's number within the generation. 0 is the position before the first event. */
   sequence: bigint;
 }
-export const Revision = coatcheck_v1_revision.Revision as MessageFns<Revision>;
+export const Revision = messages.Revision as MessageFns<Revision>;
 
 /**
  * A gapless section of one partition's log. The message that carries a range also carries every
@@ -44,7 +34,7 @@ export interface Range {
   /** The last revision in the range. It equals `from_exclusive` if the range is empty. */
   through: Revision | undefined;
 }
-export const Range = coatcheck_v1_revision.Range as MessageFns<Range>;
+export const Range = messages.Range as MessageFns<Range>;
 
 /**
  * A Duration represents a signed, fixed-length span of time represented
@@ -123,7 +113,7 @@ export interface Duration {
    */
   nanos: number;
 }
-export const Duration = google_protobuf_duration.Duration as MessageFns<Duration>;
+export const Duration = messages.Duration as MessageFns<Duration>;
 
 /**
  * A Timestamp represents a point in time independent of any time zone or local
@@ -232,7 +222,7 @@ export interface Timestamp {
    */
   nanos: number;
 }
-export const Timestamp = google_protobuf_timestamp.Timestamp as MessageFns<Timestamp>;
+export const Timestamp = messages.Timestamp as MessageFns<Timestamp>;
 
 /** The record of one login or visit. It does not contain the session's token. */
 export interface Session {
@@ -246,7 +236,7 @@ export interface Session {
   /** The user that the session belongs to, or empty for an anonymous session. It never changes. */
   subject: string;
   /** Whether the session is active, revoked or expired. */
-  state: coatcheck_v1_session.SessionState;
+  state: SessionState;
   /**
    * When the session was created, by the store's clock. A recovered session inherits this time from
    * the original.
@@ -290,16 +280,16 @@ export interface Session {
   /** When and why the session ended. Unset while it is ACTIVE. */
   ended: SessionEnd | undefined;
   /** The login at an OpenID Connect provider that the session was created for, if any. */
-  provider?: ProviderLogin | undefined;
+  provider: ProviderLogin | undefined;
   /**
    * The longest idle timeout that UpdateSession can set. Unset if the session was created without
    * an idle timeout in `lifetime`, or by an older authority. Only the policy limits it then.
    */
-  maxIdleTimeout?: Duration | undefined;
+  maxIdleTimeout: Duration | undefined;
   /** The version that the session's last UpdateSubjectSessions gave it, if there was one. */
-  subjectUpdateVersion?: bigint | undefined;
+  subjectUpdateVersion: bigint | undefined;
 }
-export const Session = coatcheck_v1_session.Session as MessageFns<Session>;
+export const Session = messages.Session as MessageFns<Session>;
 
 export { Session_AttributesEntry } from "./messages.js";
 
@@ -319,7 +309,7 @@ export interface ProviderLogin {
   /** Required. The `iat` claim. It is compared only with other times from the same provider. */
   issuedAt: Timestamp | undefined;
 }
-export const ProviderLogin = coatcheck_v1_session.ProviderLogin as MessageFns<ProviderLogin>;
+export const ProviderLogin = messages.ProviderLogin as MessageFns<ProviderLogin>;
 
 /**
  * The user's device, as reported by the login service. The authority does not fill in any of these
@@ -335,52 +325,57 @@ export interface Device {
   /** The device's user agent, at most 512 bytes. */
   userAgent: string;
 }
-export const Device = coatcheck_v1_session.Device as MessageFns<Device>;
+export const Device = messages.Device as MessageFns<Device>;
 
 /** How a validation compares the request's `binding` with the session's device. */
-export interface BindingPolicy extends Added<{
-  /** How many leading bits of an IPv4 address to compare, up to 32. 0 means all. */
-  ipPrefixV4: number;
-  /** How many leading bits of an IPv6 address to compare, up to 128. 0 means all. */
-  ipPrefixV6: number;
-}> {
+export interface BindingPolicy {
   /**
    * How to treat a different IP address. Addresses are parsed first: `::ffff:203.0.113.7` equals
    * 203.0.113.7, and letter case and the IPv6 zone id are ignored. An unparsable value is compared
    * as a string and never equals a valid address.
    */
-  ipAddress: coatcheck_v1_session.BindingMode;
+  ipAddress: BindingMode;
   /** How to treat a different user agent. */
-  userAgent: coatcheck_v1_session.BindingMode;
+  userAgent: BindingMode;
   /** How to treat a different device id. */
-  deviceId: coatcheck_v1_session.BindingMode;
+  deviceId: BindingMode;
+  /** How many leading bits of an IPv4 address to compare, up to 32. 0 means all. */
+  ipPrefixV4: number;
+  /** How many leading bits of an IPv6 address to compare, up to 128. 0 means all. */
+  ipPrefixV6: number;
 }
-export const BindingPolicy = coatcheck_v1_session.BindingPolicy as MessageFns<BindingPolicy>;
+export const BindingPolicy = messages.BindingPolicy as MessageFns<BindingPolicy>;
 
 /** When and why a session ended. */
 export interface SessionEnd {
   /** Why the session was revoked. UNSPECIFIED if it expired or no reason was given. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** When the session ended, by the store's clock. */
   at: Timestamp | undefined;
   /** Who initiated the revocation. */
-  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  initiatingEntity: InitiatingEntity;
   /** The message for the user that was sent with the revocation. */
   reasonUser: string;
 }
-export const SessionEnd = coatcheck_v1_session.SessionEnd as MessageFns<SessionEnd>;
+export const SessionEnd = messages.SessionEnd as MessageFns<SessionEnd>;
 
-export { SessionState } from "./messages.js";
+import { SessionState } from "./messages.js";
+export { SessionState };
 
-export { BindingMode } from "./messages.js";
+import { BindingMode } from "./messages.js";
+export { BindingMode };
 
-export { ValidationOutcome } from "./messages.js";
+import { ValidationOutcome } from "./messages.js";
+export { ValidationOutcome };
 
-export { RevocationReason } from "./messages.js";
+import { RevocationReason } from "./messages.js";
+export { RevocationReason };
 
-export { InitiatingEntity } from "./messages.js";
+import { InitiatingEntity } from "./messages.js";
+export { InitiatingEntity };
 
-export { RotationTrigger } from "./messages.js";
+import { RotationTrigger } from "./messages.js";
+export { RotationTrigger };
 
 /**
  * `Any` contains an arbitrary serialized protocol buffer message along with a
@@ -450,7 +445,7 @@ export interface Any {
   /** Holds a Protobuf serialization of the type described by type_url. */
   value: Buffer;
 }
-export const Any = google_protobuf_any.Any as MessageFns<Any>;
+export const Any = messages.Any as MessageFns<Any>;
 
 /**
  * The `Status` type defines a logical error model that is suitable for
@@ -480,14 +475,14 @@ export interface Status {
    */
   details: Any[];
 }
-export const Status = google_rpc_status.Status as MessageFns<Status>;
+export const Status = messages.Status as MessageFns<Status>;
 
 /** The login that is about to begin. Its subject need not be known yet. */
 export interface BeginLoginRequest {
   /** Required. The tenant that will own the session. */
   tenantId: string;
 }
-export const BeginLoginRequest = coatcheck_v1_session_service.BeginLoginRequest as MessageFns<BeginLoginRequest>;
+export const BeginLoginRequest = messages.BeginLoginRequest as MessageFns<BeginLoginRequest>;
 
 /** The position at which a login began. */
 export interface BeginLoginResponse {
@@ -497,29 +492,10 @@ export interface BeginLoginResponse {
    */
   loginMarker: string;
 }
-export const BeginLoginResponse = coatcheck_v1_session_service.BeginLoginResponse as MessageFns<BeginLoginResponse>;
+export const BeginLoginResponse = messages.BeginLoginResponse as MessageFns<BeginLoginResponse>;
 
 /** The session to create. */
-export interface CreateSessionRequest extends Added<{
-  /**
-   * Application data that only GetSession returns, and only with `include_private`. The policy must
-   * enable it with `max_private_attribute_bytes`.
-   */
-  privateAttributes: Map<string, string>;
-  /**
-   * The application's own name for the session, by which LookupSessions finds it. At most 1,024
-   * bytes. It is not a credential and need not be unique. Only its digest is stored. An older
-   * authority ignores this field.
-   */
-  label: string;
-  /**
-   * A marker from BeginLogin. The call then fails with SESSION_NOT_LIVE if the marker has expired,
-   * or if a later call has revoked or changed the sessions of the subject, or revoked those of the
-   * tenant or all sessions. It fails with BEHIND if the log cannot show that, as after a failover.
-   * In the error metadata, `login_marker` is "expired", "revoked", "changed" or "unchecked".
-   */
-  loginMarker: string;
-}> {
+export interface CreateSessionRequest {
   /** Required. The tenant that will own the session. */
   tenantId: string;
   /**
@@ -553,16 +529,30 @@ export interface CreateSessionRequest extends Added<{
    */
   retrySecret: Buffer;
   /** Shortens the policy's timeouts for this session. */
-  lifetime?: SessionLifetime | undefined;
+  lifetime: SessionLifetime | undefined;
   /**
-   * The login at an OpenID Connect provider, so that RevokeProviderSessions can find the session.
-   * An older authority ignores this field, and returns a session without `provider`.
+   * Application data that only GetSession returns, and only with `include_private`. The policy must
+   * enable it with `max_private_attribute_bytes`.
    */
-  provider?: ProviderLogin | undefined;
-  /** The session that this one continues. An older authority ignores this field. */
-  predecessor?: Predecessor | undefined;
+  privateAttributes: Map<string, string>;
+  /** The login at an OpenID Connect provider, so that RevokeProviderSessions can find the session. */
+  provider: ProviderLogin | undefined;
+  /**
+   * The application's own name for the session, by which LookupSessions finds it. At most 1,024
+   * bytes. It is not a credential and need not be unique. Only its digest is stored.
+   */
+  label: string;
+  /**
+   * A marker from BeginLogin. The call then fails with SESSION_NOT_LIVE if the marker has expired,
+   * or if a later call has revoked or changed the sessions of the subject, or revoked those of the
+   * tenant or all sessions. It fails with BEHIND if the log cannot show that, as after a failover.
+   * In the error metadata, `login_marker` is "expired", "revoked", "changed" or "unchecked".
+   */
+  loginMarker: string;
+  /** The session that this one continues. */
+  predecessor: Predecessor | undefined;
 }
-export const CreateSessionRequest = coatcheck_v1_session_service.CreateSessionRequest as MessageFns<CreateSessionRequest>;
+export const CreateSessionRequest = messages.CreateSessionRequest as MessageFns<CreateSessionRequest>;
 
 export { CreateSessionRequest_AttributesEntry } from "./messages.js";
 
@@ -576,38 +566,36 @@ export { CreateSessionRequest_PrivateAttributesEntry } from "./messages.js";
  * of `private_attributes` is skipped if it is the first value that an update has overwritten or
  * removed under that key. If all entries have new values, they replace the inherited ones.
  */
-export interface Predecessor extends Added<{
-  /** The revisions of the caller's own revocations, which `replaced_at` skips. At most 100. */
-  ownRevocations: Revision[];
-}> {
+export interface Predecessor {
   /** Required. A token of that session. */
   token: string;
   /**
    * The version from which `attributes` were copied, as in UpdateSessionRequest.
    * UpdateSubjectSessions changes such a session until its successor exists, for up to ten minutes.
    */
-  baseVersion?: bigint | undefined;
+  baseVersion: bigint | undefined;
   /**
    * True if the new session's data comes only from that version, and no credential was checked. An
    * UpdateSubjectSessions then does not refuse `login_marker`. Requires `base_version`.
    */
-  continuesLogin?: boolean | undefined;
+  continuesLogin: boolean | undefined;
   /**
    * The revision of that session's revocation. If a later revocation of a subject, a device, a tenant
    * or all sessions would have ended that session, the creation fails as it does for `login_marker`,
    * even if the session is otherwise ignored. A request with `login_marker` is checked from the
    * marker instead.
    */
-  replacedAt?: Revision | undefined;
+  replacedAt: Revision | undefined;
+  /** The revisions of the caller's own revocations, which `replaced_at` skips. At most 100. */
+  ownRevocations: Revision[];
   /** True if the new session must not outlive that session's absolute deadline. */
-  keepsDeadline?: boolean | undefined;
+  keepsDeadline: boolean | undefined;
 }
-export const Predecessor = coatcheck_v1_session_service.Predecessor as MessageFns<Predecessor>;
+export const Predecessor = messages.Predecessor as MessageFns<Predecessor>;
 
 /**
  * Shortens the policy's timeouts for one session. It cannot extend them, and the returned session
- * shows the resulting deadlines. An older authority that does not support this message applies the
- * policy unchanged.
+ * shows the resulting deadlines.
  */
 export interface SessionLifetime {
   /** The session expires after this long without activity. At least one second. */
@@ -624,23 +612,12 @@ export interface SessionLifetime {
    * second. If it is unset or shorter than `idle_timeout`, `idle_timeout` is that limit. If only
    * this field is set, it is also the session's idle timeout.
    */
-  maxIdleTimeout?: Duration | undefined;
+  maxIdleTimeout: Duration | undefined;
 }
-export const SessionLifetime = coatcheck_v1_session_service.SessionLifetime as MessageFns<SessionLifetime>;
+export const SessionLifetime = messages.SessionLifetime as MessageFns<SessionLifetime>;
 
 /** The created session and its tokens. */
-export interface CreateSessionResponse extends Added<{
-  /**
-   * True if the request had private attributes and they were stored. An older authority ignores
-   * them.
-   */
-  privateApplied: boolean;
-  /**
-   * True if the request had a login marker and it was checked. An older authority ignores the
-   * marker. In that case, revoke the session and do not use its token.
-   */
-  loginMarkerChecked: boolean;
-}> {
+export interface CreateSessionResponse {
   /** The new session. */
   session: Session | undefined;
   /** The secret bearer token. It cannot be read back later. */
@@ -655,8 +632,12 @@ export interface CreateSessionResponse extends Added<{
   evicted: string[];
   /** The newest revision of the partition's log when the session was created. */
   revision: Revision | undefined;
+  /** True if the request had private attributes and they were stored. */
+  privateApplied: boolean;
+  /** True if the request had a login marker and it was checked. */
+  loginMarkerChecked: boolean;
 }
-export const CreateSessionResponse = coatcheck_v1_session_service.CreateSessionResponse as MessageFns<CreateSessionResponse>;
+export const CreateSessionResponse = messages.CreateSessionResponse as MessageFns<CreateSessionResponse>;
 
 /**
  * The device that presented a token. It is compared with the session's device according to the
@@ -670,7 +651,7 @@ export interface Binding {
   /** The device id in the user's request. */
   deviceId: string;
 }
-export const Binding = coatcheck_v1_session_service.Binding as MessageFns<Binding>;
+export const Binding = messages.Binding as MessageFns<Binding>;
 
 /**
  * Authentication requirements, all of which must be met. A requirement fails if the session lacks
@@ -684,7 +665,7 @@ export interface Requirements {
   /** The user must have used all of these authentication methods. */
   requiredAmr: string[];
 }
-export const Requirements = coatcheck_v1_session_service.Requirements as MessageFns<Requirements>;
+export const Requirements = messages.Requirements as MessageFns<Requirements>;
 
 /**
  * Identifies a session without its token, so that a long-lived connection can keep checking it
@@ -696,31 +677,23 @@ export interface FollowedSession {
   /** Required. The `token_family` from the last VALID response. */
   tokenFamily: Revision | undefined;
 }
-export const FollowedSession = coatcheck_v1_session_service.FollowedSession as MessageFns<FollowedSession>;
+export const FollowedSession = messages.FollowedSession as MessageFns<FollowedSession>;
 
 /** The tenants in which to look for a token's session. */
 export interface AnyTenant {
   /** At most 64 of the caller's tenants. Empty means all of them. */
   tenantIds: string[];
 }
-export const AnyTenant = coatcheck_v1_session_service.AnyTenant as MessageFns<AnyTenant>;
+export const AnyTenant = messages.AnyTenant as MessageFns<AnyTenant>;
 
 /** The token to validate. */
-export interface ValidateSessionRequest extends Added<{
-  /**
-   * A token from DelegateSession, instead of `token` or `followed`. `touch` and `binding` are then
-   * ignored. The outcome is EXPIRED_ABSOLUTE after its expiry, and NOT_FOUND if it is damaged or does
-   * not name the caller. MALFORMED means that the authority is too old to know this field, so treat
-   * that outcome like the status UNAVAILABLE.
-   */
-  delegationToken: string;
-}> {
+export interface ValidateSessionRequest {
   /** The session's tenant. Set either this or `any_tenant`. A token of another tenant is NOT_FOUND. */
   tenantId: string;
   /** The token as the user presented it. It must be empty if `followed` is set. */
   token: string;
   /** Whether this validation counts as session activity. */
-  touch: coatcheck_v1_session_service.TouchMode;
+  touch: TouchMode;
   /** At most 16 client ids. If any are given, a session with a different client id is NOT_FOUND. */
   audienceClientIds: string[];
   /** The device that presented the token. */
@@ -738,26 +711,32 @@ export interface ValidateSessionRequest extends Added<{
    * non-periodic rotation) or the session has no `token_family`. The other outcomes mean the same
    * as when a token is validated.
    */
-  followed?: FollowedSession | undefined;
+  followed: FollowedSession | undefined;
   /**
    * Set this instead of `tenant_id` if you do not know the token's tenant. It costs one extra read
    * from the store. It is not allowed with `followed` or in a batch.
    */
-  anyTenant?: AnyTenant | undefined;
+  anyTenant: AnyTenant | undefined;
+  /**
+   * A token from DelegateSession, instead of `token` or `followed`. `touch` and `binding` are then
+   * ignored. The outcome is EXPIRED_ABSOLUTE after its expiry, and NOT_FOUND if it is damaged or
+   * does not name the caller.
+   */
+  delegationToken: string;
   /** Asks for `token_proof` in the response. */
-  wantsProof?: boolean | undefined;
+  wantsProof: boolean | undefined;
   /**
    * The `token_proof` of an earlier response for `token`, which is then validated like a delegation
    * token, and so also after a periodic rotation. A proof that cannot be verified is ignored.
    */
-  tokenProof?: string | undefined;
+  tokenProof: string | undefined;
 }
-export const ValidateSessionRequest = coatcheck_v1_session_service.ValidateSessionRequest as MessageFns<ValidateSessionRequest>;
+export const ValidateSessionRequest = messages.ValidateSessionRequest as MessageFns<ValidateSessionRequest>;
 
 /** The result of validating one token. */
 export interface ValidateSessionResponse {
   /** Whether the token is valid and, if not, why. */
-  outcome: coatcheck_v1_session.ValidationOutcome;
+  outcome: ValidationOutcome;
   /**
    * The session, if the outcome is VALID. It is never set if the request checks a session by id
    * (`followed`), because an id alone must not reveal the session's owner.
@@ -805,34 +784,34 @@ export interface ValidateSessionResponse {
    * none. Set only if the outcome is VALID, and unset if an older server version issued the session
    * or token.
    */
-  tokenFamily?: Revision | undefined;
+  tokenFamily: Revision | undefined;
   /**
    * How much longer the session can be recovered. Set only if the request checks a session by id
    * (`followed`), the outcome is EXPIRED_IDLE, and recovery is possible.
    */
-  recoverableFor?: Duration | undefined;
+  recoverableFor: Duration | undefined;
   /**
    * The time until a VALID `delegation_token` expires, which `valid_for` does not reflect. Cache the
    * token's result no longer than this, and beyond 60 s only as `delegation_key` allows.
    */
-  delegationValidFor?: Duration | undefined;
+  delegationValidFor: Duration | undefined;
   /**
    * The time until the authority next records activity for a VALID session, counted from when the
    * request was sent. A client need not report cache hits before then. Unset means zero.
    */
-  touchDueIn?: Duration | undefined;
+  touchDueIn: Duration | undefined;
   /**
    * Names the key that verified a VALID `delegation_token` or `token_proof`. Each Sync that lists
    * this value in `delegation_keys` lets the client rely on the key for another 60 s.
    */
-  delegationKey?: string | undefined;
+  delegationKey: string | undefined;
   /**
    * Proves that `token` was VALID for this caller. It is set if the request has `wants_proof`, the
    * caller has the `issuer` role and the authority has a signing key. It is useless without `token`.
    */
-  tokenProof?: string | undefined;
+  tokenProof: string | undefined;
 }
-export const ValidateSessionResponse = coatcheck_v1_session_service.ValidateSessionResponse as MessageFns<ValidateSessionResponse>;
+export const ValidateSessionResponse = messages.ValidateSessionResponse as MessageFns<ValidateSessionResponse>;
 
 /** The session to delegate, and the terms. */
 export interface DelegateSessionRequest {
@@ -851,18 +830,18 @@ export interface DelegateSessionRequest {
    * Without `lifetime`, asks for a token of `delegation.header_lifetime`, which the caller reuses for
    * direct calls to other services. All callers get the same token until `renew_in` has passed.
    */
-  forHeader?: boolean | undefined;
+  forHeader: boolean | undefined;
   /** As in ValidateSessionRequest. Send it only for a request that was admitted with `token`. */
-  tokenProof?: string | undefined;
+  tokenProof: string | undefined;
   /** Asks for a signed session with a header token. It is ignored for any other token. */
-  wantsSignedSession?: boolean | undefined;
+  wantsSignedSession: boolean | undefined;
 }
-export const DelegateSessionRequest = coatcheck_v1_session_service.DelegateSessionRequest as MessageFns<DelegateSessionRequest>;
+export const DelegateSessionRequest = messages.DelegateSessionRequest as MessageFns<DelegateSessionRequest>;
 
 /** A delegation token, or the reason why there is none. */
 export interface DelegateSessionResponse {
   /** Whether the session token is valid and, if not, why. */
-  outcome: coatcheck_v1_session.ValidationOutcome;
+  outcome: ValidationOutcome;
   /** The delegation token, if the outcome is VALID. It is a secret. */
   delegationToken: string;
   /** The time until the delegation token expires. */
@@ -870,13 +849,13 @@ export interface DelegateSessionResponse {
   /** When and why the session ended, if it has. */
   ended: SessionEnd | undefined;
   /** The time until a call with `for_header` gets the next token. It is set only for such a call. */
-  renewIn?: Duration | undefined;
+  renewIn: Duration | undefined;
   /** Names the key that signed the token, as in ValidateSessionResponse. */
-  delegationKey?: string | undefined;
+  delegationKey: string | undefined;
   /** Set if the request asked for it, `delegation.signed_sessions` is on, and it could be made. */
-  signedSession?: SignedSession | undefined;
+  signedSession: SignedSession | undefined;
 }
-export const DelegateSessionResponse = coatcheck_v1_session_service.DelegateSessionResponse as MessageFns<DelegateSessionResponse>;
+export const DelegateSessionResponse = messages.DelegateSessionResponse as MessageFns<DelegateSessionResponse>;
 
 /**
  * A copy of a session that travels with a delegation token, so that its receiver can fill its cache
@@ -895,21 +874,21 @@ export interface SignedSession {
   /** The time until the session would expire without further activity. */
   validFor: Duration | undefined;
 }
-export const SignedSession = coatcheck_v1_session_service.SignedSession as MessageFns<SignedSession>;
+export const SignedSession = messages.SignedSession as MessageFns<SignedSession>;
 
 /** The tokens to validate. */
 export interface BatchValidateSessionsRequest {
   /** The validations to perform, at most 256. */
   items: ValidateSessionRequest[];
 }
-export const BatchValidateSessionsRequest = coatcheck_v1_session_service.BatchValidateSessionsRequest as MessageFns<BatchValidateSessionsRequest>;
+export const BatchValidateSessionsRequest = messages.BatchValidateSessionsRequest as MessageFns<BatchValidateSessionsRequest>;
 
 /** The results of a batch of validations. */
 export interface BatchValidateSessionsResponse {
   /** One result per item, in request order. */
   items: BatchValidateSessionsResponse_Item[];
 }
-export const BatchValidateSessionsResponse = coatcheck_v1_session_service.BatchValidateSessionsResponse as MessageFns<BatchValidateSessionsResponse>;
+export const BatchValidateSessionsResponse = messages.BatchValidateSessionsResponse as MessageFns<BatchValidateSessionsResponse>;
 
 /** The result of one validation in the batch. */
 export interface BatchValidateSessionsResponse_Item {
@@ -921,14 +900,14 @@ export interface BatchValidateSessionsResponse_Item {
     | { $case: "status"; value: Status }
     | undefined;
 }
-export const BatchValidateSessionsResponse_Item = coatcheck_v1_session_service.BatchValidateSessionsResponse_Item as MessageFns<BatchValidateSessionsResponse_Item>;
+export const BatchValidateSessionsResponse_Item = messages.BatchValidateSessionsResponse_Item as MessageFns<BatchValidateSessionsResponse_Item>;
 
 /** Validations to perform on a stream. */
 export interface StreamValidationsRequest {
   /** At most 256 items. */
   items: StreamValidationsRequest_Item[];
 }
-export const StreamValidationsRequest = coatcheck_v1_session_service.StreamValidationsRequest as MessageFns<StreamValidationsRequest>;
+export const StreamValidationsRequest = messages.StreamValidationsRequest as MessageFns<StreamValidationsRequest>;
 
 /** One validation. */
 export interface StreamValidationsRequest_Item {
@@ -944,7 +923,7 @@ export interface StreamValidationsRequest_Item {
   /** The W3C `traceparent` of the caller's span, if the validation is traced. */
   traceparent: string;
 }
-export const StreamValidationsRequest_Item = coatcheck_v1_session_service.StreamValidationsRequest_Item as MessageFns<StreamValidationsRequest_Item>;
+export const StreamValidationsRequest_Item = messages.StreamValidationsRequest_Item as MessageFns<StreamValidationsRequest_Item>;
 
 /** Results of validations on a stream, and the stream's current credit. */
 export interface StreamValidationsResponse {
@@ -964,7 +943,7 @@ export interface StreamValidationsResponse {
    */
   retiring: boolean;
 }
-export const StreamValidationsResponse = coatcheck_v1_session_service.StreamValidationsResponse as MessageFns<StreamValidationsResponse>;
+export const StreamValidationsResponse = messages.StreamValidationsResponse as MessageFns<StreamValidationsResponse>;
 
 /** The result of one validation. */
 export interface StreamValidationsResponse_Item {
@@ -978,14 +957,14 @@ export interface StreamValidationsResponse_Item {
     | { $case: "status"; value: Status }
     | undefined;
 }
-export const StreamValidationsResponse_Item = coatcheck_v1_session_service.StreamValidationsResponse_Item as MessageFns<StreamValidationsResponse_Item>;
+export const StreamValidationsResponse_Item = messages.StreamValidationsResponse_Item as MessageFns<StreamValidationsResponse_Item>;
 
 /** Calls to make on a StreamIssuerWrites stream. */
 export interface StreamIssuerWritesRequest {
   /** At most 256 items. */
   items: StreamIssuerWritesRequest_Item[];
 }
-export const StreamIssuerWritesRequest = coatcheck_v1_session_service.StreamIssuerWritesRequest as MessageFns<StreamIssuerWritesRequest>;
+export const StreamIssuerWritesRequest = messages.StreamIssuerWritesRequest as MessageFns<StreamIssuerWritesRequest>;
 
 /** One call. */
 export interface StreamIssuerWritesRequest_Item {
@@ -1008,9 +987,9 @@ export interface StreamIssuerWritesRequest_Item {
    * The client's deadline, in milliseconds after it opened the stream. Unlike `timeout_ms`, it
    * includes the time that the item spends in transit. After it, the item fails with NOT_STARTED.
    */
-  deadlineMs?: number | undefined;
+  deadlineMs: number | undefined;
 }
-export const StreamIssuerWritesRequest_Item = coatcheck_v1_session_service.StreamIssuerWritesRequest_Item as MessageFns<StreamIssuerWritesRequest_Item>;
+export const StreamIssuerWritesRequest_Item = messages.StreamIssuerWritesRequest_Item as MessageFns<StreamIssuerWritesRequest_Item>;
 
 /** Results of calls on a StreamIssuerWrites stream, and the stream's current credit. */
 export interface StreamIssuerWritesResponse {
@@ -1021,7 +1000,7 @@ export interface StreamIssuerWritesResponse {
   /** Asks the client to half-close this stream and to open another one. */
   retiring: boolean;
 }
-export const StreamIssuerWritesResponse = coatcheck_v1_session_service.StreamIssuerWritesResponse as MessageFns<StreamIssuerWritesResponse>;
+export const StreamIssuerWritesResponse = messages.StreamIssuerWritesResponse as MessageFns<StreamIssuerWritesResponse>;
 
 /** The result of one call. */
 export interface StreamIssuerWritesResponse_Item {
@@ -1039,14 +1018,14 @@ export interface StreamIssuerWritesResponse_Item {
     | { $case: "rotateSession"; value: RotateSessionResponse }
     | undefined;
 }
-export const StreamIssuerWritesResponse_Item = coatcheck_v1_session_service.StreamIssuerWritesResponse_Item as MessageFns<StreamIssuerWritesResponse_Item>;
+export const StreamIssuerWritesResponse_Item = messages.StreamIssuerWritesResponse_Item as MessageFns<StreamIssuerWritesResponse_Item>;
 
 /** Calls to make on a StreamRevokerWrites stream. */
 export interface StreamRevokerWritesRequest {
   /** At most 256 items. */
   items: StreamRevokerWritesRequest_Item[];
 }
-export const StreamRevokerWritesRequest = coatcheck_v1_session_service.StreamRevokerWritesRequest as MessageFns<StreamRevokerWritesRequest>;
+export const StreamRevokerWritesRequest = messages.StreamRevokerWritesRequest as MessageFns<StreamRevokerWritesRequest>;
 
 /** One call. */
 export interface StreamRevokerWritesRequest_Item {
@@ -1064,7 +1043,7 @@ export interface StreamRevokerWritesRequest_Item {
     | { $case: "revokeSubjectSessions"; value: RevokeSubjectSessionsRequest }
     | undefined;
 }
-export const StreamRevokerWritesRequest_Item = coatcheck_v1_session_service.StreamRevokerWritesRequest_Item as MessageFns<StreamRevokerWritesRequest_Item>;
+export const StreamRevokerWritesRequest_Item = messages.StreamRevokerWritesRequest_Item as MessageFns<StreamRevokerWritesRequest_Item>;
 
 /** Results of calls on a StreamRevokerWrites stream, and the stream's current credit. */
 export interface StreamRevokerWritesResponse {
@@ -1075,7 +1054,7 @@ export interface StreamRevokerWritesResponse {
   /** Asks the client to half-close this stream and to open another one. */
   retiring: boolean;
 }
-export const StreamRevokerWritesResponse = coatcheck_v1_session_service.StreamRevokerWritesResponse as MessageFns<StreamRevokerWritesResponse>;
+export const StreamRevokerWritesResponse = messages.StreamRevokerWritesResponse as MessageFns<StreamRevokerWritesResponse>;
 
 /** The result of one call. */
 export interface StreamRevokerWritesResponse_Item {
@@ -1091,14 +1070,14 @@ export interface StreamRevokerWritesResponse_Item {
     | { $case: "revokeSubjectSessions"; value: RevokeSubjectSessionsResponse }
     | undefined;
 }
-export const StreamRevokerWritesResponse_Item = coatcheck_v1_session_service.StreamRevokerWritesResponse_Item as MessageFns<StreamRevokerWritesResponse_Item>;
+export const StreamRevokerWritesResponse_Item = messages.StreamRevokerWritesResponse_Item as MessageFns<StreamRevokerWritesResponse_Item>;
 
 /** Calls to make on a StreamValidatorWrites stream. */
 export interface StreamValidatorWritesRequest {
   /** At most 256 items. */
   items: StreamValidatorWritesRequest_Item[];
 }
-export const StreamValidatorWritesRequest = coatcheck_v1_session_service.StreamValidatorWritesRequest as MessageFns<StreamValidatorWritesRequest>;
+export const StreamValidatorWritesRequest = messages.StreamValidatorWritesRequest as MessageFns<StreamValidatorWritesRequest>;
 
 /** One call. */
 export interface StreamValidatorWritesRequest_Item {
@@ -1114,7 +1093,7 @@ export interface StreamValidatorWritesRequest_Item {
     | { $case: "touchSessions"; value: TouchSessionsRequest }
     | undefined;
 }
-export const StreamValidatorWritesRequest_Item = coatcheck_v1_session_service.StreamValidatorWritesRequest_Item as MessageFns<StreamValidatorWritesRequest_Item>;
+export const StreamValidatorWritesRequest_Item = messages.StreamValidatorWritesRequest_Item as MessageFns<StreamValidatorWritesRequest_Item>;
 
 /** Results of calls on a StreamValidatorWrites stream, and the stream's current credit. */
 export interface StreamValidatorWritesResponse {
@@ -1125,7 +1104,7 @@ export interface StreamValidatorWritesResponse {
   /** Asks the client to half-close this stream and to open another one. */
   retiring: boolean;
 }
-export const StreamValidatorWritesResponse = coatcheck_v1_session_service.StreamValidatorWritesResponse as MessageFns<StreamValidatorWritesResponse>;
+export const StreamValidatorWritesResponse = messages.StreamValidatorWritesResponse as MessageFns<StreamValidatorWritesResponse>;
 
 /** The result of one call. */
 export interface StreamValidatorWritesResponse_Item {
@@ -1139,14 +1118,14 @@ export interface StreamValidatorWritesResponse_Item {
     | { $case: "touchSessions"; value: TouchSessionsResponse }
     | undefined;
 }
-export const StreamValidatorWritesResponse_Item = coatcheck_v1_session_service.StreamValidatorWritesResponse_Item as MessageFns<StreamValidatorWritesResponse_Item>;
+export const StreamValidatorWritesResponse_Item = messages.StreamValidatorWritesResponse_Item as MessageFns<StreamValidatorWritesResponse_Item>;
 
 /** Calls to make on a StreamDelegations stream. */
 export interface StreamDelegationsRequest {
   /** At most 256 items. */
   items: StreamDelegationsRequest_Item[];
 }
-export const StreamDelegationsRequest = coatcheck_v1_session_service.StreamDelegationsRequest as MessageFns<StreamDelegationsRequest>;
+export const StreamDelegationsRequest = messages.StreamDelegationsRequest as MessageFns<StreamDelegationsRequest>;
 
 /** One call. */
 export interface StreamDelegationsRequest_Item {
@@ -1162,7 +1141,7 @@ export interface StreamDelegationsRequest_Item {
     | { $case: "delegateSession"; value: DelegateSessionRequest }
     | undefined;
 }
-export const StreamDelegationsRequest_Item = coatcheck_v1_session_service.StreamDelegationsRequest_Item as MessageFns<StreamDelegationsRequest_Item>;
+export const StreamDelegationsRequest_Item = messages.StreamDelegationsRequest_Item as MessageFns<StreamDelegationsRequest_Item>;
 
 /** Results of calls on a StreamDelegations stream, and the stream's current credit. */
 export interface StreamDelegationsResponse {
@@ -1173,7 +1152,7 @@ export interface StreamDelegationsResponse {
   /** Asks the client to half-close this stream and to open another one. */
   retiring: boolean;
 }
-export const StreamDelegationsResponse = coatcheck_v1_session_service.StreamDelegationsResponse as MessageFns<StreamDelegationsResponse>;
+export const StreamDelegationsResponse = messages.StreamDelegationsResponse as MessageFns<StreamDelegationsResponse>;
 
 /** The result of one call. */
 export interface StreamDelegationsResponse_Item {
@@ -1187,28 +1166,27 @@ export interface StreamDelegationsResponse_Item {
     | { $case: "delegateSession"; value: DelegateSessionResponse }
     | undefined;
 }
-export const StreamDelegationsResponse_Item = coatcheck_v1_session_service.StreamDelegationsResponse_Item as MessageFns<StreamDelegationsResponse_Item>;
+export const StreamDelegationsResponse_Item = messages.StreamDelegationsResponse_Item as MessageFns<StreamDelegationsResponse_Item>;
 
 /** The session activity to record. */
 export interface TouchSessionsRequest {
   /** The sessions that were used, at most 1,000. */
   items: TouchSessionsRequest_Item[];
 }
-export const TouchSessionsRequest = coatcheck_v1_session_service.TouchSessionsRequest as MessageFns<TouchSessionsRequest>;
+export const TouchSessionsRequest = messages.TouchSessionsRequest as MessageFns<TouchSessionsRequest>;
 
 /** The latest activity of one session. */
-export interface TouchSessionsRequest_Item extends Added<{
-  /** If set, a session of another tenant is NOT_FOUND. */
-  tenantId: string;
-}> {
+export interface TouchSessionsRequest_Item {
   /** The session that was used. */
   sessionId: string;
   /** The 32-byte SHA-256 digest of the whole token string. */
   tokenSha256: Buffer;
   /** The time since the activity. A duration avoids comparing clocks. */
   idleFor: Duration | undefined;
+  /** If set, a session of another tenant is NOT_FOUND. */
+  tenantId: string;
 }
-export const TouchSessionsRequest_Item = coatcheck_v1_session_service.TouchSessionsRequest_Item as MessageFns<TouchSessionsRequest_Item>;
+export const TouchSessionsRequest_Item = messages.TouchSessionsRequest_Item as MessageFns<TouchSessionsRequest_Item>;
 
 /** The result of recording session activity. */
 export interface TouchSessionsResponse {
@@ -1216,18 +1194,18 @@ export interface TouchSessionsResponse {
    * One outcome per item, in order. VALID means that the session is active and the token belongs to
    * it.
    */
-  outcomes: coatcheck_v1_session.ValidationOutcome[];
+  outcomes: ValidationOutcome[];
   /** When each session's next touch is due. If unset, every touch is due. */
-  schedule?: TouchSchedule | undefined;
+  schedule: TouchSchedule | undefined;
 }
-export const TouchSessionsResponse = coatcheck_v1_session_service.TouchSessionsResponse as MessageFns<TouchSessionsResponse>;
+export const TouchSessionsResponse = messages.TouchSessionsResponse as MessageFns<TouchSessionsResponse>;
 
 /** The times until the authority next records activity for some sessions. */
 export interface TouchSchedule {
   /** One duration per item, in order, with the meaning of `ValidateSessionResponse.touch_due_in`. */
   touchDueIn: Duration[];
 }
-export const TouchSchedule = coatcheck_v1_session_service.TouchSchedule as MessageFns<TouchSchedule>;
+export const TouchSchedule = messages.TouchSchedule as MessageFns<TouchSchedule>;
 
 /** The tokens that a client rejected from its cache since its last report. */
 export interface ReportRefusalsRequest {
@@ -1240,7 +1218,7 @@ export interface ReportRefusalsRequest {
   /** The totals of all other rejections, by outcome. */
   counts: ReportRefusalsRequest_OutcomeCount[];
 }
-export const ReportRefusalsRequest = coatcheck_v1_session_service.ReportRefusalsRequest as MessageFns<ReportRefusalsRequest>;
+export const ReportRefusalsRequest = messages.ReportRefusalsRequest as MessageFns<ReportRefusalsRequest>;
 
 /**
  * The rejections of one session because a request came from a different device (binding
@@ -1253,7 +1231,7 @@ export interface ReportRefusalsRequest_Item {
    * Must be BINDING_MISMATCH, which can indicate a stolen token. Report other outcomes in
    * `counts`.
    */
-  outcome: coatcheck_v1_session.ValidationOutcome;
+  outcome: ValidationOutcome;
   /** The number of rejections, from 1 to 1,000,000. */
   count: number;
   /**
@@ -1262,26 +1240,30 @@ export interface ReportRefusalsRequest_Item {
    */
   bindingFields: string[];
 }
-export const ReportRefusalsRequest_Item = coatcheck_v1_session_service.ReportRefusalsRequest_Item as MessageFns<ReportRefusalsRequest_Item>;
+export const ReportRefusalsRequest_Item = messages.ReportRefusalsRequest_Item as MessageFns<ReportRefusalsRequest_Item>;
 
 /** The total rejections with one outcome. They appear in metrics but not in the audit trail. */
 export interface ReportRefusalsRequest_OutcomeCount {
   /** Any outcome except VALID and BINDING_MISMATCH. Each may appear only once. */
-  outcome: coatcheck_v1_session.ValidationOutcome;
+  outcome: ValidationOutcome;
   /** The number of rejections, from 1 to 1,000,000. */
   count: number;
 }
-export const ReportRefusalsRequest_OutcomeCount = coatcheck_v1_session_service.ReportRefusalsRequest_OutcomeCount as MessageFns<ReportRefusalsRequest_OutcomeCount>;
+export const ReportRefusalsRequest_OutcomeCount = messages.ReportRefusalsRequest_OutcomeCount as MessageFns<ReportRefusalsRequest_OutcomeCount>;
 
 /** Acknowledges the report. */
 export interface ReportRefusalsResponse {
 }
-export const ReportRefusalsResponse = coatcheck_v1_session_service.ReportRefusalsResponse as MessageFns<ReportRefusalsResponse>;
+export const ReportRefusalsResponse = messages.ReportRefusalsResponse as MessageFns<ReportRefusalsResponse>;
 
 /** The session to read. */
-export interface GetSessionRequest extends Added<{
+export interface GetSessionRequest {
+  /** Required. The session to read. */
+  sessionId: string;
   /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
+  /** If set, a session of another subject is NOT_FOUND. */
+  subject: string | undefined;
   /**
    * The keys of the attributes to return, at most 256. If this and `attribute_prefix` are both
    * empty, all attributes are returned.
@@ -1296,36 +1278,28 @@ export interface GetSessionRequest extends Added<{
   includeHistory: boolean;
   /** Also returns the private attributes. Requires the `private-reader` role. */
   includePrivate: boolean;
-}> {
-  /** Required. The session to read. */
-  sessionId: string;
-  /** If set, a session of another subject is NOT_FOUND. */
-  subject?: string | undefined;
 }
-export const GetSessionRequest = coatcheck_v1_session_service.GetSessionRequest as MessageFns<GetSessionRequest>;
+export const GetSessionRequest = messages.GetSessionRequest as MessageFns<GetSessionRequest>;
 
 /** The requested session. */
 export interface GetSessionResponse {
   /** The session. Its `ended` field is set if it has ended. */
   session: Session | undefined;
-  /**
-   * Earlier attribute versions, if `include_history` was set and the authority's version supports
-   * it.
-   */
-  history?: AttributeHistory | undefined;
+  /** Earlier attribute versions, if `include_history` was set. */
+  history: AttributeHistory | undefined;
   /** The session's age and activity count. ListAuditEvents returns its timeline. */
-  usage?: SessionUsage | undefined;
-  /** Set if `include_private` was set and the authority's version supports it. */
-  privateAttributes?: PrivateAttributes | undefined;
+  usage: SessionUsage | undefined;
+  /** Set if `include_private` was set. */
+  privateAttributes: PrivateAttributes | undefined;
 }
-export const GetSessionResponse = coatcheck_v1_session_service.GetSessionResponse as MessageFns<GetSessionResponse>;
+export const GetSessionResponse = messages.GetSessionResponse as MessageFns<GetSessionResponse>;
 
 /** Application data that is never part of a `Session`, such as a refresh token. */
 export interface PrivateAttributes {
   /** The attributes, filtered by `attribute_keys` and `attribute_prefix`. */
   entries: Map<string, string>;
 }
-export const PrivateAttributes = coatcheck_v1_session_service.PrivateAttributes as MessageFns<PrivateAttributes>;
+export const PrivateAttributes = messages.PrivateAttributes as MessageFns<PrivateAttributes>;
 
 export { PrivateAttributes_EntriesEntry } from "./messages.js";
 
@@ -1339,14 +1313,14 @@ export interface SessionUsage {
    */
   recordedUses: bigint;
 }
-export const SessionUsage = coatcheck_v1_session_service.SessionUsage as MessageFns<SessionUsage>;
+export const SessionUsage = messages.SessionUsage as MessageFns<SessionUsage>;
 
 /** Earlier versions of a session's attributes. */
 export interface AttributeHistory {
   /** The versions, newest first, up to the policy's `history_versions`. */
   entries: AttributeHistory_Entry[];
 }
-export const AttributeHistory = coatcheck_v1_session_service.AttributeHistory as MessageFns<AttributeHistory>;
+export const AttributeHistory = messages.AttributeHistory as MessageFns<AttributeHistory>;
 
 /** The attributes that one update replaced. */
 export interface AttributeHistory_Entry {
@@ -1357,15 +1331,12 @@ export interface AttributeHistory_Entry {
   /** The attributes at that version, filtered by `attribute_keys` and `attribute_prefix`. */
   attributes: Map<string, string>;
 }
-export const AttributeHistory_Entry = coatcheck_v1_session_service.AttributeHistory_Entry as MessageFns<AttributeHistory_Entry>;
+export const AttributeHistory_Entry = messages.AttributeHistory_Entry as MessageFns<AttributeHistory_Entry>;
 
 export { AttributeHistory_Entry_AttributesEntry } from "./messages.js";
 
 /** The subject whose sessions to list. */
-export interface ListSessionsRequest extends Added<{
-  /** Lists only the sessions on this device. At most 128 bytes. */
-  deviceId: string;
-}> {
+export interface ListSessionsRequest {
   /** Required. The subject's tenant. */
   tenantId: string;
   /** Required. Anonymous sessions cannot be listed. */
@@ -1374,8 +1345,10 @@ export interface ListSessionsRequest extends Added<{
   pageSize: number;
   /** The previous page's `next_page_token`. */
   pageToken: string;
+  /** Lists only the sessions on this device. At most 128 bytes. */
+  deviceId: string;
 }
-export const ListSessionsRequest = coatcheck_v1_session_service.ListSessionsRequest as MessageFns<ListSessionsRequest>;
+export const ListSessionsRequest = messages.ListSessionsRequest as MessageFns<ListSessionsRequest>;
 
 /** A page of active sessions. */
 export interface ListSessionsResponse {
@@ -1384,7 +1357,7 @@ export interface ListSessionsResponse {
   /** The next page's token, empty on the last page. */
   nextPageToken: string;
 }
-export const ListSessionsResponse = coatcheck_v1_session_service.ListSessionsResponse as MessageFns<ListSessionsResponse>;
+export const ListSessionsResponse = messages.ListSessionsResponse as MessageFns<ListSessionsResponse>;
 
 /** The label to look up. */
 export interface LookupSessionsRequest {
@@ -1398,7 +1371,7 @@ export interface LookupSessionsRequest {
    */
   label: string;
 }
-export const LookupSessionsRequest = coatcheck_v1_session_service.LookupSessionsRequest as MessageFns<LookupSessionsRequest>;
+export const LookupSessionsRequest = messages.LookupSessionsRequest as MessageFns<LookupSessionsRequest>;
 
 /** The sessions that have a label. */
 export interface LookupSessionsResponse {
@@ -1415,28 +1388,10 @@ export interface LookupSessionsResponse {
   /** True if `sessions` may lack an active session, because too many sessions share the label. */
   truncated: boolean;
 }
-export const LookupSessionsResponse = coatcheck_v1_session_service.LookupSessionsResponse as MessageFns<LookupSessionsResponse>;
+export const LookupSessionsResponse = messages.LookupSessionsResponse as MessageFns<LookupSessionsResponse>;
 
 /** The changes to apply to a session. */
-export interface UpdateSessionRequest extends Added<{
-  /** If set, a session of another tenant is NOT_FOUND. */
-  tenantId: string;
-  /**
-   * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
-   * older authority without those checks does not know this field, so it rejects the call. Requires
-   * `tenant_id`.
-   */
-  ownedSessionId: string;
-  /** The private attributes to add or overwrite. */
-  setPrivate: Map<string, string>;
-  /** The keys of the private attributes to remove. A key must not also be in `set_private`. */
-  removePrivate: string[];
-  /**
-   * The 32-byte SHA-256 digest of a token that the client has cached for this session, or empty. It
-   * only requests `validation` in the response, and never affects the update.
-   */
-  tokenSha256: Buffer;
-}> {
+export interface UpdateSessionRequest {
   /** The session to update. Set either this or `owned_session_id`. */
   sessionId: string;
   /** The attributes to add or overwrite. */
@@ -1444,7 +1399,7 @@ export interface UpdateSessionRequest extends Added<{
   /** The keys of the attributes to remove. A key must not also be in `set`. */
   remove: string[];
   /** If set, the call fails with ABORTED unless the session has this version. */
-  expectedVersion?: bigint | undefined;
+  expectedVersion: bigint | undefined;
   /**
    * If true, caches are notified to drop the session. Otherwise they may serve the old attributes
    * until they next revalidate it.
@@ -1452,35 +1407,45 @@ export interface UpdateSessionRequest extends Added<{
   invalidateCaches: boolean;
   /** Idempotency key. */
   requestId: string;
+  /** If set, a session of another tenant is NOT_FOUND. */
+  tenantId: string;
   /** If set, a session of another subject is NOT_FOUND. */
-  subject?: string | undefined;
+  subject: string | undefined;
+  /**
+   * An alternative to `session_id` that requires `tenant_id`, so that the ownership check cannot be
+   * left out.
+   */
+  ownedSessionId: string;
+  /** The private attributes to add or overwrite. */
+  setPrivate: Map<string, string>;
+  /** The keys of the private attributes to remove. A key must not also be in `set_private`. */
+  removePrivate: string[];
   /**
    * The new idle timeout, at least one second. A longer value than the policy's idle timeout or the
    * session's `max_idle_timeout` is reduced to that limit. The change counts as activity, and moves
    * neither the absolute deadline nor the version. Shortening the timeout always notifies caches.
    */
-  idleTimeout?: Duration | undefined;
+  idleTimeout: Duration | undefined;
+  /**
+   * The 32-byte SHA-256 digest of a token that the client has cached for this session, or empty. It
+   * only requests `validation` in the response, and never affects the update.
+   */
+  tokenSha256: Buffer;
   /**
    * The version from which the new values were derived. If UpdateSubjectSessions has changed the
-   * session since, the call fails with ABORTED, and with `base_version` in the error metadata. Other
-   * changes do not conflict. An older authority ignores this field.
+   * session since, the call fails with ABORTED, and with `base_version` in the error metadata.
+   * Other changes do not conflict.
    */
-  baseVersion?: bigint | undefined;
+  baseVersion: bigint | undefined;
 }
-export const UpdateSessionRequest = coatcheck_v1_session_service.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
+export const UpdateSessionRequest = messages.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 
 export { UpdateSessionRequest_SetEntry } from "./messages.js";
 
 export { UpdateSessionRequest_SetPrivateEntry } from "./messages.js";
 
 /** The updated session. */
-export interface UpdateSessionResponse extends Added<{
-  /**
-   * True if the request named private attributes and they were applied. An older authority ignores
-   * them.
-   */
-  privateApplied: boolean;
-}> {
+export interface UpdateSessionResponse {
   /**
    * The session after the update. If the update changes no attribute and has no `idle_timeout`,
    * the session is returned unchanged.
@@ -1488,19 +1453,18 @@ export interface UpdateSessionResponse extends Added<{
   session: Session | undefined;
   /** The revision of the CHANGED event, or the log's newest revision if no event was written. */
   revision: Revision | undefined;
-  /**
-   * The idle timeout now in effect, if the request had `idle_timeout`. An older authority ignores
-   * that field and leaves this one unset.
-   */
-  idleTimeout?: Duration | undefined;
+  /** True if the request named private attributes and they were applied. */
+  privateApplied: boolean;
+  /** The idle timeout now in effect, if the request had `idle_timeout`. */
+  idleTimeout: Duration | undefined;
   /**
    * The result that ValidateSession with TOUCH_MODE_PEEK would give just after the update, without
    * its `session`. Set only if `token_sha256` is that of the session's current token, and never for
    * an idempotent retry.
    */
-  validation?: ValidateSessionResponse | undefined;
+  validation: ValidateSessionResponse | undefined;
 }
-export const UpdateSessionResponse = coatcheck_v1_session_service.UpdateSessionResponse as MessageFns<UpdateSessionResponse>;
+export const UpdateSessionResponse = messages.UpdateSessionResponse as MessageFns<UpdateSessionResponse>;
 
 /** The attributes to change in all sessions of a subject. */
 export interface UpdateSubjectSessionsRequest {
@@ -1513,14 +1477,14 @@ export interface UpdateSubjectSessionsRequest {
   /** The keys of the attributes to remove. A key must not also be in `set`. */
   remove: string[];
   /** How far the change should spread before the call returns. */
-  propagation: coatcheck_v1_session_service.Propagation;
+  propagation: Propagation;
   /**
    * Idempotency key. For ten minutes, a retry completes an incomplete call, and has no effect after a
    * complete one. It never overwrites a key that a later call has changed.
    */
   requestId: string;
 }
-export const UpdateSubjectSessionsRequest = coatcheck_v1_session_service.UpdateSubjectSessionsRequest as MessageFns<UpdateSubjectSessionsRequest>;
+export const UpdateSubjectSessionsRequest = messages.UpdateSubjectSessionsRequest as MessageFns<UpdateSubjectSessionsRequest>;
 
 export { UpdateSubjectSessionsRequest_SetEntry } from "./messages.js";
 
@@ -1531,49 +1495,21 @@ export interface UpdateSubjectSessionsResponse {
   /** The revision of the last CHANGED event that the call wrote. */
   revision: Revision | undefined;
   /** How far the change was confirmed to have spread. */
-  achieved: coatcheck_v1_session_service.Propagation;
+  achieved: Propagation;
   /** How long a cache may still serve the old attributes. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
-export const UpdateSubjectSessionsResponse = coatcheck_v1_session_service.UpdateSubjectSessionsResponse as MessageFns<UpdateSubjectSessionsResponse>;
+export const UpdateSubjectSessionsResponse = messages.UpdateSubjectSessionsResponse as MessageFns<UpdateSubjectSessionsResponse>;
 
 /**
  * The token to rotate. A PERIODIC rotation must not set `bind_subject`, `aal`, `amr` or
  * `authenticated_at`.
  */
-export interface RotateSessionRequest extends Added<{
-  /** If set, a session of another tenant is NOT_FOUND. */
-  tenantId: string;
-  /**
-   * The policy of the session that `bind_subject` creates. By default, the new session keeps the
-   * anonymous session's policy, unless that policy names another one in `login_policy`.
-   */
-  policy: string;
-  /**
-   * Attributes to add to those that the new session inherits. Requires `bind_subject`. This and the
-   * following fields fail with SUBJECT_ALREADY_BOUND if the session already has a subject. An older
-   * authority ignores them.
-   */
-  attributes: Map<string, string>;
-  /** The keys of attributes that the new session does not inherit. Requires `bind_subject`. */
-  removeAttributes: string[];
-  /** Private attributes to add to those that the new session inherits. Requires `bind_subject`. */
-  privateAttributes: Map<string, string>;
-  /**
-   * The new session's label, as in CreateSession. The anonymous session's label is not inherited.
-   * Requires `bind_subject`.
-   */
-  label: string;
-  /**
-   * A marker from BeginLogin, as in CreateSession. If it is refused, the anonymous session stays
-   * valid. Requires `bind_subject`.
-   */
-  loginMarker: string;
-}> {
+export interface RotateSessionRequest {
   /** The token as the user presented it. */
   token: string;
   /** Required. Why the token is rotated. */
-  trigger: coatcheck_v1_session.RotationTrigger;
+  trigger: RotationTrigger;
   /** Logs an anonymous session in as this subject, replacing it with a session that has a new id. */
   bindSubject: string;
   /** If nonzero, the session's new authenticator assurance level. */
@@ -1584,31 +1520,52 @@ export interface RotateSessionRequest extends Added<{
   authenticatedAt: Timestamp | undefined;
   /** Idempotency key. */
   requestId: string;
+  /** If set, a session of another tenant is NOT_FOUND. */
+  tenantId: string;
+  /**
+   * The policy of the session that `bind_subject` creates. By default, the new session keeps the
+   * anonymous session's policy, unless that policy names another one in `login_policy`.
+   */
+  policy: string;
   /** Shortens the new session's timeouts. Requires `bind_subject`. */
-  lifetime?: SessionLifetime | undefined;
+  lifetime: SessionLifetime | undefined;
   /**
    * The device that the user logged in from. It defaults to the anonymous session's device.
    * Requires `bind_subject`.
    */
-  device?: Device | undefined;
+  device: Device | undefined;
+  /**
+   * Attributes to add to those that the new session inherits. Requires `bind_subject`. This and the
+   * following fields fail with SUBJECT_ALREADY_BOUND if the session already has a subject.
+   */
+  attributes: Map<string, string>;
+  /** The keys of attributes that the new session does not inherit. Requires `bind_subject`. */
+  removeAttributes: string[];
+  /** Private attributes to add to those that the new session inherits. Requires `bind_subject`. */
+  privateAttributes: Map<string, string>;
   /** The new session's login at an OpenID Connect provider. Requires `bind_subject`. */
-  provider?: ProviderLogin | undefined;
+  provider: ProviderLogin | undefined;
+  /**
+   * The new session's label, as in CreateSession. The anonymous session's label is not inherited.
+   * Requires `bind_subject`.
+   */
+  label: string;
+  /**
+   * A marker from BeginLogin, as in CreateSession. If it is refused, the anonymous session stays
+   * valid. Requires `bind_subject`.
+   */
+  loginMarker: string;
 }
-export const RotateSessionRequest = coatcheck_v1_session_service.RotateSessionRequest as MessageFns<RotateSessionRequest>;
+export const RotateSessionRequest = messages.RotateSessionRequest as MessageFns<RotateSessionRequest>;
 
 export { RotateSessionRequest_AttributesEntry } from "./messages.js";
 
 export { RotateSessionRequest_PrivateAttributesEntry } from "./messages.js";
 
 /** The result of a token rotation. */
-export interface RotateSessionResponse extends Added<{
-  /** True if the request had private attributes and they were stored. */
-  privateApplied: boolean;
-  /** True if the request had a login marker and it was checked, as in CreateSessionResponse. */
-  loginMarkerChecked: boolean;
-}> {
+export interface RotateSessionResponse {
   /** VALID if a new token was issued, or else why the presented token was rejected. */
-  outcome: coatcheck_v1_session.ValidationOutcome;
+  outcome: ValidationOutcome;
   /** The session after the rotation, if the outcome is VALID. */
   session: Session | undefined;
   /** The new bearer token, if the outcome is VALID. */
@@ -1629,14 +1586,15 @@ export interface RotateSessionResponse extends Added<{
   replacedRevision: Revision | undefined;
   /** When and why the session ended, if it has. */
   ended: SessionEnd | undefined;
+  /** True if the request had private attributes and they were stored. */
+  privateApplied: boolean;
+  /** True if the request had a login marker and it was checked, as in CreateSessionResponse. */
+  loginMarkerChecked: boolean;
 }
-export const RotateSessionResponse = coatcheck_v1_session_service.RotateSessionResponse as MessageFns<RotateSessionResponse>;
+export const RotateSessionResponse = messages.RotateSessionResponse as MessageFns<RotateSessionResponse>;
 
 /** The session to revoke, and the reason. */
-export interface RevokeSessionRequest extends Added<{
-  /** If set, a session of another tenant is not found. */
-  tenantId: string;
-}> {
+export interface RevokeSessionRequest {
   /** Identifies the session by its id or by one of its tokens. */
   target:
     /** The session to revoke. */
@@ -1644,40 +1602,35 @@ export interface RevokeSessionRequest extends Added<{
     /** The session's current token, or one that a recent rotation replaced. */
     | { $case: "token"; value: string }
     /**
-     * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
-     * older authority without those checks does not know this field, so it rejects the call.
-     * Requires `tenant_id`.
+     * An alternative to `session_id` that requires `tenant_id`, so that the ownership check cannot
+     * be left out.
      */
     | { $case: "ownedSessionId"; value: string }
     | undefined;
   /** The reason to store with the revoked session. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** Who initiated the revocation. */
-  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  initiatingEntity: InitiatingEntity;
   /** A note for the audit trail, never shown to the user. At most 512 bytes. */
   reasonAdmin: string;
   /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
   /** How far the revocation should spread before the call returns. */
-  propagation: coatcheck_v1_session_service.Propagation;
+  propagation: Propagation;
   /** Idempotency key. */
   requestId: string;
+  /** If set, a session of another tenant is not found. */
+  tenantId: string;
   /**
    * If set, a session of another subject is not found. Always set it when users revoke their own
    * sessions by id.
    */
-  subject?: string | undefined;
+  subject: string | undefined;
 }
-export const RevokeSessionRequest = coatcheck_v1_session_service.RevokeSessionRequest as MessageFns<RevokeSessionRequest>;
+export const RevokeSessionRequest = messages.RevokeSessionRequest as MessageFns<RevokeSessionRequest>;
 
 /** The result of the revocation. */
-export interface RevokeSessionResponse extends Added<{
-  /**
-   * Set if RecoverSession had already replaced the requested session with a new one. The call then
-   * revokes the new session, and this field and `revision` refer to it.
-   */
-  recoveredSessionId: string;
-}> {
+export interface RevokeSessionResponse {
   /**
    * True if the session exists and passed the ownership checks. For an unknown token, this field is
    * false and nothing is revoked.
@@ -1695,11 +1648,16 @@ export interface RevokeSessionResponse extends Added<{
    */
   revision: Revision | undefined;
   /** How far the revocation was confirmed to have spread. */
-  achieved: coatcheck_v1_session_service.Propagation;
+  achieved: Propagation;
   /** How long a cache may still accept the session. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
+  /**
+   * Set if RecoverSession had already replaced the requested session with a new one. The call then
+   * revokes the new session, and this field and `revision` refer to it.
+   */
+  recoveredSessionId: string;
 }
-export const RevokeSessionResponse = coatcheck_v1_session_service.RevokeSessionResponse as MessageFns<RevokeSessionResponse>;
+export const RevokeSessionResponse = messages.RevokeSessionResponse as MessageFns<RevokeSessionResponse>;
 
 /** The subject whose sessions to revoke. */
 export interface RevokeSubjectSessionsRequest {
@@ -1718,19 +1676,19 @@ export interface RevokeSubjectSessionsRequest {
     | { $case: "deviceId"; value: string }
     | undefined;
   /** The reason to store with the revoked sessions. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** Who initiated the revocation. */
-  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  initiatingEntity: InitiatingEntity;
   /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
   /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
   /** How far the revocation should spread before the call returns. */
-  propagation: coatcheck_v1_session_service.Propagation;
+  propagation: Propagation;
   /** Idempotency key. */
   requestId: string;
 }
-export const RevokeSubjectSessionsRequest = coatcheck_v1_session_service.RevokeSubjectSessionsRequest as MessageFns<RevokeSubjectSessionsRequest>;
+export const RevokeSubjectSessionsRequest = messages.RevokeSubjectSessionsRequest as MessageFns<RevokeSubjectSessionsRequest>;
 
 /** The result of the revocation. */
 export interface RevokeSubjectSessionsResponse {
@@ -1739,11 +1697,11 @@ export interface RevokeSubjectSessionsResponse {
   /** The revision of the last event that the call wrote. */
   revision: Revision | undefined;
   /** How far the revocation was confirmed to have spread. */
-  achieved: coatcheck_v1_session_service.Propagation;
+  achieved: Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
-export const RevokeSubjectSessionsResponse = coatcheck_v1_session_service.RevokeSubjectSessionsResponse as MessageFns<RevokeSubjectSessionsResponse>;
+export const RevokeSubjectSessionsResponse = messages.RevokeSubjectSessionsResponse as MessageFns<RevokeSubjectSessionsResponse>;
 
 /** The logout to apply. */
 export interface RevokeProviderSessionsRequest {
@@ -1757,22 +1715,22 @@ export interface RevokeProviderSessionsRequest {
    */
   logout: ProviderLogin | undefined;
   /** The reason to store with the revoked sessions. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** Who initiated the revocation. */
-  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  initiatingEntity: InitiatingEntity;
   /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
   /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
 }
-export const RevokeProviderSessionsRequest = coatcheck_v1_session_service.RevokeProviderSessionsRequest as MessageFns<RevokeProviderSessionsRequest>;
+export const RevokeProviderSessionsRequest = messages.RevokeProviderSessionsRequest as MessageFns<RevokeProviderSessionsRequest>;
 
 /** The result of the logout. Every revocation in it is COMMITTED. */
 export interface RevokeProviderSessionsResponse {
   /** The matching sessions, which can include some that an earlier call revoked. */
   sessions: RevokeProviderSessionsResponse_Revoked[];
 }
-export const RevokeProviderSessionsResponse = coatcheck_v1_session_service.RevokeProviderSessionsResponse as MessageFns<RevokeProviderSessionsResponse>;
+export const RevokeProviderSessionsResponse = messages.RevokeProviderSessionsResponse as MessageFns<RevokeProviderSessionsResponse>;
 
 /** A session that matches the logout and is now revoked. */
 export interface RevokeProviderSessionsResponse_Revoked {
@@ -1781,7 +1739,7 @@ export interface RevokeProviderSessionsResponse_Revoked {
   /** The revision of the session's REVOKED event. */
   revision: Revision | undefined;
 }
-export const RevokeProviderSessionsResponse_Revoked = coatcheck_v1_session_service.RevokeProviderSessionsResponse_Revoked as MessageFns<RevokeProviderSessionsResponse_Revoked>;
+export const RevokeProviderSessionsResponse_Revoked = messages.RevokeProviderSessionsResponse_Revoked as MessageFns<RevokeProviderSessionsResponse_Revoked>;
 
 /** The tenant whose sessions to revoke. */
 export interface RevokeTenantSessionsRequest {
@@ -1797,41 +1755,44 @@ export interface RevokeTenantSessionsRequest {
   /** Revokes nothing and returns only `matched_estimate` and `sampled`. */
   dryRun: boolean;
   /** The reason to store with the revoked sessions. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** Who initiated the revocation. */
-  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  initiatingEntity: InitiatingEntity;
   /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
   /** A message to show the user, at most 512 bytes. */
   reasonUser: string;
   /** How far the revocation should spread before the call returns. */
-  propagation: coatcheck_v1_session_service.Propagation;
+  propagation: Propagation;
   /** Idempotency key. */
   requestId: string;
 }
-export const RevokeTenantSessionsRequest = coatcheck_v1_session_service.RevokeTenantSessionsRequest as MessageFns<RevokeTenantSessionsRequest>;
+export const RevokeTenantSessionsRequest = messages.RevokeTenantSessionsRequest as MessageFns<RevokeTenantSessionsRequest>;
 
 /** The result of the revocation, returned only if every partition confirmed it. */
-export interface RevokeTenantSessionsResponse extends Added<{
-  /**
-   * True if a dry run extrapolated `matched_estimate` from a sample. A sampled estimate of 0 does
-   * not prove that no session matches.
-   */
-  sampled: boolean;
-}> {
+export interface RevokeTenantSessionsResponse {
   /** The approximate number of sessions revoked, or matched in a dry run. */
   matchedEstimate: bigint;
   /** The revision of the REVOKED event in each partition. */
   revisions: Revision[];
   /** How far the revocation was confirmed to have spread. */
-  achieved: coatcheck_v1_session_service.Propagation;
+  achieved: Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
+  /**
+   * True if a dry run extrapolated `matched_estimate` from a sample. A sampled estimate of 0 does
+   * not prove that no session matches.
+   */
+  sampled: boolean;
 }
-export const RevokeTenantSessionsResponse = coatcheck_v1_session_service.RevokeTenantSessionsResponse as MessageFns<RevokeTenantSessionsResponse>;
+export const RevokeTenantSessionsResponse = messages.RevokeTenantSessionsResponse as MessageFns<RevokeTenantSessionsResponse>;
 
 /** The session to recover, identified by its recovery token. */
-export interface RecoverSessionRequest extends Added<{
+export interface RecoverSessionRequest {
+  /** The recovery token of a session that expired through inactivity. */
+  recoveryToken: string;
+  /** Idempotency key. A retry returns the same tokens. */
+  requestId: string;
   /** If set, a session of another tenant is NOT_FOUND. */
   tenantId: string;
   /**
@@ -1839,32 +1800,17 @@ export interface RecoverSessionRequest extends Added<{
    * fails with INVALID_ARGUMENT and does not consume the recovery token.
    */
   restoreVersion: bigint;
-}> {
-  /** The recovery token of a session that expired through inactivity. */
-  recoveryToken: string;
-  /** Idempotency key. A retry returns the same tokens. */
-  requestId: string;
 }
-export const RecoverSessionRequest = coatcheck_v1_session_service.RecoverSessionRequest as MessageFns<RecoverSessionRequest>;
+export const RecoverSessionRequest = messages.RecoverSessionRequest as MessageFns<RecoverSessionRequest>;
 
 /** The result of a recovery. */
-export interface RecoverSessionResponse extends Added<{
-  /** The new recovery token, if the outcome is VALID. It replaces the presented one. */
-  recoveryToken: string;
-  /** The ids of sessions revoked to enforce the session limit. */
-  evicted: string[];
-  /**
-   * The `restore_version` that was applied, if the outcome is VALID. An older authority without
-   * attribute history returns 0 and restores the latest attributes.
-   */
-  restoredVersion: bigint;
-}> {
+export interface RecoverSessionResponse {
   /**
    * VALID if the session was recovered, or else why not. Reusing a recovery token within 30 s
    * returns ROTATED. Reusing it after more than 30 s suggests theft, so the authority revokes the
    * recovered session with the reason TOKEN_REUSE and returns REVOKED.
    */
-  outcome: coatcheck_v1_session.ValidationOutcome;
+  outcome: ValidationOutcome;
   /**
    * The new session, if the outcome is VALID. Because the user has not authenticated again, the new
    * session inherits `created_at`, `authenticated_at` and `absolute_expires_at` along with the
@@ -1875,10 +1821,16 @@ export interface RecoverSessionResponse extends Added<{
   token: string;
   /** The revision of the old session's REVOKED event, if the outcome is VALID. */
   revision: Revision | undefined;
+  /** The new recovery token, if the outcome is VALID. It replaces the presented one. */
+  recoveryToken: string;
+  /** The ids of sessions revoked to enforce the session limit. */
+  evicted: string[];
   /** When and why the old session ended, if it cannot be recovered. */
-  ended?: SessionEnd | undefined;
+  ended: SessionEnd | undefined;
+  /** The `restore_version` that was applied, if the outcome is VALID. */
+  restoredVersion: bigint;
 }
-export const RecoverSessionResponse = coatcheck_v1_session_service.RecoverSessionResponse as MessageFns<RecoverSessionResponse>;
+export const RecoverSessionResponse = messages.RecoverSessionResponse as MessageFns<RecoverSessionResponse>;
 
 /** A session to import from another session store. */
 export interface ForeignSession {
@@ -1898,7 +1850,7 @@ export interface ForeignSession {
    */
   idleExpiresAt: Timestamp | undefined;
 }
-export const ForeignSession = coatcheck_v1_session_service.ForeignSession as MessageFns<ForeignSession>;
+export const ForeignSession = messages.ForeignSession as MessageFns<ForeignSession>;
 
 /** The sessions to import. */
 export interface ImportSessionsRequest {
@@ -1909,12 +1861,12 @@ export interface ImportSessionsRequest {
   /** Writes nothing and does not check limits on the number of sessions. */
   dryRun: boolean;
 }
-export const ImportSessionsRequest = coatcheck_v1_session_service.ImportSessionsRequest as MessageFns<ImportSessionsRequest>;
+export const ImportSessionsRequest = messages.ImportSessionsRequest as MessageFns<ImportSessionsRequest>;
 
 /** The result for one item of ImportSessions. */
 export interface ImportResult {
   /** What happened to the session. UNSPECIFIED if `error` is set. */
-  outcome: coatcheck_v1_session_service.ImportOutcome;
+  outcome: ImportOutcome;
   /**
    * The Coatcheck session id. It is always set if the outcome is IMPORTED or PRESENT, and can be
    * set if the outcome is ENDED.
@@ -1928,31 +1880,30 @@ export interface ImportResult {
    */
   shortened: boolean;
 }
-export const ImportResult = coatcheck_v1_session_service.ImportResult as MessageFns<ImportResult>;
+export const ImportResult = messages.ImportResult as MessageFns<ImportResult>;
 
 /** The results of an import. */
 export interface ImportSessionsResponse {
   /** One result per item, in request order. */
   results: ImportResult[];
 }
-export const ImportSessionsResponse = coatcheck_v1_session_service.ImportSessionsResponse as MessageFns<ImportSessionsResponse>;
+export const ImportSessionsResponse = messages.ImportSessionsResponse as MessageFns<ImportSessionsResponse>;
 
 /** Identifies the imported session to issue a token for. */
-export interface ExchangeSessionRequest extends Added<{
-  /**
-   * If true, an exchange that would revoke the session as token reuse returns the outcome ROTATED
-   * and changes nothing. An older authority ignores this field.
-   */
-  harmlessIfLate: boolean;
-}> {
+export interface ExchangeSessionRequest {
   /** Required. A session that was imported for another tenant is NOT_FOUND. */
   tenantId: string;
   /** The session's id in the source store. */
   foreignId: string;
   /** Idempotency key. A retry returns the same tokens. */
   requestId: string;
+  /**
+   * If true, an exchange that would revoke the session as token reuse returns the outcome ROTATED
+   * and changes nothing.
+   */
+  harmlessIfLate: boolean;
 }
-export const ExchangeSessionRequest = coatcheck_v1_session_service.ExchangeSessionRequest as MessageFns<ExchangeSessionRequest>;
+export const ExchangeSessionRequest = messages.ExchangeSessionRequest as MessageFns<ExchangeSessionRequest>;
 
 /** The first token of an imported session. */
 export interface ExchangeSessionResponse {
@@ -1966,7 +1917,7 @@ export interface ExchangeSessionResponse {
   /** The Coatcheck id of the imported session. Empty if none was imported. */
   sessionId: string;
 }
-export const ExchangeSessionResponse = coatcheck_v1_session_service.ExchangeSessionResponse as MessageFns<ExchangeSessionResponse>;
+export const ExchangeSessionResponse = messages.ExchangeSessionResponse as MessageFns<ExchangeSessionResponse>;
 
 /** Identifies a session whose user logged out in the source store. The call is idempotent. */
 export interface RevokeImportedSessionRequest {
@@ -1975,7 +1926,7 @@ export interface RevokeImportedSessionRequest {
   /** The session's id in the source store. */
   foreignId: string;
 }
-export const RevokeImportedSessionRequest = coatcheck_v1_session_service.RevokeImportedSessionRequest as MessageFns<RevokeImportedSessionRequest>;
+export const RevokeImportedSessionRequest = messages.RevokeImportedSessionRequest as MessageFns<RevokeImportedSessionRequest>;
 
 /** The result of revoking an imported session. */
 export interface RevokeImportedSessionResponse {
@@ -1984,13 +1935,16 @@ export interface RevokeImportedSessionResponse {
   /** The Coatcheck id of the imported session. Empty if none was imported. */
   sessionId: string;
 }
-export const RevokeImportedSessionResponse = coatcheck_v1_session_service.RevokeImportedSessionResponse as MessageFns<RevokeImportedSessionResponse>;
+export const RevokeImportedSessionResponse = messages.RevokeImportedSessionResponse as MessageFns<RevokeImportedSessionResponse>;
 
-export { Propagation } from "./messages.js";
+import { Propagation } from "./messages.js";
+export { Propagation };
 
-export { TouchMode } from "./messages.js";
+import { TouchMode } from "./messages.js";
+export { TouchMode };
 
-export { ImportOutcome } from "./messages.js";
+import { ImportOutcome } from "./messages.js";
+export { ImportOutcome };
 
 export type SessionServiceService = {
   readonly beginLogin: ServiceMethod<"/coatcheck.v1.SessionService/BeginLogin", BeginLoginRequest, BeginLoginResponse, false>;
@@ -2020,36 +1974,35 @@ export type SessionServiceService = {
   readonly exchangeSession: ServiceMethod<"/coatcheck.v1.SessionService/ExchangeSession", ExchangeSessionRequest, ExchangeSessionResponse, false>;
   readonly revokeImportedSession: ServiceMethod<"/coatcheck.v1.SessionService/RevokeImportedSession", RevokeImportedSessionRequest, RevokeImportedSessionResponse, false>;
 };
-export const SessionServiceService = coatcheck_v1_session_service.SessionServiceService as SessionServiceService;
+export const SessionServiceService = messages.SessionServiceService as SessionServiceService;
 
-export interface SessionServiceServer extends grpc.UntypedServiceImplementation, Added<{
-  beginLogin: grpc.handleUnaryCall<BeginLoginRequest, BeginLoginResponse>;
-  streamValidations: grpc.handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
-  streamIssuerWrites: grpc.handleBidiStreamingCall<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
-  streamRevokerWrites: grpc.handleBidiStreamingCall<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
-  streamValidatorWrites: grpc.handleBidiStreamingCall<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
-  streamDelegations: grpc.handleBidiStreamingCall<StreamDelegationsRequest, StreamDelegationsResponse>;
-  reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
-  lookupSessions: grpc.handleUnaryCall<LookupSessionsRequest, LookupSessionsResponse>;
-  updateSubjectSessions: grpc.handleUnaryCall<UpdateSubjectSessionsRequest, UpdateSubjectSessionsResponse>;
-  delegateSession: grpc.handleUnaryCall<DelegateSessionRequest, DelegateSessionResponse>;
-  revokeProviderSessions: grpc.handleUnaryCall<RevokeProviderSessionsRequest, RevokeProviderSessionsResponse>;
-  importSessions: grpc.handleUnaryCall<ImportSessionsRequest, ImportSessionsResponse>;
-  exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, ExchangeSessionResponse>;
-  revokeImportedSession: grpc.handleUnaryCall<RevokeImportedSessionRequest, RevokeImportedSessionResponse>;
-}> {
-  createSession: grpc.handleUnaryCall<CreateSessionRequest, CreateSessionResponse>;
-  validateSession: grpc.handleUnaryCall<ValidateSessionRequest, ValidateSessionResponse>;
-  batchValidateSessions: grpc.handleUnaryCall<BatchValidateSessionsRequest, BatchValidateSessionsResponse>;
-  touchSessions: grpc.handleUnaryCall<TouchSessionsRequest, TouchSessionsResponse>;
-  getSession: grpc.handleUnaryCall<GetSessionRequest, GetSessionResponse>;
-  listSessions: grpc.handleUnaryCall<ListSessionsRequest, ListSessionsResponse>;
-  updateSession: grpc.handleUnaryCall<UpdateSessionRequest, UpdateSessionResponse>;
-  rotateSession: grpc.handleUnaryCall<RotateSessionRequest, RotateSessionResponse>;
-  revokeSession: grpc.handleUnaryCall<RevokeSessionRequest, RevokeSessionResponse>;
-  revokeSubjectSessions: grpc.handleUnaryCall<RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse>;
-  revokeTenantSessions: grpc.handleUnaryCall<RevokeTenantSessionsRequest, RevokeTenantSessionsResponse>;
-  recoverSession: grpc.handleUnaryCall<RecoverSessionRequest, RecoverSessionResponse>;
+export interface SessionServiceServer extends grpc.UntypedServiceImplementation {
+  beginLogin: grpc.handleUnaryCall<BeginLoginRequest, PartialMessage<BeginLoginResponse>>;
+  createSession: grpc.handleUnaryCall<CreateSessionRequest, PartialMessage<CreateSessionResponse>>;
+  validateSession: grpc.handleUnaryCall<ValidateSessionRequest, PartialMessage<ValidateSessionResponse>>;
+  batchValidateSessions: grpc.handleUnaryCall<BatchValidateSessionsRequest, PartialMessage<BatchValidateSessionsResponse>>;
+  streamValidations: grpc.handleBidiStreamingCall<StreamValidationsRequest, PartialMessage<StreamValidationsResponse>>;
+  streamIssuerWrites: grpc.handleBidiStreamingCall<StreamIssuerWritesRequest, PartialMessage<StreamIssuerWritesResponse>>;
+  streamRevokerWrites: grpc.handleBidiStreamingCall<StreamRevokerWritesRequest, PartialMessage<StreamRevokerWritesResponse>>;
+  streamValidatorWrites: grpc.handleBidiStreamingCall<StreamValidatorWritesRequest, PartialMessage<StreamValidatorWritesResponse>>;
+  streamDelegations: grpc.handleBidiStreamingCall<StreamDelegationsRequest, PartialMessage<StreamDelegationsResponse>>;
+  touchSessions: grpc.handleUnaryCall<TouchSessionsRequest, PartialMessage<TouchSessionsResponse>>;
+  reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, PartialMessage<ReportRefusalsResponse>>;
+  getSession: grpc.handleUnaryCall<GetSessionRequest, PartialMessage<GetSessionResponse>>;
+  listSessions: grpc.handleUnaryCall<ListSessionsRequest, PartialMessage<ListSessionsResponse>>;
+  lookupSessions: grpc.handleUnaryCall<LookupSessionsRequest, PartialMessage<LookupSessionsResponse>>;
+  updateSession: grpc.handleUnaryCall<UpdateSessionRequest, PartialMessage<UpdateSessionResponse>>;
+  updateSubjectSessions: grpc.handleUnaryCall<UpdateSubjectSessionsRequest, PartialMessage<UpdateSubjectSessionsResponse>>;
+  rotateSession: grpc.handleUnaryCall<RotateSessionRequest, PartialMessage<RotateSessionResponse>>;
+  delegateSession: grpc.handleUnaryCall<DelegateSessionRequest, PartialMessage<DelegateSessionResponse>>;
+  revokeSession: grpc.handleUnaryCall<RevokeSessionRequest, PartialMessage<RevokeSessionResponse>>;
+  revokeSubjectSessions: grpc.handleUnaryCall<RevokeSubjectSessionsRequest, PartialMessage<RevokeSubjectSessionsResponse>>;
+  revokeTenantSessions: grpc.handleUnaryCall<RevokeTenantSessionsRequest, PartialMessage<RevokeTenantSessionsResponse>>;
+  revokeProviderSessions: grpc.handleUnaryCall<RevokeProviderSessionsRequest, PartialMessage<RevokeProviderSessionsResponse>>;
+  recoverSession: grpc.handleUnaryCall<RecoverSessionRequest, PartialMessage<RecoverSessionResponse>>;
+  importSessions: grpc.handleUnaryCall<ImportSessionsRequest, PartialMessage<ImportSessionsResponse>>;
+  exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, PartialMessage<ExchangeSessionResponse>>;
+  revokeImportedSession: grpc.handleUnaryCall<RevokeImportedSessionRequest, PartialMessage<RevokeImportedSessionResponse>>;
 }
 
 /**
@@ -2076,21 +2029,21 @@ export interface SessionServiceClient extends grpc.Client {
    * Returns a marker of the current position in the revocation log. Take it before you read the
    * user's credentials, and send it as `login_marker` when you create the session.
    */
-  beginLogin(request: Input<BeginLoginRequest>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
-  beginLogin(request: Input<BeginLoginRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
-  beginLogin(request: Input<BeginLoginRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
+  beginLogin(request: PartialMessage<BeginLoginRequest>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
+  beginLogin(request: PartialMessage<BeginLoginRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
+  beginLogin(request: PartialMessage<BeginLoginRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BeginLoginResponse) => void): grpc.ClientUnaryCall;
   /** Creates a session and returns its token, which cannot be read back later. */
-  createSession(request: Input<CreateSessionRequest>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
-  createSession(request: Input<CreateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
-  createSession(request: Input<CreateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
+  createSession(request: PartialMessage<CreateSessionRequest>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
+  createSession(request: PartialMessage<CreateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
+  createSession(request: PartialMessage<CreateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   /** Checks a token and, by default, records activity on its session in the same atomic step. */
-  validateSession(request: Input<ValidateSessionRequest>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
-  validateSession(request: Input<ValidateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
-  validateSession(request: Input<ValidateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
+  validateSession(request: PartialMessage<ValidateSessionRequest>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
+  validateSession(request: PartialMessage<ValidateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
+  validateSession(request: PartialMessage<ValidateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   /** Validates up to 256 tokens, each independently of the others. */
-  batchValidateSessions(request: Input<BatchValidateSessionsRequest>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchValidateSessions(request: Input<BatchValidateSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchValidateSessions(request: Input<BatchValidateSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
+  batchValidateSessions(request: PartialMessage<BatchValidateSessionsRequest>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
+  batchValidateSessions(request: PartialMessage<BatchValidateSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
+  batchValidateSessions(request: PartialMessage<BatchValidateSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchValidateSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Validates tokens over one open stream, at a fraction of the CPU cost of unary calls. Each item
    * is authorized, limited and processed like a ValidateSession call, and gets exactly one result.
@@ -2098,62 +2051,62 @@ export interface SessionServiceClient extends grpc.Client {
    * as soon as it accepts the stream. After the client half-closes the stream, the authority sends
    * the remaining results and ends it with OK.
    */
-  streamValidations(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
-  streamValidations(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
+  streamValidations(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamValidationsRequest>, StreamValidationsResponse>;
+  streamValidations(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamValidationsRequest>, StreamValidationsResponse>;
   /**
-   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
-   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
-   * If the stream ends early, an item without a result may have been applied, so send it again with
-   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
-   * or has them turned off.
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It
+   * works like StreamValidations, and each item is authorized, limited and processed like its unary
+   * call. If the stream ends early, an item without a result may have been applied, so send it
+   * again with the same `request_id`. The three write streams fail with UNIMPLEMENTED if the
+   * authority has them turned off.
    */
-  streamIssuerWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
-  streamIssuerWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  streamIssuerWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamIssuerWritesRequest>, StreamIssuerWritesResponse>;
+  streamIssuerWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamIssuerWritesRequest>, StreamIssuerWritesResponse>;
   /**
    * Carries RevokeSession and RevokeSubjectSessions calls, in the same way as StreamIssuerWrites.
    * The authority neither queues these items nor lowers their credit under load.
    */
-  streamRevokerWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
-  streamRevokerWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  streamRevokerWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamRevokerWritesRequest>, StreamRevokerWritesResponse>;
+  streamRevokerWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamRevokerWritesRequest>, StreamRevokerWritesResponse>;
   /** Carries TouchSessions calls, in the same way as StreamIssuerWrites. */
-  streamValidatorWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
-  streamValidatorWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  streamValidatorWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamValidatorWritesRequest>, StreamValidatorWritesResponse>;
+  streamValidatorWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamValidatorWritesRequest>, StreamValidatorWritesResponse>;
   /**
    * Carries DelegateSession calls, in the same way as StreamValidations. A proxy may deny
    * DelegateSession without knowing this method, so use it only after such a call has succeeded.
    */
-  streamDelegations(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamDelegationsRequest, StreamDelegationsResponse>;
-  streamDelegations(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamDelegationsRequest, StreamDelegationsResponse>;
+  streamDelegations(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamDelegationsRequest>, StreamDelegationsResponse>;
+  streamDelegations(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamDelegationsRequest>, StreamDelegationsResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
-  touchSessions(request: Input<TouchSessionsRequest>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
-  touchSessions(request: Input<TouchSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
-  touchSessions(request: Input<TouchSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
+  touchSessions(request: PartialMessage<TouchSessionsRequest>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
+  touchSessions(request: PartialMessage<TouchSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
+  touchSessions(request: PartialMessage<TouchSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Reports tokens that a client rejected from its cache, for the audit trail and metrics. It does
    * not count as session activity.
    */
-  reportRefusals(request: Input<ReportRefusalsRequest>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
-  reportRefusals(request: Input<ReportRefusalsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
-  reportRefusals(request: Input<ReportRefusalsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
+  reportRefusals(request: PartialMessage<ReportRefusalsRequest>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
+  reportRefusals(request: PartialMessage<ReportRefusalsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
+  reportRefusals(request: PartialMessage<ReportRefusalsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReportRefusalsResponse) => void): grpc.ClientUnaryCall;
   /** Returns an active or ended session. Fails with NOT_FOUND once its record is deleted. */
-  getSession(request: Input<GetSessionRequest>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
-  getSession(request: Input<GetSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
-  getSession(request: Input<GetSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
+  getSession(request: PartialMessage<GetSessionRequest>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
+  getSession(request: PartialMessage<GetSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
+  getSession(request: PartialMessage<GetSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetSessionResponse) => void): grpc.ClientUnaryCall;
   /** Lists a subject's active sessions, oldest first. */
-  listSessions(request: Input<ListSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
-  listSessions(request: Input<ListSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
-  listSessions(request: Input<ListSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
+  listSessions(request: PartialMessage<ListSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
+  listSessions(request: PartialMessage<ListSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
+  listSessions(request: PartialMessage<ListSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Returns the active and ended sessions that have a label. The call is read-only, and fails with
    * UNAVAILABLE unless it can read every partition.
    */
-  lookupSessions(request: Input<LookupSessionsRequest>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
-  lookupSessions(request: Input<LookupSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
-  lookupSessions(request: Input<LookupSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
+  lookupSessions(request: PartialMessage<LookupSessionsRequest>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
+  lookupSessions(request: PartialMessage<LookupSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
+  lookupSessions(request: PartialMessage<LookupSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: LookupSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Changes the attributes or the idle timeout of an active session. */
-  updateSession(request: Input<UpdateSessionRequest>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
-  updateSession(request: Input<UpdateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
-  updateSession(request: Input<UpdateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
+  updateSession(request: PartialMessage<UpdateSessionRequest>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
+  updateSession(request: PartialMessage<UpdateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
+  updateSession(request: PartialMessage<UpdateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
@@ -2161,79 +2114,79 @@ export interface SessionServiceClient extends grpc.Client {
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
    * If Redis loses a session's change, the authority revokes that session.
    */
-  updateSubjectSessions(request: Input<UpdateSubjectSessionsRequest>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  updateSubjectSessions(request: Input<UpdateSubjectSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  updateSubjectSessions(request: Input<UpdateSubjectSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  updateSubjectSessions(request: PartialMessage<UpdateSubjectSessionsRequest>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  updateSubjectSessions(request: PartialMessage<UpdateSubjectSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  updateSubjectSessions(request: PartialMessage<UpdateSubjectSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: UpdateSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Replaces a session's token. The session keeps its id and absolute deadline, unless
    * `bind_subject` replaces an anonymous session with a new one.
    */
-  rotateSession(request: Input<RotateSessionRequest>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
-  rotateSession(request: Input<RotateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
-  rotateSession(request: Input<RotateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
+  rotateSession(request: PartialMessage<RotateSessionRequest>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
+  rotateSession(request: PartialMessage<RotateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
+  rotateSession(request: PartialMessage<RotateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RotateSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Exchanges a session token for a delegation token, with which the named callers can validate the
    * session but not change it. That token survives periodic rotations, and ends at its own expiry, at
    * any other rotation and with its session. The call stores nothing and is not session activity.
    * Check the binding and the CSRF protection of the user's request first.
    */
-  delegateSession(request: Input<DelegateSessionRequest>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
-  delegateSession(request: Input<DelegateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
-  delegateSession(request: Input<DelegateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
+  delegateSession(request: PartialMessage<DelegateSessionRequest>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
+  delegateSession(request: PartialMessage<DelegateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
+  delegateSession(request: PartialMessage<DelegateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: DelegateSessionResponse) => void): grpc.ClientUnaryCall;
   /** Revokes one session permanently. */
-  revokeSession(request: Input<RevokeSessionRequest>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeSession(request: Input<RevokeSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeSession(request: Input<RevokeSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
+  revokeSession(request: PartialMessage<RevokeSessionRequest>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
+  revokeSession(request: PartialMessage<RevokeSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
+  revokeSession(request: PartialMessage<RevokeSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSessionResponse) => void): grpc.ClientUnaryCall;
   /** Revokes a user's sessions: all, all but one, or those on one device. */
-  revokeSubjectSessions(request: Input<RevokeSubjectSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeSubjectSessions(request: Input<RevokeSubjectSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeSubjectSessions(request: Input<RevokeSubjectSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeSubjectSessions(request: PartialMessage<RevokeSubjectSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeSubjectSessions(request: PartialMessage<RevokeSubjectSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeSubjectSessions(request: PartialMessage<RevokeSubjectSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeSubjectSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Revokes all or some of a tenant's sessions. */
-  revokeTenantSessions(request: Input<RevokeTenantSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeTenantSessions(request: Input<RevokeTenantSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeTenantSessions(request: Input<RevokeTenantSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeTenantSessions(request: PartialMessage<RevokeTenantSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeTenantSessions(request: PartialMessage<RevokeTenantSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeTenantSessions(request: PartialMessage<RevokeTenantSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeTenantSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Applies a logout at an OpenID Connect provider. It revokes each matching session with an event
    * of its own, and refuses matching logins that are still in progress. The call is idempotent.
    */
-  revokeProviderSessions(request: Input<RevokeProviderSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeProviderSessions(request: Input<RevokeProviderSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeProviderSessions(request: Input<RevokeProviderSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeProviderSessions(request: PartialMessage<RevokeProviderSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeProviderSessions(request: PartialMessage<RevokeProviderSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeProviderSessions(request: PartialMessage<RevokeProviderSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeProviderSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Continues an idle-expired session as a new session. A session can be recovered only once, and
    * only within its policy's recovery window.
    */
-  recoverSession(request: Input<RecoverSessionRequest>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
-  recoverSession(request: Input<RecoverSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
-  recoverSession(request: Input<RecoverSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
+  recoverSession(request: PartialMessage<RecoverSessionRequest>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
+  recoverSession(request: PartialMessage<RecoverSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
+  recoverSession(request: PartialMessage<RecoverSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RecoverSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Imports up to 64 sessions from another session store. The call is idempotent. An imported
    * session has no token until ExchangeSession issues one.
    */
-  importSessions(request: Input<ImportSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
-  importSessions(request: Input<ImportSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
-  importSessions(request: Input<ImportSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
+  importSessions(request: PartialMessage<ImportSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
+  importSessions(request: PartialMessage<ImportSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
+  importSessions(request: PartialMessage<ImportSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ImportSessionsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Returns the first Coatcheck token of an imported session, in exchange for the id that the
    * session had in the source store. The call behaves like a PERIODIC token rotation, with the
    * source store's id in place of the old token.
    */
-  exchangeSession(request: Input<ExchangeSessionRequest>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
-  exchangeSession(request: Input<ExchangeSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
-  exchangeSession(request: Input<ExchangeSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
+  exchangeSession(request: PartialMessage<ExchangeSessionRequest>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
+  exchangeSession(request: PartialMessage<ExchangeSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
+  exchangeSession(request: PartialMessage<ExchangeSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExchangeSessionResponse) => void): grpc.ClientUnaryCall;
   /**
    * Applies a logout that happened in the source store during a migration. It revokes the imported
    * session with the given source id, even if that session has no Coatcheck token yet. If the
    * session has not been imported yet, the call prevents its import for one hour.
    */
-  revokeImportedSession(request: Input<RevokeImportedSessionRequest>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeImportedSession(request: Input<RevokeImportedSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
-  revokeImportedSession(request: Input<RevokeImportedSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
+  revokeImportedSession(request: PartialMessage<RevokeImportedSessionRequest>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
+  revokeImportedSession(request: PartialMessage<RevokeImportedSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
+  revokeImportedSession(request: PartialMessage<RevokeImportedSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
 }
-export const SessionServiceClient = coatcheck_v1_session_service.SessionServiceClient as ClientClass<SessionServiceClient, SessionServiceService>;
+export const SessionServiceClient = messages.SessionServiceClient as ClientClass<SessionServiceClient, SessionServiceService>;
 
 /** Selects the period and the tenant to report on. */
-export interface GetStatsRequest extends Added<{
+export interface GetStatsRequest {
   /**
    * The number of UTC days to report, ending today. At most 31. With 0, the call returns only the
    * instance's counters and does not need the store.
@@ -2245,22 +2198,11 @@ export interface GetStatsRequest extends Added<{
    * access to all tenants.
    */
   tenantId: string;
-}> {
 }
-export const GetStatsRequest = coatcheck_v1_admin_service.GetStatsRequest as MessageFns<GetStatsRequest>;
+export const GetStatsRequest = messages.GetStatsRequest as MessageFns<GetStatsRequest>;
 
 /** The instance's counters since startup, and statistics for the requested period. */
-export interface GetStatsResponse extends Added<{
-  /**
-   * The current number of sessions not yet recorded as ended, including recoverable ones. Requires
-   * `days`.
-   */
-  activeSessions: bigint;
-  /** The statistics for each day of the period, oldest first. */
-  days: PeriodStats[];
-  /** The name of the configured caller that made this call. Empty from an older authority. */
-  caller: string;
-}> {
+export interface GetStatsResponse {
   /** The server's version. */
   serverVersion: string;
   /** The store type: "memory" or "redis". */
@@ -2285,10 +2227,19 @@ export interface GetStatsResponse extends Added<{
   deploymentId: string;
   /** The incident mode that this instance is applying, if any. */
   incident: IncidentMode | undefined;
+  /**
+   * The current number of sessions not yet recorded as ended, including recoverable ones. Requires
+   * `days`.
+   */
+  activeSessions: bigint;
   /** The totals for the period, across all instances. Requires `days`. */
-  period?: PeriodStats | undefined;
+  period: PeriodStats | undefined;
+  /** The statistics for each day of the period, oldest first. */
+  days: PeriodStats[];
+  /** The name of the configured caller that made this call. */
+  caller: string;
 }
-export const GetStatsResponse = coatcheck_v1_admin_service.GetStatsResponse as MessageFns<GetStatsResponse>;
+export const GetStatsResponse = messages.GetStatsResponse as MessageFns<GetStatsResponse>;
 
 /** Session statistics for one or more days. */
 export interface PeriodStats {
@@ -2330,16 +2281,16 @@ export interface PeriodStats {
    */
   partial: boolean;
 }
-export const PeriodStats = coatcheck_v1_admin_service.PeriodStats as MessageFns<PeriodStats>;
+export const PeriodStats = messages.PeriodStats as MessageFns<PeriodStats>;
 
 /** The number of sessions revoked for one reason. */
 export interface PeriodStats_Revoked {
   /** The revocation reason. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** The number of sessions revoked for this reason. */
   count: bigint;
 }
-export const PeriodStats_Revoked = coatcheck_v1_admin_service.PeriodStats_Revoked as MessageFns<PeriodStats_Revoked>;
+export const PeriodStats_Revoked = messages.PeriodStats_Revoked as MessageFns<PeriodStats_Revoked>;
 
 /** One histogram bucket of session lifetimes. Buckets are not cumulative. */
 export interface PeriodStats_Bucket {
@@ -2348,12 +2299,12 @@ export interface PeriodStats_Bucket {
   /** The number of sessions in this bucket. */
   count: bigint;
 }
-export const PeriodStats_Bucket = coatcheck_v1_admin_service.PeriodStats_Bucket as MessageFns<PeriodStats_Bucket>;
+export const PeriodStats_Bucket = messages.PeriodStats_Bucket as MessageFns<PeriodStats_Bucket>;
 
 /** ReapSessions takes no arguments. */
 export interface ReapSessionsRequest {
 }
-export const ReapSessionsRequest = coatcheck_v1_admin_service.ReapSessionsRequest as MessageFns<ReapSessionsRequest>;
+export const ReapSessionsRequest = messages.ReapSessionsRequest as MessageFns<ReapSessionsRequest>;
 
 /** The result of one round of expiry and cleanup. */
 export interface ReapSessionsResponse {
@@ -2362,7 +2313,7 @@ export interface ReapSessionsResponse {
   /** True if more sessions are waiting to be expired or deleted than one round can process. */
   more: boolean;
 }
-export const ReapSessionsResponse = coatcheck_v1_admin_service.ReapSessionsResponse as MessageFns<ReapSessionsResponse>;
+export const ReapSessionsResponse = messages.ReapSessionsResponse as MessageFns<ReapSessionsResponse>;
 
 /** The temporary restrictions that SetIncidentMode has put in effect. */
 export interface IncidentMode {
@@ -2375,16 +2326,16 @@ export interface IncidentMode {
   /** The time until the incident mode ends. */
   remaining: Duration | undefined;
 }
-export const IncidentMode = coatcheck_v1_admin_service.IncidentMode as MessageFns<IncidentMode>;
+export const IncidentMode = messages.IncidentMode as MessageFns<IncidentMode>;
 
 /** The number of validations with one outcome. */
 export interface OutcomeCount {
   /** The validation outcome. */
-  outcome: coatcheck_v1_session.ValidationOutcome;
+  outcome: ValidationOutcome;
   /** The number of validations with this outcome. */
   count: bigint;
 }
-export const OutcomeCount = coatcheck_v1_admin_service.OutcomeCount as MessageFns<OutcomeCount>;
+export const OutcomeCount = messages.OutcomeCount as MessageFns<OutcomeCount>;
 
 /** Selects the audit events to return. */
 export interface ListAuditEventsRequest {
@@ -2404,16 +2355,16 @@ export interface ListAuditEventsRequest {
    * Returns only events no older than this. It cannot be combined with `since`, and does not depend
    * on the caller's clock.
    */
-  maxAge?: Duration | undefined;
+  maxAge: Duration | undefined;
   /**
    * Leaves out routine history: UpdateSession events, and the changes and expiries of sessions
-   * without a subject. An older authority ignores this field.
+   * without a subject.
    */
-  excludeRoutine?: boolean | undefined;
-  /** Leaves out denied calls and failed binding checks. An older authority ignores this field. */
-  excludeDenied?: boolean | undefined;
+  excludeRoutine: boolean | undefined;
+  /** Leaves out denied calls and failed binding checks. */
+  excludeDenied: boolean | undefined;
 }
-export const ListAuditEventsRequest = coatcheck_v1_admin_service.ListAuditEventsRequest as MessageFns<ListAuditEventsRequest>;
+export const ListAuditEventsRequest = messages.ListAuditEventsRequest as MessageFns<ListAuditEventsRequest>;
 
 /** A page of the audit trail. */
 export interface ListAuditEventsResponse {
@@ -2425,13 +2376,10 @@ export interface ListAuditEventsResponse {
   /** The next page's token, empty only on the last page. */
   nextPageToken: string;
 }
-export const ListAuditEventsResponse = coatcheck_v1_admin_service.ListAuditEventsResponse as MessageFns<ListAuditEventsResponse>;
+export const ListAuditEventsResponse = messages.ListAuditEventsResponse as MessageFns<ListAuditEventsResponse>;
 
 /** One action or rejected attempt in the audit trail. */
-export interface AuditEvent extends Added<{
-  /** The `origin` that was passed to CreateSession. */
-  origin: string;
-}> {
+export interface AuditEvent {
   /** Identifies the event. */
   eventId: string;
   /** When the event happened, by the store's clock. */
@@ -2451,51 +2399,45 @@ export interface AuditEvent extends Added<{
   /** The affected session, if any. */
   sessionId: string;
   /** Why the session was revoked, if this is a revocation. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** Who initiated the revocation. */
-  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  initiatingEntity: InitiatingEntity;
   /** The caller's note for the audit trail, or details added by the authority. */
   reasonAdmin: string;
   /** The event's position in the revocation log, if it has one. */
   revision: Revision | undefined;
   /** The gRPC status code that the call returned. */
   statusCode: number;
+  /** The `origin` that was passed to CreateSession. */
+  origin: string;
 }
-export const AuditEvent = coatcheck_v1_admin_service.AuditEvent as MessageFns<AuditEvent>;
+export const AuditEvent = messages.AuditEvent as MessageFns<AuditEvent>;
 
 /** Selects a page of caching clients. */
-export interface ListWatchersRequest extends Added<{
+export interface ListWatchersRequest {
   /** The page size, at most 4,000 so that a response fits in 4 MB. 0 means 4,000. */
   pageSize: number;
   /** The previous page's `next_page_token`. */
   pageToken: string;
-}> {
 }
-export const ListWatchersRequest = coatcheck_v1_admin_service.ListWatchersRequest as MessageFns<ListWatchersRequest>;
+export const ListWatchersRequest = messages.ListWatchersRequest as MessageFns<ListWatchersRequest>;
 
 /** A page of this authority instance's caching clients. */
-export interface ListWatchersResponse extends Added<{
-  /** The next page's token, empty on the last page. */
-  nextPageToken: string;
-  /** The current number of entries across all pages. */
-  totalSize: number;
-}> {
+export interface ListWatchersResponse {
   /**
    * One entry per open stream, oldest first, followed by clients without a stream that called
    * SyncRevocations recently.
    */
   watchers: Watcher[];
+  /** The next page's token, empty on the last page. */
+  nextPageToken: string;
+  /** The current number of entries across all pages. */
+  totalSize: number;
 }
-export const ListWatchersResponse = coatcheck_v1_admin_service.ListWatchersResponse as MessageFns<ListWatchersResponse>;
+export const ListWatchersResponse = messages.ListWatchersResponse as MessageFns<ListWatchersResponse>;
 
 /** A client that caches validations and reads the revocation log. */
-export interface Watcher extends Added<{
-  /**
-   * The name of the configured caller whose credentials the client presented. The authority
-   * verifies this name, whereas the client chooses its own `client_name`.
-   */
-  caller: string;
-}> {
+export interface Watcher {
   /** The name that the client reported. */
   clientName: string;
   /** Distinguishes processes with the same `client_name`. */
@@ -2517,22 +2459,16 @@ export interface Watcher extends Added<{
   staleAllowed: boolean;
   /** How many results older than the staleness bound the client has accepted. */
   staleAccepts: bigint;
+  /**
+   * The name of the configured caller whose credentials the client presented. The authority
+   * verifies this name, whereas the client chooses its own `client_name`.
+   */
+  caller: string;
 }
-export const Watcher = coatcheck_v1_admin_service.Watcher as MessageFns<Watcher>;
+export const Watcher = messages.Watcher as MessageFns<Watcher>;
 
 /** The search filters. A session must match every filter that is set. */
-export interface FindSessionsRequest extends Added<{
-  /**
-   * Matches sessions of this subject. If `tenant_id` is set too, only one partition is searched.
-   * An authority of an earlier release ignores this field, so check the subject of each result.
-   */
-  subject: string;
-  /**
-   * Has no effect, except on an older authority that compares `ip_address` as a string. There, it
-   * may make an IPv4 address match its IPv4-mapped form, such as `::ffff:203.0.113.7`.
-   */
-  matchMappedIpv4: boolean;
-}> {
+export interface FindSessionsRequest {
   /** The tenant to search. To leave this field empty, the caller needs access to all tenants. */
   tenantId: string;
   /** Matches sessions with this client id. */
@@ -2551,7 +2487,7 @@ export interface FindSessionsRequest extends Added<{
    * Matches sessions in this state. UNSPECIFIED matches all states. Ended sessions can be found
    * until their records are deleted.
    */
-  state: coatcheck_v1_session.SessionState;
+  state: SessionState;
   /** Matches sessions created before this time, by the store's clock. */
   createdBefore: Timestamp | undefined;
   /**
@@ -2561,8 +2497,15 @@ export interface FindSessionsRequest extends Added<{
   pageSize: number;
   /** The previous page's `next_page_token`. */
   pageToken: string;
+  /** Matches sessions of this subject. If `tenant_id` is set too, only one partition is searched. */
+  subject: string;
+  /**
+   * Has no effect: an IPv4 address always matches its IPv4-mapped form, such as
+   * `::ffff:203.0.113.7`.
+   */
+  matchMappedIpv4: boolean;
 }
-export const FindSessionsRequest = coatcheck_v1_admin_service.FindSessionsRequest as MessageFns<FindSessionsRequest>;
+export const FindSessionsRequest = messages.FindSessionsRequest as MessageFns<FindSessionsRequest>;
 
 /** A page of search results. */
 export interface FindSessionsResponse {
@@ -2583,13 +2526,10 @@ export interface FindSessionsResponse {
    * They can still be revoked.
    */
   unreadableSessionIds: string[];
-  /**
-   * True if the request has an `ip_address`. An older authority leaves this field unset and
-   * compares addresses as strings, so request the page again without `ip_address` and filter it.
-   */
-  addressParsed?: boolean | undefined;
+  /** True if the request has an `ip_address`. */
+  addressParsed: boolean | undefined;
 }
-export const FindSessionsResponse = coatcheck_v1_admin_service.FindSessionsResponse as MessageFns<FindSessionsResponse>;
+export const FindSessionsResponse = messages.FindSessionsResponse as MessageFns<FindSessionsResponse>;
 
 /**
  * Selects a page of sessions to re-encrypt after a key change. Re-encryption does not change the
@@ -2604,7 +2544,7 @@ export interface ReencryptSessionsRequest {
   /** The previous page's `next_page_token`. */
   pageToken: string;
 }
-export const ReencryptSessionsRequest = coatcheck_v1_admin_service.ReencryptSessionsRequest as MessageFns<ReencryptSessionsRequest>;
+export const ReencryptSessionsRequest = messages.ReencryptSessionsRequest as MessageFns<ReencryptSessionsRequest>;
 
 /** The result of re-encrypting one page of sessions. */
 export interface ReencryptSessionsResponse {
@@ -2624,7 +2564,7 @@ export interface ReencryptSessionsResponse {
   /** How many of the 16 partitions are not yet fully processed. */
   partitionsLeft: number;
 }
-export const ReencryptSessionsResponse = coatcheck_v1_admin_service.ReencryptSessionsResponse as MessageFns<ReencryptSessionsResponse>;
+export const ReencryptSessionsResponse = messages.ReencryptSessionsResponse as MessageFns<ReencryptSessionsResponse>;
 
 /** The sessions to revoke. */
 export interface BatchRevokeSessionsRequest {
@@ -2636,17 +2576,17 @@ export interface BatchRevokeSessionsRequest {
    */
   tenantId: string;
   /** The reason to store with the revoked sessions. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
   /** A message to show the users, at most 512 bytes. */
   reasonUser: string;
   /** How far the revocation should spread before the call returns. */
-  propagation: coatcheck_v1_session_service.Propagation;
+  propagation: Propagation;
   /** Idempotency key. */
   requestId: string;
 }
-export const BatchRevokeSessionsRequest = coatcheck_v1_admin_service.BatchRevokeSessionsRequest as MessageFns<BatchRevokeSessionsRequest>;
+export const BatchRevokeSessionsRequest = messages.BatchRevokeSessionsRequest as MessageFns<BatchRevokeSessionsRequest>;
 
 /** The result of revoking a list of sessions. */
 export interface BatchRevokeSessionsResponse {
@@ -2662,39 +2602,39 @@ export interface BatchRevokeSessionsResponse {
    */
   revisions: Revision[];
   /** How far the revocation was confirmed to have spread. */
-  achieved: coatcheck_v1_session_service.Propagation;
+  achieved: Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
-export const BatchRevokeSessionsResponse = coatcheck_v1_admin_service.BatchRevokeSessionsResponse as MessageFns<BatchRevokeSessionsResponse>;
+export const BatchRevokeSessionsResponse = messages.BatchRevokeSessionsResponse as MessageFns<BatchRevokeSessionsResponse>;
 
 /** The request to revoke every session of every tenant. It must contain a confirmation phrase. */
 export interface RevokeAllSessionsRequest {
   /** Must be exactly "revoke all sessions". */
   confirm: string;
   /** The reason to store with the revoked sessions. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** A note for the audit trail, at most 512 bytes. */
   reasonAdmin: string;
   /** A message to show the users, at most 512 bytes. */
   reasonUser: string;
   /** How far the revocation should spread before the call returns. */
-  propagation: coatcheck_v1_session_service.Propagation;
+  propagation: Propagation;
   /** Idempotency key. */
   requestId: string;
 }
-export const RevokeAllSessionsRequest = coatcheck_v1_admin_service.RevokeAllSessionsRequest as MessageFns<RevokeAllSessionsRequest>;
+export const RevokeAllSessionsRequest = messages.RevokeAllSessionsRequest as MessageFns<RevokeAllSessionsRequest>;
 
 /** The result of revoking every session. */
 export interface RevokeAllSessionsResponse {
   /** The revision of the REVOKED event in each partition. */
   revisions: Revision[];
   /** How far the revocation was confirmed to have spread. */
-  achieved: coatcheck_v1_session_service.Propagation;
+  achieved: Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
-export const RevokeAllSessionsResponse = coatcheck_v1_admin_service.RevokeAllSessionsResponse as MessageFns<RevokeAllSessionsResponse>;
+export const RevokeAllSessionsResponse = messages.RevokeAllSessionsResponse as MessageFns<RevokeAllSessionsResponse>;
 
 /** The temporary restrictions to apply. Each call replaces the previous incident mode. */
 export interface SetIncidentModeRequest {
@@ -2707,7 +2647,7 @@ export interface SetIncidentModeRequest {
   /** Required. How long the incident mode lasts, at most 7 days. Zero ends the current one. */
   lasts: Duration | undefined;
 }
-export const SetIncidentModeRequest = coatcheck_v1_admin_service.SetIncidentModeRequest as MessageFns<SetIncidentModeRequest>;
+export const SetIncidentModeRequest = messages.SetIncidentModeRequest as MessageFns<SetIncidentModeRequest>;
 
 /** The result of setting the incident mode. */
 export interface SetIncidentModeResponse {
@@ -2716,7 +2656,7 @@ export interface SetIncidentModeResponse {
   /** The longest time until every cache applies the mode. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
 }
-export const SetIncidentModeResponse = coatcheck_v1_admin_service.SetIncidentModeResponse as MessageFns<SetIncidentModeResponse>;
+export const SetIncidentModeResponse = messages.SetIncidentModeResponse as MessageFns<SetIncidentModeResponse>;
 
 /** Selects a page of the data that is stored about one subject. */
 export interface ExportSubjectRequest {
@@ -2727,7 +2667,7 @@ export interface ExportSubjectRequest {
   /** The previous page's `next_page_token`. */
   pageToken: string;
 }
-export const ExportSubjectRequest = coatcheck_v1_admin_service.ExportSubjectRequest as MessageFns<ExportSubjectRequest>;
+export const ExportSubjectRequest = messages.ExportSubjectRequest as MessageFns<ExportSubjectRequest>;
 
 /** A page of a subject's data. Pages of sessions come first, then pages of audit events. */
 export interface ExportSubjectResponse {
@@ -2741,7 +2681,7 @@ export interface ExportSubjectResponse {
   /** The next page's token, empty only on the last page. Any page may be empty. */
   nextPageToken: string;
 }
-export const ExportSubjectResponse = coatcheck_v1_admin_service.ExportSubjectResponse as MessageFns<ExportSubjectResponse>;
+export const ExportSubjectResponse = messages.ExportSubjectResponse as MessageFns<ExportSubjectResponse>;
 
 /** The stored data of one session. */
 export interface ExportedSession {
@@ -2759,21 +2699,10 @@ export interface ExportedSession {
   /** True if some attributes are missing because this authority instance cannot decrypt them. */
   unreadable: boolean;
 }
-export const ExportedSession = coatcheck_v1_admin_service.ExportedSession as MessageFns<ExportedSession>;
+export const ExportedSession = messages.ExportedSession as MessageFns<ExportedSession>;
 
 /** The subject to erase. */
-export interface EraseSubjectRequest extends Added<{
-  /**
-   * If set, the call returns after deleting about this many records, or after about a second. At
-   * most 10000. With 0, or on an authority that predates this field, one call deletes everything.
-   */
-  pageSize: number;
-  /**
-   * The next_page_token of the previous response, or empty for the first page. Send the same
-   * request_id with every page.
-   */
-  pageToken: string;
-}> {
+export interface EraseSubjectRequest {
   /** Required. The subject's tenant. */
   tenantId: string;
   /** Required. The subject to erase. */
@@ -2784,20 +2713,24 @@ export interface EraseSubjectRequest extends Added<{
    * How far the revocation should spread before the call returns. REPLICATED covers the deletions
    * too.
    */
-  propagation: coatcheck_v1_session_service.Propagation;
+  propagation: Propagation;
   /** Idempotency key. A retry deletes the records that are left, and does not revoke again. */
   requestId: string;
+  /**
+   * If set, the call returns after deleting about this many records, or after about a second. At
+   * most 10000. With 0, one call deletes everything.
+   */
+  pageSize: number;
+  /**
+   * The next_page_token of the previous response, or empty for the first page. Send the same
+   * request_id with every page.
+   */
+  pageToken: string;
 }
-export const EraseSubjectRequest = coatcheck_v1_admin_service.EraseSubjectRequest as MessageFns<EraseSubjectRequest>;
+export const EraseSubjectRequest = messages.EraseSubjectRequest as MessageFns<EraseSubjectRequest>;
 
 /** The result of erasing a subject. */
-export interface EraseSubjectResponse extends Added<{
-  /**
-   * The next page's token, empty once the erasure is finished. The counts cover one page. Only the
-   * last page waits for `propagation` and has `complete_at`.
-   */
-  nextPageToken: string;
-}> {
+export interface EraseSubjectResponse {
   /** How many session records this call deleted. */
   sessionsErased: bigint;
   /** How many sessions were left because the subject logged in again after the revocation. */
@@ -2811,11 +2744,16 @@ export interface EraseSubjectResponse extends Added<{
   /** The revision of the REVOKED event. */
   revision: Revision | undefined;
   /** How far the revocation was confirmed to have spread. */
-  achieved: coatcheck_v1_session_service.Propagation;
+  achieved: Propagation;
   /** How long a cache may still accept the sessions. Unset if unbounded. */
   effectiveWithin: Duration | undefined;
+  /**
+   * The next page's token, empty once the erasure is finished. The counts cover one page. Only the
+   * last page waits for `propagation` and has `complete_at`.
+   */
+  nextPageToken: string;
 }
-export const EraseSubjectResponse = coatcheck_v1_admin_service.EraseSubjectResponse as MessageFns<EraseSubjectResponse>;
+export const EraseSubjectResponse = messages.EraseSubjectResponse as MessageFns<EraseSubjectResponse>;
 
 export type AdminServiceService = {
   readonly getStats: ServiceMethod<"/coatcheck.v1.AdminService/GetStats", GetStatsRequest, GetStatsResponse, false>;
@@ -2830,21 +2768,20 @@ export type AdminServiceService = {
   readonly exportSubject: ServiceMethod<"/coatcheck.v1.AdminService/ExportSubject", ExportSubjectRequest, ExportSubjectResponse, false>;
   readonly eraseSubject: ServiceMethod<"/coatcheck.v1.AdminService/EraseSubject", EraseSubjectRequest, EraseSubjectResponse, false>;
 };
-export const AdminServiceService = coatcheck_v1_admin_service.AdminServiceService as AdminServiceService;
+export const AdminServiceService = messages.AdminServiceService as AdminServiceService;
 
-export interface AdminServiceServer extends grpc.UntypedServiceImplementation, Added<{
-  findSessions: grpc.handleUnaryCall<FindSessionsRequest, FindSessionsResponse>;
-  batchRevokeSessions: grpc.handleUnaryCall<BatchRevokeSessionsRequest, BatchRevokeSessionsResponse>;
-  reencryptSessions: grpc.handleUnaryCall<ReencryptSessionsRequest, ReencryptSessionsResponse>;
-  reapSessions: grpc.handleUnaryCall<ReapSessionsRequest, ReapSessionsResponse>;
-  exportSubject: grpc.handleUnaryCall<ExportSubjectRequest, ExportSubjectResponse>;
-  eraseSubject: grpc.handleUnaryCall<EraseSubjectRequest, EraseSubjectResponse>;
-}> {
-  getStats: grpc.handleUnaryCall<GetStatsRequest, GetStatsResponse>;
-  listAuditEvents: grpc.handleUnaryCall<ListAuditEventsRequest, ListAuditEventsResponse>;
-  listWatchers: grpc.handleUnaryCall<ListWatchersRequest, ListWatchersResponse>;
-  revokeAllSessions: grpc.handleUnaryCall<RevokeAllSessionsRequest, RevokeAllSessionsResponse>;
-  setIncidentMode: grpc.handleUnaryCall<SetIncidentModeRequest, SetIncidentModeResponse>;
+export interface AdminServiceServer extends grpc.UntypedServiceImplementation {
+  getStats: grpc.handleUnaryCall<GetStatsRequest, PartialMessage<GetStatsResponse>>;
+  listAuditEvents: grpc.handleUnaryCall<ListAuditEventsRequest, PartialMessage<ListAuditEventsResponse>>;
+  listWatchers: grpc.handleUnaryCall<ListWatchersRequest, PartialMessage<ListWatchersResponse>>;
+  findSessions: grpc.handleUnaryCall<FindSessionsRequest, PartialMessage<FindSessionsResponse>>;
+  batchRevokeSessions: grpc.handleUnaryCall<BatchRevokeSessionsRequest, PartialMessage<BatchRevokeSessionsResponse>>;
+  reencryptSessions: grpc.handleUnaryCall<ReencryptSessionsRequest, PartialMessage<ReencryptSessionsResponse>>;
+  revokeAllSessions: grpc.handleUnaryCall<RevokeAllSessionsRequest, PartialMessage<RevokeAllSessionsResponse>>;
+  setIncidentMode: grpc.handleUnaryCall<SetIncidentModeRequest, PartialMessage<SetIncidentModeResponse>>;
+  reapSessions: grpc.handleUnaryCall<ReapSessionsRequest, PartialMessage<ReapSessionsResponse>>;
+  exportSubject: grpc.handleUnaryCall<ExportSubjectRequest, PartialMessage<ExportSubjectResponse>>;
+  eraseSubject: grpc.handleUnaryCall<EraseSubjectRequest, PartialMessage<EraseSubjectResponse>>;
 }
 
 /**
@@ -2857,71 +2794,66 @@ export interface AdminServiceClient extends grpc.Client {
    * Returns this authority instance's counters and, optionally, daily session statistics for the
    * deployment.
    */
-  getStats(request: Input<GetStatsRequest>, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
-  getStats(request: Input<GetStatsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
-  getStats(request: Input<GetStatsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
+  getStats(request: PartialMessage<GetStatsRequest>, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
+  getStats(request: PartialMessage<GetStatsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
+  getStats(request: PartialMessage<GetStatsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: GetStatsResponse) => void): grpc.ClientUnaryCall;
   /** Reads the audit trail. */
-  listAuditEvents(request: Input<ListAuditEventsRequest>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
-  listAuditEvents(request: Input<ListAuditEventsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
-  listAuditEvents(request: Input<ListAuditEventsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
+  listAuditEvents(request: PartialMessage<ListAuditEventsRequest>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
+  listAuditEvents(request: PartialMessage<ListAuditEventsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
+  listAuditEvents(request: PartialMessage<ListAuditEventsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListAuditEventsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Lists the caching clients of this authority instance, and how far each lags behind the
    * revocation log.
    */
-  listWatchers(request: Input<ListWatchersRequest>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
-  listWatchers(request: Input<ListWatchersRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
-  listWatchers(request: Input<ListWatchersRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
+  listWatchers(request: PartialMessage<ListWatchersRequest>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
+  listWatchers(request: PartialMessage<ListWatchersRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
+  listWatchers(request: PartialMessage<ListWatchersRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListWatchersResponse) => void): grpc.ClientUnaryCall;
   /** Searches for sessions by tenant, device, IP address or other fields. */
-  findSessions(request: Input<FindSessionsRequest>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
-  findSessions(request: Input<FindSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
-  findSessions(request: Input<FindSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
+  findSessions(request: PartialMessage<FindSessionsRequest>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
+  findSessions(request: PartialMessage<FindSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
+  findSessions(request: PartialMessage<FindSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: FindSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Revokes exactly the listed sessions, such as the results of FindSessions. */
-  batchRevokeSessions(request: Input<BatchRevokeSessionsRequest>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchRevokeSessions(request: Input<BatchRevokeSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
-  batchRevokeSessions(request: Input<BatchRevokeSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
+  batchRevokeSessions(request: PartialMessage<BatchRevokeSessionsRequest>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
+  batchRevokeSessions(request: PartialMessage<BatchRevokeSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
+  batchRevokeSessions(request: PartialMessage<BatchRevokeSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: BatchRevokeSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Re-encrypts stored attributes with the current key, page by page. */
-  reencryptSessions(request: Input<ReencryptSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
-  reencryptSessions(request: Input<ReencryptSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
-  reencryptSessions(request: Input<ReencryptSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
+  reencryptSessions(request: PartialMessage<ReencryptSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
+  reencryptSessions(request: PartialMessage<ReencryptSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
+  reencryptSessions(request: PartialMessage<ReencryptSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReencryptSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Revokes every session of every tenant, for emergencies. */
-  revokeAllSessions(request: Input<RevokeAllSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeAllSessions(request: Input<RevokeAllSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
-  revokeAllSessions(request: Input<RevokeAllSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeAllSessions(request: PartialMessage<RevokeAllSessionsRequest>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeAllSessions(request: PartialMessage<RevokeAllSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
+  revokeAllSessions(request: PartialMessage<RevokeAllSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeAllSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Temporarily lowers the staleness bound, disables caching or blocks new sessions. */
-  setIncidentMode(request: Input<SetIncidentModeRequest>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
-  setIncidentMode(request: Input<SetIncidentModeRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
-  setIncidentMode(request: Input<SetIncidentModeRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
+  setIncidentMode(request: PartialMessage<SetIncidentModeRequest>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
+  setIncidentMode(request: PartialMessage<SetIncidentModeRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
+  setIncidentMode(request: PartialMessage<SetIncidentModeRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SetIncidentModeResponse) => void): grpc.ClientUnaryCall;
   /**
    * Runs one round of the reaper, which records expiries and deletes old records. Each authority
    * instance also does this every second.
    */
-  reapSessions(request: Input<ReapSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
-  reapSessions(request: Input<ReapSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
-  reapSessions(request: Input<ReapSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
+  reapSessions(request: PartialMessage<ReapSessionsRequest>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
+  reapSessions(request: PartialMessage<ReapSessionsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
+  reapSessions(request: PartialMessage<ReapSessionsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ReapSessionsResponse) => void): grpc.ClientUnaryCall;
   /** Returns the sessions and audit events that are stored about one subject, page by page. */
-  exportSubject(request: Input<ExportSubjectRequest>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
-  exportSubject(request: Input<ExportSubjectRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
-  exportSubject(request: Input<ExportSubjectRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
+  exportSubject(request: PartialMessage<ExportSubjectRequest>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
+  exportSubject(request: PartialMessage<ExportSubjectRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
+  exportSubject(request: PartialMessage<ExportSubjectRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ExportSubjectResponse) => void): grpc.ClientUnaryCall;
   /**
    * Revokes all sessions of one subject and deletes their records. The revocation log and the audit
    * trail name the subject until their retention ends.
    */
-  eraseSubject(request: Input<EraseSubjectRequest>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
-  eraseSubject(request: Input<EraseSubjectRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
-  eraseSubject(request: Input<EraseSubjectRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
+  eraseSubject(request: PartialMessage<EraseSubjectRequest>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
+  eraseSubject(request: PartialMessage<EraseSubjectRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
+  eraseSubject(request: PartialMessage<EraseSubjectRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: EraseSubjectResponse) => void): grpc.ClientUnaryCall;
 }
-export const AdminServiceClient = coatcheck_v1_admin_service.AdminServiceClient as ClientClass<AdminServiceClient, AdminServiceService>;
+export const AdminServiceClient = messages.AdminServiceClient as ClientClass<AdminServiceClient, AdminServiceService>;
 
-export { ErrorReason } from "./messages.js";
+import { ErrorReason } from "./messages.js";
+export { ErrorReason };
 
 /** Selects the stream's starting position and tenants. */
-export interface WatchRevocationsRequest extends Added<{
-  /**
-   * Asks for a routine Progress message only every 20 seconds, which keeps proxies from closing an
-   * idle stream. Set it if the client also sends Syncs, because they move its position too.
-   */
-  sparseProgress: boolean;
-}> {
+export interface WatchRevocationsRequest {
   /**
    * The revisions to resume after, at most one per partition. An omitted partition starts at its
    * newest revision. If the authority cannot resume from a requested revision, it sends a Reset
@@ -2941,8 +2873,13 @@ export interface WatchRevocationsRequest extends Added<{
   instanceId: string;
   /** The version of the client library, at most 64 bytes. */
   sdkVersion: string;
+  /**
+   * Asks for a routine Progress message only every 20 seconds, which keeps proxies from closing an
+   * idle stream. Set it if the client also sends Syncs, because they move its position too.
+   */
+  sparseProgress: boolean;
 }
-export const WatchRevocationsRequest = coatcheck_v1_revocation_service.WatchRevocationsRequest as MessageFns<WatchRevocationsRequest>;
+export const WatchRevocationsRequest = messages.WatchRevocationsRequest as MessageFns<WatchRevocationsRequest>;
 
 /** One message on the watch stream. */
 export interface WatchRevocationsResponse {
@@ -2960,7 +2897,7 @@ export interface WatchRevocationsResponse {
     | { $case: "goaway"; value: Goaway }
     | undefined;
 }
-export const WatchRevocationsResponse = coatcheck_v1_revocation_service.WatchRevocationsResponse as MessageFns<WatchRevocationsResponse>;
+export const WatchRevocationsResponse = messages.WatchRevocationsResponse as MessageFns<WatchRevocationsResponse>;
 
 /** The first message on a watch stream. */
 export interface Opened {
@@ -2976,9 +2913,9 @@ export interface Opened {
   /** The staleness bound: how long a cache may accept a revoked session. */
   maxStaleness: Duration | undefined;
   /** The tenants whose events this stream delivers. They are fixed for the life of the stream. */
-  coverage?: Coverage | undefined;
+  coverage: Coverage | undefined;
 }
-export const Opened = coatcheck_v1_revocation_service.Opened as MessageFns<Opened>;
+export const Opened = messages.Opened as MessageFns<Opened>;
 
 /**
  * The tenants whose events a client receives. A client that has read the log up to some revision
@@ -2990,7 +2927,7 @@ export interface Coverage {
   /** The tenants whose events the client receives, without duplicates, if `every_tenant` is false. */
   tenantIds: string[];
 }
-export const Coverage = coatcheck_v1_revocation_service.Coverage as MessageFns<Coverage>;
+export const Coverage = messages.Coverage as MessageFns<Coverage>;
 
 /** A batch of events, in log order. */
 export interface RevocationBatch {
@@ -3002,7 +2939,7 @@ export interface RevocationBatch {
    */
   events: RevocationEvent[];
 }
-export const RevocationBatch = coatcheck_v1_revocation_service.RevocationBatch as MessageFns<RevocationBatch>;
+export const RevocationBatch = messages.RevocationBatch as MessageFns<RevocationBatch>;
 
 /**
  * Moves the client's log position forward in all partitions, including those without new events for
@@ -3012,7 +2949,7 @@ export interface Progress {
   /** The ranges of log revisions that this message covers. */
   ranges: Range[];
 }
-export const Progress = coatcheck_v1_revocation_service.Progress as MessageFns<Progress>;
+export const Progress = messages.Progress as MessageFns<Progress>;
 
 /**
  * Reports that the client may have missed events. The client must not use the sessions that it had
@@ -3022,16 +2959,16 @@ export interface Reset {
   /** The revision from which the client continues to read the log, for each affected partition. */
   at: Revision[];
   /** Why the client could not continue from its position in the log. */
-  reason: coatcheck_v1_revocation_service.ResetReason;
+  reason: ResetReason;
 }
-export const Reset = coatcheck_v1_revocation_service.Reset as MessageFns<Reset>;
+export const Reset = messages.Reset as MessageFns<Reset>;
 
 /** Warns that the authority instance will close the stream soon. */
 export interface Goaway {
   /** Open a new stream at a random time within this duration. */
   reconnectWithin: Duration | undefined;
 }
-export const Goaway = coatcheck_v1_revocation_service.Goaway as MessageFns<Goaway>;
+export const Goaway = messages.Goaway as MessageFns<Goaway>;
 
 /** One event in the revocation log. */
 export interface RevocationEvent {
@@ -3043,9 +2980,9 @@ export interface RevocationEvent {
    */
   eventId: string;
   /** Whether the target was revoked or changed. */
-  kind: coatcheck_v1_revocation_service.RevocationEventKind;
+  kind: RevocationEventKind;
   /** The rotation trigger, if a token rotation caused this CHANGED event. */
-  trigger: coatcheck_v1_session.RotationTrigger;
+  trigger: RotationTrigger;
   /** The sessions that the event affects. */
   target:
     /** The event affects one session. */
@@ -3061,27 +2998,27 @@ export interface RevocationEvent {
    * Set if the event targets a group of sessions. The event revokes only the sessions that were
    * created before this log revision, which are those with a lower `issued` revision.
    */
-  cutoff?: Revision | undefined;
+  cutoff: Revision | undefined;
   /**
    * The affected tenant. It is empty if the event targets all tenants. It is also empty if a caller
    * with access to all tenants revoked an unknown session id without naming a tenant.
    */
   tenantId: string;
   /** Why the sessions were revoked. */
-  reason: coatcheck_v1_session.RevocationReason;
+  reason: RevocationReason;
   /** Who initiated the revocation. */
-  initiatingEntity: coatcheck_v1_session.InitiatingEntity;
+  initiatingEntity: InitiatingEntity;
   /** When the revocation happened. Do not base cache decisions on it. */
   revokedAt: Timestamp | undefined;
 }
-export const RevocationEvent = coatcheck_v1_revocation_service.RevocationEvent as MessageFns<RevocationEvent>;
+export const RevocationEvent = messages.RevocationEvent as MessageFns<RevocationEvent>;
 
 /** Selects one session as an event's target. */
 export interface SessionTarget {
   /** The id of the affected session. */
   sessionId: string;
 }
-export const SessionTarget = coatcheck_v1_revocation_service.SessionTarget as MessageFns<SessionTarget>;
+export const SessionTarget = messages.SessionTarget as MessageFns<SessionTarget>;
 
 /** Selects a subject's sessions as an event's target. */
 export interface SubjectTarget {
@@ -3090,7 +3027,7 @@ export interface SubjectTarget {
   /** The ids of sessions that are exempt from this event. */
   except: string[];
 }
-export const SubjectTarget = coatcheck_v1_revocation_service.SubjectTarget as MessageFns<SubjectTarget>;
+export const SubjectTarget = messages.SubjectTarget as MessageFns<SubjectTarget>;
 
 /** Selects a tenant's sessions as an event's target. */
 export interface TenantTarget {
@@ -3099,22 +3036,15 @@ export interface TenantTarget {
   /** If set, only sessions created before this time, by the store's clock, are affected. */
   createdBefore: Timestamp | undefined;
 }
-export const TenantTarget = coatcheck_v1_revocation_service.TenantTarget as MessageFns<TenantTarget>;
+export const TenantTarget = messages.TenantTarget as MessageFns<TenantTarget>;
 
 /** Selects all sessions of all tenants as an event's target. */
 export interface AllTarget {
 }
-export const AllTarget = coatcheck_v1_revocation_service.AllTarget as MessageFns<AllTarget>;
+export const AllTarget = messages.AllTarget as MessageFns<AllTarget>;
 
 /** Requests the events after the client's position. */
-export interface SyncRevocationsRequest extends Added<{
-  /**
-   * Lets the authority wait for its next periodic read of the log, which many requests then share.
-   * It waits at most a fifteenth of the staleness bound, and a third of the call's timeout. Set it
-   * for a routine renewal, but not to start, to catch up or to retry.
-   */
-  mayWait: boolean;
-}> {
+export interface SyncRevocationsRequest {
   /** The last revision that the client applied, at most one per partition. */
   position: Revision[];
   /** The tenants whose events to return, at most 64. Empty means all of the caller's tenants. */
@@ -3138,32 +3068,21 @@ export interface SyncRevocationsRequest extends Added<{
    */
   staleAccepts: bigint;
   /**
+   * Lets the authority wait for its next periodic read of the log, which many requests then share.
+   * It waits at most a fifteenth of the staleness bound, and a third of the call's timeout. Set it
+   * for a routine renewal, but not to start, to catch up or to retry.
+   */
+  mayWait: boolean;
+  /**
    * Set it to use signed sessions, in both forms of a Sync. It is the `id` of the
    * `signed_session_keys` that the client has, or empty if it has none. At most 64 bytes.
    */
-  signedSessionKeysId?: string | undefined;
+  signedSessionKeysId: string | undefined;
 }
-export const SyncRevocationsRequest = coatcheck_v1_revocation_service.SyncRevocationsRequest as MessageFns<SyncRevocationsRequest>;
+export const SyncRevocationsRequest = messages.SyncRevocationsRequest as MessageFns<SyncRevocationsRequest>;
 
 /** The events that the client has missed, and the newest revision of each partition. */
-export interface SyncRevocationsResponse extends Added<{
-  /**
-   * Set only in the result of a `renewal` item. If bit p (with the value 2^p) is set, partition p's
-   * newest revision, read after the request arrived, equals the position of the request. Such a
-   * partition is not listed in `ranges` or `heads`.
-   */
-  unchangedPartitions: number;
-  /**
-   * If not zero, the best time for the next Sync, in milliseconds after this request was sent. It
-   * would then arrive just before a periodic read of the log. This advice never extends a lease.
-   */
-  nextSyncMs: number;
-  /**
-   * The delegation keys that this instance accepts from the caller, in both forms of a Sync. Compare
-   * them with `delegation_key` of a validation or an exchange. The values are opaque.
-   */
-  delegationKeys: string[];
-}> {
+export interface SyncRevocationsResponse {
   /** The ranges of log revisions that this response covers. */
   ranges: Range[];
   /**
@@ -3192,25 +3111,41 @@ export interface SyncRevocationsResponse extends Added<{
    * The tenants whose events this response includes. Set only if the request's `tenant_ids` was
    * empty.
    */
-  coverage?: Coverage | undefined;
+  coverage: Coverage | undefined;
+  /**
+   * Set only in the result of a `renewal` item. If bit p (with the value 2^p) is set, partition p's
+   * newest revision, read after the request arrived, equals the position of the request. Such a
+   * partition is not listed in `ranges` or `heads`.
+   */
+  unchangedPartitions: number;
+  /**
+   * If not zero, the best time for the next Sync, in milliseconds after this request was sent. It
+   * would then arrive just before a periodic read of the log. This advice never extends a lease.
+   */
+  nextSyncMs: number;
+  /**
+   * The delegation keys that this instance accepts from the caller, in both forms of a Sync. Compare
+   * them with `delegation_key` of a validation or an exchange. The values are opaque.
+   */
+  delegationKeys: string[];
   /** Replaces the client's keys. Set only if the request's `signed_session_keys_id` is another id. */
-  signedSessionKeys?: SignedSessionKeys | undefined;
+  signedSessionKeys: SignedSessionKeys | undefined;
   /**
    * The latest time of any partition, no earlier than the times at which `heads` were read. Set only
    * if the request has `signed_session_keys_id`, and the caller has such keys.
    */
-  storeTime?: Timestamp | undefined;
+  storeTime: Timestamp | undefined;
   /** Set with `store_time` if the partitions' times differ by more than a second. */
-  partitionLags?: PartitionLags | undefined;
+  partitionLags: PartitionLags | undefined;
 }
-export const SyncRevocationsResponse = coatcheck_v1_revocation_service.SyncRevocationsResponse as MessageFns<SyncRevocationsResponse>;
+export const SyncRevocationsResponse = messages.SyncRevocationsResponse as MessageFns<SyncRevocationsResponse>;
 
 /** How far each partition's time is behind `store_time`. */
 export interface PartitionLags {
   /** In milliseconds, indexed by partition. */
   millis: bigint[];
 }
-export const PartitionLags = coatcheck_v1_revocation_service.PartitionLags as MessageFns<PartitionLags>;
+export const PartitionLags = messages.PartitionLags as MessageFns<PartitionLags>;
 
 /** The keys with which one caller opens signed sessions. They can neither sign nor make tokens. */
 export interface SignedSessionKeys {
@@ -3219,7 +3154,7 @@ export interface SignedSessionKeys {
   /** One entry for each delegation key, or none if signed sessions are turned off. */
   keys: SignedSessionKeys_Key[];
 }
-export const SignedSessionKeys = coatcheck_v1_revocation_service.SignedSessionKeys as MessageFns<SignedSessionKeys>;
+export const SignedSessionKeys = messages.SignedSessionKeys as MessageFns<SignedSessionKeys>;
 
 /** The keys that follow from one delegation key. */
 export interface SignedSessionKeys_Key {
@@ -3230,14 +3165,14 @@ export interface SignedSessionKeys_Key {
   /** The caller's own key, of 32 bytes. It is a secret. */
   decryptionKey: Buffer;
 }
-export const SignedSessionKeys_Key = coatcheck_v1_revocation_service.SignedSessionKeys_Key as MessageFns<SignedSessionKeys_Key>;
+export const SignedSessionKeys_Key = messages.SignedSessionKeys_Key as MessageFns<SignedSessionKeys_Key>;
 
 /** Syncs on a StreamSyncs stream. */
 export interface StreamSyncsRequest {
   /** Normally one item. */
   items: StreamSyncsRequest_Item[];
 }
-export const StreamSyncsRequest = coatcheck_v1_revocation_service.StreamSyncsRequest as MessageFns<StreamSyncsRequest>;
+export const StreamSyncsRequest = messages.StreamSyncsRequest as MessageFns<StreamSyncsRequest>;
 
 /** One Sync. */
 export interface StreamSyncsRequest_Item {
@@ -3258,7 +3193,7 @@ export interface StreamSyncsRequest_Item {
     | { $case: "renewal"; value: SyncRevocationsRequest }
     | undefined;
 }
-export const StreamSyncsRequest_Item = coatcheck_v1_revocation_service.StreamSyncsRequest_Item as MessageFns<StreamSyncsRequest_Item>;
+export const StreamSyncsRequest_Item = messages.StreamSyncsRequest_Item as MessageFns<StreamSyncsRequest_Item>;
 
 /** Results of Syncs on a StreamSyncs stream. A first response confirms the stream at once. */
 export interface StreamSyncsResponse {
@@ -3269,7 +3204,7 @@ export interface StreamSyncsResponse {
   /** Asks the client to half-close this stream and to open another one. */
   retiring: boolean;
 }
-export const StreamSyncsResponse = coatcheck_v1_revocation_service.StreamSyncsResponse as MessageFns<StreamSyncsResponse>;
+export const StreamSyncsResponse = messages.StreamSyncsResponse as MessageFns<StreamSyncsResponse>;
 
 /** The result of one Sync. */
 export interface StreamSyncsResponse_Item {
@@ -3288,7 +3223,7 @@ export interface StreamSyncsResponse_Item {
     | { $case: "renewal"; value: SyncRevocationsResponse }
     | undefined;
 }
-export const StreamSyncsResponse_Item = coatcheck_v1_revocation_service.StreamSyncsResponse_Item as MessageFns<StreamSyncsResponse_Item>;
+export const StreamSyncsResponse_Item = messages.StreamSyncsResponse_Item as MessageFns<StreamSyncsResponse_Item>;
 
 /** Requests the expiries after the client's cursors. */
 export interface ListExpiriesRequest {
@@ -3300,14 +3235,14 @@ export interface ListExpiriesRequest {
   /** The tenants whose expiries to return, at most 64. Empty means all of the caller's tenants. */
   tenantIds: string[];
 }
-export const ListExpiriesRequest = coatcheck_v1_revocation_service.ListExpiriesRequest as MessageFns<ListExpiriesRequest>;
+export const ListExpiriesRequest = messages.ListExpiriesRequest as MessageFns<ListExpiriesRequest>;
 
 /** The next expiries of each partition. */
 export interface ListExpiriesResponse {
   /** One page per partition. A partition that could not be read is omitted. */
   pages: ExpiryPage[];
 }
-export const ListExpiriesResponse = coatcheck_v1_revocation_service.ListExpiriesResponse as MessageFns<ListExpiriesResponse>;
+export const ListExpiriesResponse = messages.ListExpiriesResponse as MessageFns<ListExpiriesResponse>;
 
 /**
  * The next expiries of one partition. A cursor is an opaque string of at most 64 characters, which
@@ -3317,7 +3252,7 @@ export interface ExpiryPage {
   /** The partition, from 0 to 15. */
   partition: number;
   /** Set if the client may have missed expiries. Handle it before `expiries`. */
-  gap: coatcheck_v1_revocation_service.ExpiryGap;
+  gap: ExpiryGap;
   /** The cursor after the gap, and before the first expiry. */
   startCursor: string;
   /** At most 50 expiries, in the order in which they were recorded. */
@@ -3327,7 +3262,7 @@ export interface ExpiryPage {
   /** True if the client should call again without waiting. */
   more: boolean;
 }
-export const ExpiryPage = coatcheck_v1_revocation_service.ExpiryPage as MessageFns<ExpiryPage>;
+export const ExpiryPage = messages.ExpiryPage as MessageFns<ExpiryPage>;
 
 /** A session that has timed out and cannot be recovered. */
 export interface Expiry {
@@ -3342,13 +3277,16 @@ export interface Expiry {
   /** The cursor just after this expiry. */
   cursor: string;
 }
-export const Expiry = coatcheck_v1_revocation_service.Expiry as MessageFns<Expiry>;
+export const Expiry = messages.Expiry as MessageFns<Expiry>;
 
-export { ResetReason } from "./messages.js";
+import { ResetReason } from "./messages.js";
+export { ResetReason };
 
-export { RevocationEventKind } from "./messages.js";
+import { RevocationEventKind } from "./messages.js";
+export { RevocationEventKind };
 
-export { ExpiryGap } from "./messages.js";
+import { ExpiryGap } from "./messages.js";
+export { ExpiryGap };
 
 export type RevocationServiceService = {
   readonly watchRevocations: ServiceMethod<"/coatcheck.v1.RevocationService/WatchRevocations", WatchRevocationsRequest, WatchRevocationsResponse, true>;
@@ -3356,14 +3294,13 @@ export type RevocationServiceService = {
   readonly streamSyncs: ServiceMethod<"/coatcheck.v1.RevocationService/StreamSyncs", StreamSyncsRequest, StreamSyncsResponse, true, true>;
   readonly listExpiries: ServiceMethod<"/coatcheck.v1.RevocationService/ListExpiries", ListExpiriesRequest, ListExpiriesResponse, false>;
 };
-export const RevocationServiceService = coatcheck_v1_revocation_service.RevocationServiceService as RevocationServiceService;
+export const RevocationServiceService = messages.RevocationServiceService as RevocationServiceService;
 
-export interface RevocationServiceServer extends grpc.UntypedServiceImplementation, Added<{
-  streamSyncs: grpc.handleBidiStreamingCall<StreamSyncsRequest, StreamSyncsResponse>;
-  listExpiries: grpc.handleUnaryCall<ListExpiriesRequest, ListExpiriesResponse>;
-}> {
-  watchRevocations: grpc.handleServerStreamingCall<WatchRevocationsRequest, WatchRevocationsResponse>;
-  syncRevocations: grpc.handleUnaryCall<SyncRevocationsRequest, SyncRevocationsResponse>;
+export interface RevocationServiceServer extends grpc.UntypedServiceImplementation {
+  watchRevocations: grpc.handleServerStreamingCall<WatchRevocationsRequest, PartialMessage<WatchRevocationsResponse>>;
+  syncRevocations: grpc.handleUnaryCall<SyncRevocationsRequest, PartialMessage<SyncRevocationsResponse>>;
+  streamSyncs: grpc.handleBidiStreamingCall<StreamSyncsRequest, PartialMessage<StreamSyncsResponse>>;
+  listExpiries: grpc.handleUnaryCall<ListExpiriesRequest, PartialMessage<ListExpiriesResponse>>;
 }
 
 /**
@@ -3380,33 +3317,33 @@ export interface RevocationServiceClient extends grpc.Client {
    * received. If a range ends in a newer generation than the position, apply its events and then
    * act as for a Reset to its end, even if none is sent: Redis may have lost writes (P-22).
    */
-  watchRevocations(request: Input<WatchRevocationsRequest>, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
-  watchRevocations(request: Input<WatchRevocationsRequest>, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
+  watchRevocations(request: PartialMessage<WatchRevocationsRequest>, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
+  watchRevocations(request: PartialMessage<WatchRevocationsRequest>, metadata?: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientReadableStream<WatchRevocationsResponse>;
   /**
    * Returns the events that the client has not applied yet, and the newest revision of each
    * partition. The response renews the client's lease (its permission to use its cache) for the
    * staleness bound, counted from when the request was sent. Any authority instance can serve this
    * call, with or without an open stream.
    */
-  syncRevocations(request: Input<SyncRevocationsRequest>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
-  syncRevocations(request: Input<SyncRevocationsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
-  syncRevocations(request: Input<SyncRevocationsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
+  syncRevocations(request: PartialMessage<SyncRevocationsRequest>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
+  syncRevocations(request: PartialMessage<SyncRevocationsRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
+  syncRevocations(request: PartialMessage<SyncRevocationsRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: SyncRevocationsResponse) => void): grpc.ClientUnaryCall;
   /**
    * Carries one client's SyncRevocations calls as items, in a short form if little has changed.
    * It follows the rules of StreamValidations. Only the result of an item renews a lease.
    */
-  streamSyncs(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
-  streamSyncs(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamSyncsRequest, StreamSyncsResponse>;
+  streamSyncs(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamSyncsRequest>, StreamSyncsResponse>;
+  streamSyncs(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<PartialMessage<StreamSyncsRequest>, StreamSyncsResponse>;
   /**
    * Returns the sessions that have expired since the client's cursors, or reports a gap. Expiries
    * come from the audit trail and are not in the revocation log. An authority instance whose audit
    * trail is switched off fails the call with NOT_IMPLEMENTED.
    */
-  listExpiries(request: Input<ListExpiriesRequest>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
-  listExpiries(request: Input<ListExpiriesRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
-  listExpiries(request: Input<ListExpiriesRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
+  listExpiries(request: PartialMessage<ListExpiriesRequest>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
+  listExpiries(request: PartialMessage<ListExpiriesRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
+  listExpiries(request: PartialMessage<ListExpiriesRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ListExpiriesResponse) => void): grpc.ClientUnaryCall;
 }
-export const RevocationServiceClient = coatcheck_v1_revocation_service.RevocationServiceClient as ClientClass<RevocationServiceClient, RevocationServiceService>;
+export const RevocationServiceClient = messages.RevocationServiceClient as ClientClass<RevocationServiceClient, RevocationServiceService>;
 
 /**
  * Describes the cause of the error with structured details.
@@ -3465,7 +3402,7 @@ export interface ErrorInfo {
    */
   metadata: Map<string, string>;
 }
-export const ErrorInfo = google_rpc_error_details.ErrorInfo as MessageFns<ErrorInfo>;
+export const ErrorInfo = messages.ErrorInfo as MessageFns<ErrorInfo>;
 
 export { ErrorInfo_MetadataEntry } from "./messages.js";
 
@@ -3488,4 +3425,4 @@ export interface RetryInfo {
   /** Clients should wait at least this long between retrying the same request. */
   retryDelay: Duration | undefined;
 }
-export const RetryInfo = google_rpc_error_details.RetryInfo as MessageFns<RetryInfo>;
+export const RetryInfo = messages.RetryInfo as MessageFns<RetryInfo>;

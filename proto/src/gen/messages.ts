@@ -93,7 +93,7 @@ export interface GetStatsResponse {
   days?:
     | PeriodStats[]
     | undefined;
-  /** The name of the configured caller that made this call. Empty from an older authority. */
+  /** The name of the configured caller that made this call. */
   caller?: string | undefined;
 }
 
@@ -257,12 +257,12 @@ export interface ListAuditEventsRequest {
     | undefined;
   /**
    * Leaves out routine history: UpdateSession events, and the changes and expiries of sessions
-   * without a subject. An older authority ignores this field.
+   * without a subject.
    */
   excludeRoutine?:
     | boolean
     | undefined;
-  /** Leaves out denied calls and failed binding checks. An older authority ignores this field. */
+  /** Leaves out denied calls and failed binding checks. */
   excludeDenied?: boolean | undefined;
 }
 
@@ -460,16 +460,13 @@ export interface FindSessionsRequest {
   pageToken?:
     | string
     | undefined;
-  /**
-   * Matches sessions of this subject. If `tenant_id` is set too, only one partition is searched.
-   * An authority of an earlier release ignores this field, so check the subject of each result.
-   */
+  /** Matches sessions of this subject. If `tenant_id` is set too, only one partition is searched. */
   subject?:
     | string
     | undefined;
   /**
-   * Has no effect, except on an older authority that compares `ip_address` as a string. There, it
-   * may make an IPv4 address match its IPv4-mapped form, such as `::ffff:203.0.113.7`.
+   * Has no effect: an IPv4 address always matches its IPv4-mapped form, such as
+   * `::ffff:203.0.113.7`.
    */
   matchMappedIpv4?: boolean | undefined;
 }
@@ -501,10 +498,7 @@ export interface FindSessionsResponse {
   unreadableSessionIds?:
     | string[]
     | undefined;
-  /**
-   * True if the request has an `ip_address`. An older authority leaves this field unset and
-   * compares addresses as strings, so request the page again without `ip_address` and filter it.
-   */
+  /** True if the request has an `ip_address`. */
   addressParsed?: boolean | undefined;
 }
 
@@ -766,7 +760,7 @@ export interface EraseSubjectRequest {
     | undefined;
   /**
    * If set, the call returns after deleting about this many records, or after about a second. At
-   * most 10000. With 0, or on an authority that predates this field, one call deletes everything.
+   * most 10000. With 0, one call deletes everything.
    */
   pageSize?:
     | number
@@ -6860,6 +6854,7 @@ function createBaseSyncRevocationsRequest(): SyncRevocationsRequest {
     staleAllowed: false,
     staleAccepts: 0n,
     mayWait: false,
+    signedSessionKeysId: undefined,
   };
 }
 
@@ -7032,7 +7027,7 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
       ? BigInt(object.staleAccepts)
       : 0n;
     message.mayWait = object.mayWait ?? false;
-    if (object.signedSessionKeysId !== undefined) message.signedSessionKeysId = object.signedSessionKeysId ?? undefined;
+    message.signedSessionKeysId = object.signedSessionKeysId ?? undefined;
     return message;
   },
 };
@@ -7049,6 +7044,9 @@ function createBaseSyncRevocationsResponse(): SyncRevocationsResponse {
     unchangedPartitions: 0,
     nextSyncMs: 0,
     delegationKeys: [],
+    signedSessionKeys: undefined,
+    storeTime: undefined,
+    partitionLags: undefined,
   };
 }
 
@@ -7269,13 +7267,13 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     message.unchangedPartitions = object.unchangedPartitions ?? 0;
     message.nextSyncMs = object.nextSyncMs ?? 0;
     message.delegationKeys = object.delegationKeys?.map((e) => e) || [];
-    if (object.signedSessionKeys !== undefined) message.signedSessionKeys = (object.signedSessionKeys !== undefined && object.signedSessionKeys !== null)
+    message.signedSessionKeys = (object.signedSessionKeys !== undefined && object.signedSessionKeys !== null)
       ? SignedSessionKeys.fromPartial(object.signedSessionKeys)
       : undefined;
-    if (object.storeTime !== undefined) message.storeTime = (object.storeTime !== undefined && object.storeTime !== null)
+    message.storeTime = (object.storeTime !== undefined && object.storeTime !== null)
       ? Timestamp.fromPartial(object.storeTime)
       : undefined;
-    if (object.partitionLags !== undefined) message.partitionLags = (object.partitionLags !== undefined && object.partitionLags !== null)
+    message.partitionLags = (object.partitionLags !== undefined && object.partitionLags !== null)
       ? PartitionLags.fromPartial(object.partitionLags)
       : undefined;
     return message;
@@ -9878,17 +9876,13 @@ export interface CreateSessionRequest {
   privateAttributes?:
     | Map<string, string>
     | undefined;
-  /**
-   * The login at an OpenID Connect provider, so that RevokeProviderSessions can find the session.
-   * An older authority ignores this field, and returns a session without `provider`.
-   */
+  /** The login at an OpenID Connect provider, so that RevokeProviderSessions can find the session. */
   provider?:
     | ProviderLogin
     | undefined;
   /**
    * The application's own name for the session, by which LookupSessions finds it. At most 1,024
-   * bytes. It is not a credential and need not be unique. Only its digest is stored. An older
-   * authority ignores this field.
+   * bytes. It is not a credential and need not be unique. Only its digest is stored.
    */
   label?:
     | string
@@ -9902,7 +9896,7 @@ export interface CreateSessionRequest {
   loginMarker?:
     | string
     | undefined;
-  /** The session that this one continues. An older authority ignores this field. */
+  /** The session that this one continues. */
   predecessor?: Predecessor | undefined;
 }
 
@@ -9962,8 +9956,7 @@ export interface Predecessor {
 
 /**
  * Shortens the policy's timeouts for one session. It cannot extend them, and the returned session
- * shows the resulting deadlines. An older authority that does not support this message applies the
- * policy unchanged.
+ * shows the resulting deadlines.
  */
 export interface SessionLifetime {
   /** The session expires after this long without activity. At least one second. */
@@ -10015,17 +10008,11 @@ export interface CreateSessionResponse {
   revision?:
     | Revision
     | undefined;
-  /**
-   * True if the request had private attributes and they were stored. An older authority ignores
-   * them.
-   */
+  /** True if the request had private attributes and they were stored. */
   privateApplied?:
     | boolean
     | undefined;
-  /**
-   * True if the request had a login marker and it was checked. An older authority ignores the
-   * marker. In that case, revoke the session and do not use its token.
-   */
+  /** True if the request had a login marker and it was checked. */
   loginMarkerChecked?: boolean | undefined;
 }
 
@@ -10133,9 +10120,8 @@ export interface ValidateSessionRequest {
     | undefined;
   /**
    * A token from DelegateSession, instead of `token` or `followed`. `touch` and `binding` are then
-   * ignored. The outcome is EXPIRED_ABSOLUTE after its expiry, and NOT_FOUND if it is damaged or does
-   * not name the caller. MALFORMED means that the authority is too old to know this field, so treat
-   * that outcome like the status UNAVAILABLE.
+   * ignored. The outcome is EXPIRED_ABSOLUTE after its expiry, and NOT_FOUND if it is damaged or
+   * does not name the caller.
    */
   delegationToken?:
     | string
@@ -10847,10 +10833,7 @@ export interface GetSessionResponse {
   session?:
     | Session
     | undefined;
-  /**
-   * Earlier attribute versions, if `include_history` was set and the authority's version supports
-   * it.
-   */
+  /** Earlier attribute versions, if `include_history` was set. */
   history?:
     | AttributeHistory
     | undefined;
@@ -10858,7 +10841,7 @@ export interface GetSessionResponse {
   usage?:
     | SessionUsage
     | undefined;
-  /** Set if `include_private` was set and the authority's version supports it. */
+  /** Set if `include_private` was set. */
   privateAttributes?: PrivateAttributes | undefined;
 }
 
@@ -11018,9 +11001,8 @@ export interface UpdateSessionRequest {
     | string
     | undefined;
   /**
-   * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
-   * older authority without those checks does not know this field, so it rejects the call. Requires
-   * `tenant_id`.
+   * An alternative to `session_id` that requires `tenant_id`, so that the ownership check cannot be
+   * left out.
    */
   ownedSessionId?:
     | string
@@ -11050,8 +11032,8 @@ export interface UpdateSessionRequest {
     | undefined;
   /**
    * The version from which the new values were derived. If UpdateSubjectSessions has changed the
-   * session since, the call fails with ABORTED, and with `base_version` in the error metadata. Other
-   * changes do not conflict. An older authority ignores this field.
+   * session since, the call fails with ABORTED, and with `base_version` in the error metadata.
+   * Other changes do not conflict.
    */
   baseVersion?: bigint | undefined;
 }
@@ -11079,17 +11061,11 @@ export interface UpdateSessionResponse {
   revision?:
     | Revision
     | undefined;
-  /**
-   * True if the request named private attributes and they were applied. An older authority ignores
-   * them.
-   */
+  /** True if the request named private attributes and they were applied. */
   privateApplied?:
     | boolean
     | undefined;
-  /**
-   * The idle timeout now in effect, if the request had `idle_timeout`. An older authority ignores
-   * that field and leaves this one unset.
-   */
+  /** The idle timeout now in effect, if the request had `idle_timeout`. */
   idleTimeout?:
     | Duration
     | undefined;
@@ -11210,8 +11186,7 @@ export interface RotateSessionRequest {
     | undefined;
   /**
    * Attributes to add to those that the new session inherits. Requires `bind_subject`. This and the
-   * following fields fail with SUBJECT_ALREADY_BOUND if the session already has a subject. An older
-   * authority ignores them.
+   * following fields fail with SUBJECT_ALREADY_BOUND if the session already has a subject.
    */
   attributes?:
     | Map<string, string>
@@ -11312,9 +11287,8 @@ export interface RevokeSessionRequest {
     { $case: "token"; value: string }
     | //
     /**
-     * An alternative to `session_id` that guarantees that `tenant_id` and `subject` are checked. An
-     * older authority without those checks does not know this field, so it rejects the call.
-     * Requires `tenant_id`.
+     * An alternative to `session_id` that requires `tenant_id`, so that the ownership check cannot
+     * be left out.
      */
     { $case: "ownedSessionId"; value: string }
     | undefined;
@@ -11632,10 +11606,7 @@ export interface RecoverSessionResponse {
   ended?:
     | SessionEnd
     | undefined;
-  /**
-   * The `restore_version` that was applied, if the outcome is VALID. An older authority without
-   * attribute history returns 0 and restores the latest attributes.
-   */
+  /** The `restore_version` that was applied, if the outcome is VALID. */
   restoredVersion?: bigint | undefined;
 }
 
@@ -11722,7 +11693,7 @@ export interface ExchangeSessionRequest {
     | undefined;
   /**
    * If true, an exchange that would revoke the session as token reuse returns the outcome ROTATED
-   * and changes nothing. An older authority ignores this field.
+   * and changes nothing.
    */
   harmlessIfLate?: boolean | undefined;
 }
@@ -13022,6 +12993,8 @@ function createBaseValidateSessionRequest(): ValidateSessionRequest {
     followed: undefined,
     anyTenant: undefined,
     delegationToken: "",
+    wantsProof: undefined,
+    tokenProof: undefined,
   };
 }
 
@@ -13217,8 +13190,8 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
       ? AnyTenant.fromPartial(object.anyTenant)
       : undefined;
     message.delegationToken = object.delegationToken ?? "";
-    if (object.wantsProof !== undefined) message.wantsProof = object.wantsProof ?? undefined;
-    if (object.tokenProof !== undefined) message.tokenProof = object.tokenProof ?? undefined;
+    message.wantsProof = object.wantsProof ?? undefined;
+    message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
@@ -13240,6 +13213,8 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
     recoverableFor: undefined,
     delegationValidFor: undefined,
     touchDueIn: undefined,
+    delegationKey: undefined,
+    tokenProof: undefined,
   };
 }
 
@@ -13505,8 +13480,8 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     message.touchDueIn = (object.touchDueIn !== undefined && object.touchDueIn !== null)
       ? Duration.fromPartial(object.touchDueIn)
       : undefined;
-    if (object.delegationKey !== undefined) message.delegationKey = object.delegationKey ?? undefined;
-    if (object.tokenProof !== undefined) message.tokenProof = object.tokenProof ?? undefined;
+    message.delegationKey = object.delegationKey ?? undefined;
+    message.tokenProof = object.tokenProof ?? undefined;
     return message;
   },
 };
@@ -13517,6 +13492,9 @@ function createBaseDelegateSessionRequest(): DelegateSessionRequest {
     token: "",
     audience: [],
     lifetime: undefined,
+    forHeader: undefined,
+    tokenProof: undefined,
+    wantsSignedSession: undefined,
   };
 }
 
@@ -13643,9 +13621,9 @@ export const DelegateSessionRequest: MessageFns<DelegateSessionRequest> = {
     message.lifetime = (object.lifetime !== undefined && object.lifetime !== null)
       ? Duration.fromPartial(object.lifetime)
       : undefined;
-    if (object.forHeader !== undefined) message.forHeader = object.forHeader ?? undefined;
-    if (object.tokenProof !== undefined) message.tokenProof = object.tokenProof ?? undefined;
-    if (object.wantsSignedSession !== undefined) message.wantsSignedSession = object.wantsSignedSession ?? undefined;
+    message.forHeader = object.forHeader ?? undefined;
+    message.tokenProof = object.tokenProof ?? undefined;
+    message.wantsSignedSession = object.wantsSignedSession ?? undefined;
     return message;
   },
 };
@@ -13656,6 +13634,9 @@ function createBaseDelegateSessionResponse(): DelegateSessionResponse {
     delegationToken: "",
     validFor: undefined,
     ended: undefined,
+    renewIn: undefined,
+    delegationKey: undefined,
+    signedSession: undefined,
   };
 }
 
@@ -13779,11 +13760,11 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
     message.ended = (object.ended !== undefined && object.ended !== null)
       ? SessionEnd.fromPartial(object.ended)
       : undefined;
-    if (object.renewIn !== undefined) message.renewIn = (object.renewIn !== undefined && object.renewIn !== null)
+    message.renewIn = (object.renewIn !== undefined && object.renewIn !== null)
       ? Duration.fromPartial(object.renewIn)
       : undefined;
-    if (object.delegationKey !== undefined) message.delegationKey = object.delegationKey ?? undefined;
-    if (object.signedSession !== undefined) message.signedSession = (object.signedSession !== undefined && object.signedSession !== null)
+    message.delegationKey = object.delegationKey ?? undefined;
+    message.signedSession = (object.signedSession !== undefined && object.signedSession !== null)
       ? SignedSession.fromPartial(object.signedSession)
       : undefined;
     return message;
@@ -21070,11 +21051,11 @@ export const SessionServiceService = {
     responseDeserialize: (value: Buffer): StreamValidationsResponse => StreamValidationsResponse.decode(value),
   },
   /**
-   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
-   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
-   * If the stream ends early, an item without a result may have been applied, so send it again with
-   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
-   * or has them turned off.
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It
+   * works like StreamValidations, and each item is authorized, limited and processed like its unary
+   * call. If the stream ends early, an item without a result may have been applied, so send it
+   * again with the same `request_id`. The three write streams fail with UNIMPLEMENTED if the
+   * authority has them turned off.
    */
   streamIssuerWrites: {
     path: "/coatcheck.v1.SessionService/StreamIssuerWrites" as const,
@@ -21387,11 +21368,11 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
    */
   streamValidations: handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
   /**
-   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
-   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
-   * If the stream ends early, an item without a result may have been applied, so send it again with
-   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
-   * or has them turned off.
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It
+   * works like StreamValidations, and each item is authorized, limited and processed like its unary
+   * call. If the stream ends early, an item without a result may have been applied, so send it
+   * again with the same `request_id`. The three write streams fail with UNIMPLEMENTED if the
+   * authority has them turned off.
    */
   streamIssuerWrites: handleBidiStreamingCall<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
   /**
@@ -21563,11 +21544,11 @@ export interface SessionServiceClient extends Client {
     options?: Partial<CallOptions>,
   ): ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
   /**
-   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
-   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
-   * If the stream ends early, an item without a result may have been applied, so send it again with
-   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
-   * or has them turned off.
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It
+   * works like StreamValidations, and each item is authorized, limited and processed like its unary
+   * call. If the stream ends early, an item without a result may have been applied, so send it
+   * again with the same `request_id`. The three write streams fail with UNIMPLEMENTED if the
+   * authority has them turned off.
    */
   streamIssuerWrites(): ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
   streamIssuerWrites(

@@ -6,7 +6,7 @@
 
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 
-import type { MessageFns } from "../contract-support.js";
+import type { MessageFns, PartialMessage } from "../contract-support.js";
 
 /** An item of a request message. */
 export interface RequestFrame {
@@ -66,7 +66,7 @@ let idleWriter: BinaryWriter | undefined;
 /** Encodes an item's request or response. */
 export function encodeItem<Message>(
   codec: Pick<MessageFns<Message>, "encode">,
-  message: Message,
+  message: NoInfer<Message | PartialMessage<Message>>,
 ): Uint8Array {
   return finish(codec.encode(message, takeWriter()));
 }

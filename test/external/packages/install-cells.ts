@@ -15,7 +15,7 @@ const SDK_PACKAGES_MAX = 40;
 const SHARED = ["@grpc/grpc-js", "@opentelemetry/api"];
 /** The files of a workspace that only its development needs. */
 const NOT_SHIPPED =
-  /^(?:\.|node_modules|dist|tsconfig\.json|Dockerfile|buf\.gen\.yaml|baseline\.binpb|original-members\.json)/;
+  /^(?:\.|node_modules|dist|tsconfig\.json|Dockerfile|buf\.gen\.yaml|baseline\.binpb)/;
 
 const SDK = documentedLines("install the SDK");
 const SERVER = documentedLines("install the server");

@@ -1,7 +1,5 @@
-// A field that is added to the contract must neither change the meaning of an existing message
-// literal nor stop it from compiling. The annotated literals below are checked by the compiler.
-
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 
 import {
   createFileRegistry,
@@ -12,9 +10,8 @@ import {
 } from "@bufbuild/protobuf";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 import * as contract from "@coatcheck/proto";
-import { describe, expect, expectTypeOf, it } from "vitest";
-
-import { renderContractTypes } from "../../../scripts/contract-types.js";
+import ts from "typescript";
+import { describe, expect, it } from "vitest";
 
 type Literal = Record<string, unknown>;
 
@@ -22,12 +19,6 @@ const DESCRIPTORS = readFileSync(new URL("../../../proto/descriptors.binpb", imp
 const MESSAGES = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, DESCRIPTORS))]
   .filter((type) => type.kind === "message")
   .filter(({ typeName }) => typeName.startsWith("coatcheck."));
-
-/** These would make a message differ from a released program's literal. */
-const OMITTED_IF_UNSET = [
-  ...["forHeader", "renewIn", "delegationKey", "wantsProof", "tokenProof", "wantsSignedSession"],
-  ...["signedSession", "signedSessionKeysId", "signedSessionKeys", "storeTime", "partitionLags"],
-];
 
 describe("a message literal with missing fields", () => {
   it.each(MESSAGES.map((message) => [nameOf(message), message] as const))(
@@ -44,73 +35,60 @@ describe("a message literal with missing fields", () => {
         literals.map((literal) => encode(functions.fromPartial(literal))),
       );
       expect(encode({})).toBe("");
-      expect(functions.decode(new Uint8Array())).toEqual(functions.create());
-      expect(Object.keys(functions.create()).sort()).toEqual(
-        message.members
-          .map(({ localName }) => localName)
-          .filter((each) => !OMITTED_IF_UNSET.includes(each))
-          .sort(),
-      );
     },
   );
 
-  it("survives a service's serializer, which fills in the default of a newer field", () => {
-    const { requestSerialize, requestDeserialize } = contract.SessionServiceService.revokeSession;
-    const firstVersion: contract.RevokeSessionRequest = {
-      target: { $case: "sessionId", value: "id" },
-      reason: 0,
-      initiatingEntity: 0,
-      reasonAdmin: "",
-      reasonUser: "",
-      propagation: 0,
-      requestId: "",
-    };
+  it("survives a service's serializer, and is read with every field", () => {
+    const { requestSerialize, requestDeserialize } = contract.SessionServiceService.createSession;
 
-    const received = requestDeserialize(requestSerialize(firstVersion));
+    const received = requestDeserialize(
+      requestSerialize({ subject: "ada", lifetime: { idleTimeout: { seconds: 60n } } }),
+    );
 
-    expect(received).toEqual({ ...firstVersion, tenantId: "" });
-    expectTypeOf(received.tenantId).toEqualTypeOf<string>();
-  });
-
-  it("still compiles, as does a server that lacks the newer methods", () => {
-    type FirstVersion = Record<
-      | "createSession"
-      | "validateSession"
-      | "batchValidateSessions"
-      | "touchSessions"
-      | "getSession"
-      | "listSessions"
-      | "updateSession"
-      | "rotateSession"
-      | "revokeSession"
-      | "revokeSubjectSessions"
-      | "revokeTenantSessions"
-      | "recoverSession",
-      () => void
-    >;
-    const response: contract.ListWatchersResponse = { watchers: [] };
-
-    expectTypeOf<FirstVersion>().toExtend<contract.SessionServiceServer>();
-    expectTypeOf<contract.SessionServiceServer["reportRefusals"]>().toBeFunction();
-    expect(contract.ListWatchersResponse.encode(response).finish()).toHaveLength(0);
+    expect(received).toMatchObject({ subject: "ada", tenantId: "", amr: [] });
+    expect(received.lifetime).toStrictEqual({
+      idleTimeout: { seconds: 60n, nanos: 0 },
+      absoluteTimeout: undefined,
+      notAfter: undefined,
+      maxIdleTimeout: undefined,
+    });
   });
 });
 
+describe("a decoded or created message", () => {
+  it.each(MESSAGES.map((message) => [nameOf(message), message] as const))(
+    "has every field of %s",
+    (name, { members }) => {
+      const functions = Reflect.get(contract, name) as contract.MessageFns<object>;
+
+      const decoded = functions.decode(new Uint8Array());
+
+      expect(Object.keys(decoded).sort()).toEqual(members.map(({ localName }) => localName).sort());
+      expect(functions.create()).toStrictEqual(decoded);
+    },
+  );
+});
+
 describe("the generated types", () => {
-  it("let a literal omit every field that a message did not have in its first version", () => {
-    const known = { "coatcheck.v1.Revision": "partition", "coatcheck.v1.Range": "through" };
+  it.each([true, false])(
+    "meet the expectations of contract-types.ts if exactOptionalPropertyTypes is %s",
+    { timeout: 60_000 },
+    (exactOptionalPropertyTypes) => {
+      const path = join(import.meta.dirname, "contract-types.ts");
+      const program = ts.createProgram([path], {
+        strict: true,
+        exactOptionalPropertyTypes,
+        module: ts.ModuleKind.NodeNext,
+        customConditions: ["@coatcheck/source"],
+        lib: ["lib.es2025.d.ts"],
+        types: ["node"],
+      });
 
-    const { source, original } = renderContractTypes(DESCRIPTORS, known);
+      const errors = program.getSemanticDiagnostics(program.getSourceFile(path));
 
-    const code = source.replaceAll(/\/\*\*.*?\*\//gs, "").replaceAll(/\s+/g, " ");
-    expect(code).toContain(
-      "interface Revision extends Added<{ generation: bigint; sequence: bigint; }> { partition: number; }",
-    );
-    expect(code).toContain(
-      "interface Range { fromExclusive?: Revision | undefined; through: Revision | undefined; }",
-    );
-    expect(original).toMatchObject({ ...known, "coatcheck.v1.AnyTenant": "tenantIds" });
-  });
+      expect(ts.formatDiagnostics(errors, ts.createCompilerHost({}))).toBe("");
+    },
+  );
 });
 
 function nameOf({ typeName }: DescMessage): string {

@@ -101,7 +101,7 @@ export async function findSessions(
     nextPageToken: partitionsLeft === 0 ? "" : formatPageToken(cursor),
     partitionsLeft,
     unreadableSessionIds,
-    ...(hasAddress && { addressParsed: true }),
+    addressParsed: hasAddress ? true : undefined,
   };
 }
 

@@ -35,7 +35,7 @@ export async function readPeriod(
   store: Pick<Store, "readStatistics" | "now">,
   { tenantId, days }: GetStatsRequest,
   call: Pick<AdmittedCall, "check">,
-): Promise<Pick<Required<GetStatsResponse>, "activeSessions" | "period" | "days">> {
+): Promise<Pick<GetStatsResponse, "activeSessions" | "period" | "days">> {
   const firstDay = Math.floor(store.now() / DAY_MS) - days + 1;
   const parts: PartitionStatistics[] = [];
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {

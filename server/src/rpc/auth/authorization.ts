@@ -1,5 +1,3 @@
-import type { Added } from "@coatcheck/proto";
-
 import { methodByPath, type TenantScope } from "../../calls/method-table.js";
 import { RpcError } from "../../calls/status.js";
 import {
@@ -94,10 +92,9 @@ function notAllowed(message: string): RpcError {
 }
 
 /** The request fields that state who must own the session. */
-interface OwnerFields extends Added<{
+interface OwnerFields {
   /** If empty, the session may belong to any tenant that the caller can access. */
   readonly tenantId: string;
-}> {
   /** The request rules allow a subject only together with a tenant. */
   readonly subject?: string | undefined;
 }

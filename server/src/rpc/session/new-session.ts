@@ -35,7 +35,7 @@ export interface NewSession extends Pick<
   "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "succeeds" | "imported"
 > {
   readonly policy: EffectivePolicy;
-  readonly data: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout">;
+  readonly data: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout" | "subjectUpdateVersion">;
   /** The name by which LookupSessions finds the session. Empty or undefined for none. */
   readonly label?: string | undefined;
   /** The marker from BeginLogin. Empty or undefined for none. */

@@ -72,6 +72,8 @@ export function refuse(
     revision: revision === undefined ? undefined : toWireRevision(revision),
     replacedRevision: undefined,
     ended: end === undefined ? undefined : toWireEnd(end),
+    privateApplied: false,
+    loginMarkerChecked: false,
   };
 }
 

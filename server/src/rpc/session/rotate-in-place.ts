@@ -173,5 +173,7 @@ export function rotatedResponse(
     revision: toWireRevision(result.revision),
     replacedRevision: undefined,
     ended: undefined,
+    privateApplied: false,
+    loginMarkerChecked: false,
   };
 }

@@ -1,5 +1,3 @@
-import type { Added } from "@coatcheck/proto";
-
 import {
   type FieldRule,
   type FieldsOf,
@@ -18,7 +16,8 @@ const TENANT_BYTES_MAX = 128;
 /** The maximum size of a subject, in UTF-8 bytes. An email address has at most 254. */
 export const SUBJECT_BYTES_MAX = 256;
 
-interface OwnerFields extends Added<{ readonly tenantId: string }> {
+interface OwnerFields {
+  readonly tenantId: string;
   readonly subject?: string | undefined;
 }
 

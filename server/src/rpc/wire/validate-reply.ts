@@ -136,6 +136,9 @@ export function validationAfterUpdate(
     tokenFamily: tokenFamily && toWireRevision(tokenFamily),
     recoverableFor: undefined,
     touchDueIn: millisToDuration(currentToken.touchDueInMs),
+    delegationValidFor: undefined,
+    delegationKey: undefined,
+    tokenProof: undefined,
   };
 }
 
