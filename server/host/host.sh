@@ -123,13 +123,14 @@ is_replica() { is_primary_elsewhere && { node ROLE | grep -qx connected || is_ol
 # Redis checks the permissions when it queues a command. Without EXEC, it runs none.
 lacks_pause() { printf '%s\n' MULTI 'CLIENT PAUSE 0 WRITE' 'CLIENT UNPAUSE' | node 2>&1 | grep -q NOPERM; }
 
-# Sentinel rejects the command during a failover, and does not repeat a failover that failed.
-fail_over_without_pause() {
-  if is_primary; then
-    sentinel FAILOVER main
-    return 1
-  fi
-  is_replica
+# Without a pause, a failover loses the writes of its last second.
+require_pause() {
+  lacks_pause || return 0
+  fail "Do not stop this host yet. The Redis user sentinel lacks the permissions to pause writes,
+so moving the primary would lose the last ones. Nothing has changed.
+Grant them on each host, with the password of the Redis user admin in REDISCLI_AUTH, and run step-down again:
+  sh host.sh admin ACL SETUSER sentinel '+client|pause' '+client|unpause' && sh host.sh admin ACL SAVE
+Also add both to host-*/secrets/users.acl where you ran init, from which you replace hosts."
 }
 
 have_offset() {
@@ -189,7 +190,7 @@ switch_over() (
 
 hand_over() {
   for try in 1 2 3; do
-    if is_primary_elsewhere || switch_over; then return; fi
+    if is_primary_elsewhere || { require_pause && switch_over; }; then return; fi
     [ "$try" = 3 ] || { echo "Trying again in 30 s." >&2 && sleep 30; }
   done
   fail "Do not stop this host yet. It could not hand over the Redis primary in three tries."
@@ -198,19 +199,8 @@ hand_over() {
 step_down() {
   echo "Waiting until the other two hosts can serve alone."
   await 120 "Do not stop this host yet." is_redundant
-  not_in_sync="Do not stop this host yet. Its Redis node is not a replica in sync."
-  if lacks_pause; then
-    cat >&2 <<'END'
-Warning: the Redis user sentinel lacks the permissions to pause writes, so moving the primary can lose the last ones.
-To grant them, run this on each host, with the password of the Redis user admin in REDISCLI_AUTH:
-  sh host.sh admin ACL SETUSER sentinel '+client|pause' '+client|unpause' && sh host.sh admin ACL SAVE
-Also add both to host-*/secrets/users.acl where you ran init, from which you replace hosts.
-END
-    await 300 "$not_in_sync" fail_over_without_pause
-  else
-    hand_over
-    await 300 "$not_in_sync" is_replica
-  fi
+  hand_over
+  await 300 "Do not stop this host yet. Its Redis node is not a replica in sync." is_replica
   await 120 "Do not stop this host yet." is_redundant
   echo "This host may stop now."
 }

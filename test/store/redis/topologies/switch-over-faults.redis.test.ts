@@ -53,20 +53,34 @@ describe.runIf(HAS_THREE_HOSTS)("step-down", { timeout: TIMEOUT_MS }, () => {
     expect(run.code).toBe(0);
   });
 
-  it("fails over without a pause if a permission is missing, and prints how to grant it", async () => {
-    await primary.redis.acl("SETUSER", "sentinel", "-client|unpause");
-    await primary.redis.acl("SAVE");
+  it("lets a replica's host stop without the permissions to pause", async () => {
+    const replica = setup.hosts.find((host) => host !== primary) ?? primary;
+    await replica.redis.acl("SETUSER", "sentinel", "-client|pause", "-client|unpause");
 
-    const { code, output, steps } = await setup.run(primary, STEP_DOWN);
+    const run = await setup.run(replica, STEP_DOWN);
+    await replica.redis.acl("LOAD");
 
-    expect(new Set(steps)).toEqual(new Set([FAILOVER]));
-    expect(code).toBe(0);
-    expect(await setup.primary()).not.toBe(primary);
-
-    const [grant = ""] = /sh host\.sh admin .*/.exec(output) ?? [];
-    expect((await setup.run(primary, grant)).output).toContain("Export REDISCLI_AUTH");
-    await setup.run(primary, `export REDISCLI_AUTH='${setup.adminPassword}' && ${grant}`);
-    await primary.redis.acl("LOAD");
-    expect(await primary.redis.acl("DRYRUN", "sentinel", "client", "unpause")).toBe("OK");
+    expect(run).toMatchObject({ code: 0, steps: [] });
   });
+
+  it.each(["pause", "unpause"])(
+    "refuses without +client|%s, and prints the grant",
+    async (name) => {
+      await primary.redis.acl("SETUSER", "sentinel", `-client|${name}`);
+      await primary.redis.acl("SAVE");
+
+      const { code, output, steps } = await setup.run(primary, `${STEP_DOWN} && echo rebooting`);
+
+      expect({ code, steps }).toEqual({ code: 1, steps: [] });
+      expect(output).not.toContain("rebooting");
+      expect(await setup.primary()).toBe(primary);
+
+      const [grant = ""] = /sh host\.sh admin .*/.exec(output) ?? [];
+      expect((await setup.run(primary, grant)).output).toContain("Export REDISCLI_AUTH");
+      await setup.run(primary, `export REDISCLI_AUTH='${setup.adminPassword}' && ${grant}`);
+      await primary.redis.acl("LOAD");
+      expect(await primary.redis.acl("DRYRUN", "sentinel", "client", "pause", "0")).toBe("OK");
+      expect(await primary.redis.acl("DRYRUN", "sentinel", "client", "unpause")).toBe("OK");
+    },
+  );
 });
