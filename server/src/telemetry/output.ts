@@ -2,6 +2,7 @@ import { Writable } from "node:stream";
 
 import { systemClock } from "../base/clock.js";
 import { sanitizeLine } from "../base/sanitize.js";
+import { unpooled } from "../base/unpooled.js";
 import { nativeHandleOf, redirectConsole } from "../transport/internals/node-streams.js";
 
 const { writeSync } = process.getBuiltinModule("node:fs");
@@ -64,7 +65,7 @@ class Output {
       return;
     }
     if (this.hasQueuedOutput) this.#reportDrops();
-    this.#queue.push(bytes);
+    this.#queue.push(this.hasQueuedOutput ? unpooled(bytes) : bytes);
     this.#queuedBytes += bytes.length;
     if (!this.#isRetryDue) this.flush();
   }

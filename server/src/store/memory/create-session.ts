@@ -1,3 +1,4 @@
+import { unpooled } from "../../base/unpooled.js";
 import { keyDigest, partitionShare } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import { toStoredAuthentication } from "../../session/rules/checks.js";
@@ -358,8 +359,8 @@ function newRecord(
       nowMs + policy.absoluteTimeoutMs,
       command.succeeds?.deadlineMs ?? Infinity,
     ),
-    data: command.data,
-    privateData: command.privateData,
+    data: unpooled(command.data),
+    privateData: command.privateData && unpooled(command.privateData),
     history: [],
     authentication: toStoredAuthentication(command.authentication, nowMs),
     lastSeenAtMs: nowMs - (command.imported?.unusedMs ?? 0),

@@ -1,3 +1,4 @@
+import { unpooled } from "../../base/unpooled.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { toStoredAuthentication } from "../../session/rules/checks.js";
 import {
@@ -99,7 +100,7 @@ function installToken(rotation: Rotation): RotateResult {
     record.lastRotation = undefined;
   }
   if (dataUpdate !== undefined) {
-    record.data = dataUpdate.data;
+    record.data = unpooled(dataUpdate.data);
     record.authentication = toStoredAuthentication(
       dataUpdate.authentication,
       nowMs,

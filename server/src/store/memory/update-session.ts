@@ -1,3 +1,4 @@
+import { unpooled } from "../../base/unpooled.js";
 import { awaitsSuccessor } from "../../session/outcome.js";
 import { keyDigest } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
@@ -93,9 +94,10 @@ function replaceData(
   const { version, updatedAtMs, data, history } = record;
   const { historyVersions = 0 } = command;
   record.history = [{ version, updatedAtMs, data }, ...history].slice(0, historyVersions);
-  record.data = command.data;
-  const { privateData = record.privateData } = command;
-  record.privateData = privateData?.length === 0 ? undefined : privateData;
+  record.data = unpooled(command.data);
+  const { privateData } = command;
+  if (privateData)
+    record.privateData = privateData.length === 0 ? undefined : unpooled(privateData);
   record.version += 1;
 }
 
@@ -172,8 +174,8 @@ export function announceChange(
 export function rewriteSession(partition: MemoryPartition, command: RewriteCommand): RewriteResult {
   const record = partition.records.get(command.sessionId);
   if (record?.version !== command.expectedVersion) return "overtaken";
-  record.data = command.data;
-  record.privateData = command.privateData ?? record.privateData;
-  record.history = command.history;
+  record.data = unpooled(command.data);
+  if (command.privateData) record.privateData = unpooled(command.privateData);
+  record.history = command.history.map((earlier) => ({ ...earlier, data: unpooled(earlier.data) }));
   return "rewritten";
 }

@@ -36,6 +36,7 @@ export interface MemoryRecord {
    * `session-index.ts`.
    */
   indexedFrom: number;
+  /** Like every Buffer of a record, this is a copy that `unpooled` made. */
   data: Buffer;
   privateData: Buffer | undefined;
   /** Earlier versions of the session data, newest first. */
