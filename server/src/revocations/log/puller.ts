@@ -31,11 +31,7 @@ interface PullerContext {
   readonly ingest: (result: PullResult) => PullUpdate;
 }
 
-interface Waiter {
-  readonly promise: Promise<Revision>;
-  readonly resolve: (head: Revision) => void;
-  readonly reject: (error: unknown) => void;
-}
+type Waiter = PromiseWithResolvers<Revision>;
 
 /** Runs the pulls that `pull-queue.ts` schedules for a partition and resolves their waiters. */
 export class Puller {
@@ -156,13 +152,8 @@ export class Puller {
 }
 
 function createWaiter(): Waiter {
-  let resolve: Waiter["resolve"] = () => undefined;
-  let reject: Waiter["reject"] = () => undefined;
-  const promise = new Promise<Revision>((settle, fail) => {
-    resolve = settle;
-    reject = fail;
-  });
+  const waiter = Promise.withResolvers<Revision>();
   // Avoid an unhandled rejection if nothing awaits the promise any more.
-  promise.catch(() => undefined);
-  return { promise, resolve, reject };
+  waiter.promise.catch(() => undefined);
+  return waiter;
 }

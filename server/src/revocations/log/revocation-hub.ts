@@ -143,16 +143,16 @@ export class RevocationHub {
     const { pullIntervalMs } = options;
     if (pullIntervalMs > waitMaxMs) return undefined;
     if (this.#pollWaiters === undefined) {
-      let resolveResult: (result: Promise<PollResult>) => void;
+      const { promise, resolve } = Promise.withResolvers<PollResult>();
       this.#pollWaiters = {
-        result: new Promise((resolve) => (resolveResult = resolve)),
+        result: promise,
         atMs: this.#pollAtMs,
         intervalMs: pullIntervalMs,
         syncs: 0,
         pull: () => {
           const pulls = this.tails.map((tail) => tail.puller.freshHead());
           const collected = collectWithTimeout(pulls, { clock, timeoutMs: pullIntervalMs });
-          resolveResult(collected.then((heads) => ({ pulls, heads })));
+          resolve(collected.then((heads) => ({ pulls, heads })));
         },
       };
     }

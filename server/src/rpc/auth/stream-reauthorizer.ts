@@ -14,16 +14,14 @@ export class StreamReauthorizer {
    * promise rejects with that error.
    */
   async run<T>(reauthorize: () => void, serve: () => Promise<T>): Promise<T> {
-    let check: () => void = reauthorize;
-    const accessLost = new Promise<never>((_, reject) => {
-      check = () => {
-        try {
-          reauthorize();
-        } catch (error) {
-          reject(error instanceof Error ? error : new Error("The stream is no longer authorized"));
-        }
-      };
-    });
+    const { promise: accessLost, reject } = Promise.withResolvers<never>();
+    function check(): void {
+      try {
+        reauthorize();
+      } catch (error) {
+        reject(error);
+      }
+    }
     this.#open.add(check);
     try {
       return await Promise.race([serve(), accessLost]);

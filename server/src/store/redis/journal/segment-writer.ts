@@ -85,10 +85,8 @@ export class SegmentWriter {
   }
 
   #createBatch(): Batch {
-    let release = ignore;
-    const released = new Promise<void>((resolve) => {
-      release = resolve;
-    });
+    const { promise: released, resolve: release }: PromiseWithResolvers<void> =
+      Promise.withResolvers();
     const timer = this.#options.clock.setTimer(JOURNAL_WAIT_MAX_MS, () => {
       this.#isStalled = true;
       this.#setOverdue(true);
