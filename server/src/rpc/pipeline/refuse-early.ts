@@ -68,7 +68,7 @@ function refuse(
 /** The streams that were rejected in this turn of the event loop. */
 const answered: ServerHttp2Stream[] = [];
 
-/** Node 22 drops the response if the stream is closed in the same turn of the event loop. */
+/** Node drops the response if the stream is closed in the same turn of the event loop. */
 function closeAnswered(): void {
   for (const stream of answered.splice(0)) stream.close(constants.NGHTTP2_NO_ERROR);
 }
