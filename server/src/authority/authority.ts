@@ -62,10 +62,7 @@ export interface AuthorityOptions {
   /** The path of a file to which ended sessions are appended as JSON lines. @default none */
   readonly archivePath?: string | undefined;
   /** Overrides the limits and intervals of watch streams, for tests that need small values. */
-  readonly watch?: Partial<WatchOptions> & {
-    /** Has no effect. It is accepted so that programs written for older versions still compile. */
-    readonly coalesceMs?: number;
-  };
+  readonly watch?: Partial<WatchOptions>;
   /** Limits by their camelCase names. They override the limits in the configuration file. */
   readonly limits?: LimitOverrides;
   /** Overrides the maximum age of a connection, for tests that cannot wait for the default. */

@@ -71,7 +71,7 @@ function addServices(server: Server, context: AuthorityContext, options: Authori
     ...createSessionService(sessions, pipeline),
     ...createMigrationHandlers(sessions, pipeline),
     streamValidations,
-    // grpc-js answers a method without a handler with UNIMPLEMENTED, as an older authority does.
+    // grpc-js answers a method without a handler with UNIMPLEMENTED, and clients fall back to unary calls.
     ...(options.noWriteStreams === true ? {} : writeStreams),
   });
   server.addService(

@@ -56,12 +56,6 @@ export function toConsoleError(error: ServiceError, target: string): ConsoleErro
     const reportedKind = kind === "disconnected" ? "unavailable" : kind;
     return new ConsoleError(reportedKind, error.details, UNCERTAIN_REASONS.has(reason));
   }
-  if (error.code === status.UNIMPLEMENTED) {
-    return new ConsoleError(
-      kind,
-      `${target} does not support this request, and may need an upgrade`,
-    );
-  }
   const problem = kind === "disconnected" ? "did not respond" : `failed with ${status[error.code]}`;
   return new ConsoleError(kind, `${target} ${problem}`, kind !== "denied");
 }

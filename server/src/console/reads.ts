@@ -1,7 +1,6 @@
 import { FindSessionsRequest, type ListAuditEventsRequest } from "@coatcheck/proto";
 
 import { systemClock } from "../base/clock.js";
-import { readSearchPage } from "../session/codec/search-filter.js";
 import { ConsoleError } from "./failure.js";
 import type { Instances } from "./instances.js";
 import type { AuditRow, Page, SessionRow } from "./page/api.js";
@@ -45,7 +44,7 @@ export async function findSessions(
 ): Promise<Page<SessionRow>> {
   const { rows, next } = await scan(limits, async (pageToken, pageSize) => {
     const request = FindSessionsRequest.create({ ...filter, pageToken, pageSize });
-    const reply = await readSearchPage(request, (sent) => instances.call("findSessions", sent));
+    const reply = await instances.call("findSessions", request);
     return { rows: reply.sessions.map(sessionRow), next: reply.nextPageToken };
   });
   // A scan can return a session twice.

@@ -59,7 +59,7 @@ export async function findByAddress(
   instances: Instances,
   { tenant: tenantId, address, cursor }: Api["address"]["request"],
 ): Promise<Page<ListedRow>> {
-  // An older authority would accept it and find nothing.
+  // The authority's own error would name a field of the request.
   if (isMalformedRange(address)) throw new ConsoleError("invalid", `Enter ${RANGE_FORMAT}`);
   const filter = { tenantId, ipAddress: address };
   const found = await findSessions(instances, filter, { cursor, rows: ROWS_MAX, calls: 64 });
@@ -81,22 +81,16 @@ export async function findEnded(
   // The trail is read first, so that each session in it has a record unless it has ended.
   const filter = { tenantId, subject, excludeRoutine: true };
   const trail = await readAudit(instances, filter, { rows: 500, calls: 12 });
-  const found = await findSessions(
-    instances,
-    { tenantId, subject },
-    { rows: 256, calls: 16 },
-  ).catch(whyMissing);
-  // The first release has no FindSessions, which leaves only the trail.
-  const stored = typeof found === "object" ? found.rows : [];
-  const hasAllRecords = typeof found === "object" && found.next === "";
-  const records = new Map(stored.map((row) => [row.sessionId, row]));
+  const found = await findSessions(instances, { tenantId, subject }, { rows: 256, calls: 16 });
+  const hasAllRecords = found.next === "";
+  const records = new Map(found.rows.map((row) => [row.sessionId, row]));
   const ends = trail.rows.filter(isEnd);
   const groups = ends.filter(({ sessionId }) => sessionId === "");
   const listed = new Set(ends.map(({ sessionId }) => sessionId));
   const rows: EndRow[] = [];
   const merged = new Set<AuditRow | undefined>();
   // A revocation of many sessions writes no entry for each of them.
-  for (const record of stored) {
+  for (const record of found.rows) {
     const { sessionId, state, endedAtMs: atMs = 0, endReason: reason } = record;
     if (state === "active" || listed.has(sessionId)) continue;
     const group = groups.find((entry) => entry.atMs === atMs && entry.reason === reason);

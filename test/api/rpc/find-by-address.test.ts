@@ -1,5 +1,4 @@
-import { readSearchPage } from "#server/session/codec/search-filter.js";
-import { FindSessionsRequest } from "@coatcheck/proto";
+import type { FindSessionsRequest } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
 import { failure } from "../../kit/clients/session-api.js";
@@ -66,19 +65,6 @@ describe("FindSessions by address", () => {
       code: "INVALID_ARGUMENT",
       metadata: { field: "ip_address" },
     });
-  });
-
-  // test/compat/console.test.ts does this with the real releases.
-  it("is done by the caller if the authority compares strings", async () => {
-    const request = FindSessionsRequest.create({ tenantId, ipAddress: "2001:db8::7/128" });
-
-    const { sessions } = await readSearchPage(request, async (sent) => {
-      const page = await api.find({ ...sent, ipAddress: "" });
-      const identical = page.sessions.filter(({ device }) => device?.ipAddress === sent.ipAddress);
-      return sent.ipAddress === "" ? page : { ...page, sessions: identical };
-    });
-
-    expect(new Set(sessions.map(({ device }) => device?.ipAddress))).toEqual(new Set(V6));
   });
 
   it("scans as far for a page of one session as for a full page", async () => {

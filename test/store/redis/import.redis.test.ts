@@ -340,3 +340,12 @@ describe("coatcheck import", () => {
     expect(found.sort()).toEqual(ids.sort());
   });
 });
+
+it("coatcheck import refuses a CA for a source without TLS", async () => {
+  const world = await start();
+
+  const child = world.start("acme", "--format", "hash", "--from-ca", join(world.folder, "ca.crt"));
+
+  expect(await child.exited).toMatchObject({ code: 2 });
+  expect(child.stderr).toContain("Cannot use --from-ca: it only applies to Redis over TLS");
+});

@@ -28,18 +28,15 @@ export function createSourceRedis(options: SourceOptions): ForeignRedis {
     }
     const variables = {
       COATCHECK_REDIS_URL: options.from,
+      COATCHECK_REDIS_PASSWORD_FILE: options.fromPasswordFile,
+      COATCHECK_REDIS_CA: options.fromCa,
       COATCHECK_REDIS_CERT: options.fromCert,
       COATCHECK_REDIS_KEY: options.fromKey,
       COATCHECK_REDIS_SERVER_NAME: options.fromServerName,
       COATCHECK_REDIS_SENTINEL_USER: options.fromSentinelUser,
       COATCHECK_REDIS_SENTINEL_PASSWORD_FILE: options.fromSentinelPasswordFile,
     };
-    const files = {
-      ...readRedisLogin(variables, refuse),
-      // For compatibility, these two flags are accepted with any URL.
-      passwordPath: options.fromPasswordFile,
-      caPath: options.fromCa,
-    };
+    const files = readRedisLogin(variables, refuse);
     return new ForeignRedis(target, redisCredentials(files, silentLog));
   } catch (error) {
     return refuse(replaceVariablesWithFlags(error instanceof Error ? error.message : ""));

@@ -75,12 +75,8 @@ async function printPeriod(
   request: GetStatsRequest,
 ): Promise<void> {
   const { period, days, activeSessions } = await call("getStats", request);
-  if (period === undefined) {
-    throw new CommandError(
-      EXIT.failed,
-      "This version of the authority has no daily statistics. Upgrade it, or omit --days and --tenant.",
-    );
-  }
+  if (period === undefined)
+    throw new CommandError(EXIT.failed, "The authority sent no statistics.");
   const active = Number(activeSessions);
   print.list(PERIOD_COLUMNS, [
     ...days.map(viewPeriod),

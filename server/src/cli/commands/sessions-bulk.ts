@@ -233,8 +233,6 @@ async function reencrypt(
 }
 
 async function find({ call, print }: CommandContext, options: FindOptions): Promise<void> {
-  const { FindSessionsRequest } = await import("@coatcheck/proto");
-  const { readSearchPage } = await import("../../session/codec/search-filter.js");
   const states: Readonly<Record<string, SessionState>> = SessionState;
   const found = new Map<string, Session>();
   if (options.address !== "" && parseRange(options.address) === undefined) {
@@ -242,7 +240,7 @@ async function find({ call, print }: CommandContext, options: FindOptions): Prom
   }
   let pageToken = "";
   do {
-    const request = FindSessionsRequest.create({
+    const page = await call("findSessions", {
       tenantId: options.tenant,
       subject: options.subject,
       clientId: options.client,
@@ -254,7 +252,6 @@ async function find({ call, print }: CommandContext, options: FindOptions): Prom
       pageSize: Math.min(BATCH_MAX, options.limit - found.size),
       pageToken,
     });
-    const page = await readSearchPage(request, (sent) => call("findSessions", sent));
     for (const session of page.sessions) found.set(session.sessionId, session);
     pageToken = page.nextPageToken;
     showProgress(

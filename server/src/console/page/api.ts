@@ -79,7 +79,6 @@ export interface Info {
 
 /** The state of one authority instance. */
 export interface Status {
-  /** Empty if the authority is too old to report it. */
   caller: string;
   version: string;
   store: string;

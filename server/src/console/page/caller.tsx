@@ -25,7 +25,7 @@ function Name({ of, or = "unknown" }: { of: string | undefined; or?: string }): 
     <p class="caller">
       Acting as{" "}
       <strong>
-        <Text of={of ?? ""} or={of === "" ? "unknown (older authority)" : or} short />
+        <Text of={of ?? ""} or={or} short />
       </strong>
     </p>
   );

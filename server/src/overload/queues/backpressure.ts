@@ -188,7 +188,8 @@ export class Backpressure {
   }
 
   #queueLogCall(call: ArrivingCall): void {
-    // A unary Sync may be an older SDK's routine one, so it does not wait behind new streams.
+    // A unary Sync may be the routine one of a client without streams, so it
+    // does not wait behind new streams.
     this.#logQueue.add(`${call.callerKey}\0${call.kind}`, {
       cost: LOG_CALL_COST,
       start: (waitedMs) => !isClosed(call.stream) && startLate(call, waitedMs, timeoutOf(call)),

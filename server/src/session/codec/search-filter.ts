@@ -1,9 +1,4 @@
-import {
-  Device,
-  type FindSessionsRequest,
-  type FindSessionsResponse,
-  Session,
-} from "@coatcheck/proto";
+import { Device, Session } from "@coatcheck/proto";
 
 import { matchesAddress } from "./address-search.js";
 
@@ -25,9 +20,6 @@ interface SearchFilter {
   readonly ipAddress: string;
   readonly origin: string;
 }
-
-/** The largest page size that every release accepts. */
-const FALLBACK_PAGE_SIZE = 256;
 
 /** Returns the byte sequences that the stored data of every matching session contains. */
 export function encodeFilter(filter: SearchFilter): Buffer[] {
@@ -52,19 +44,4 @@ export function matchesFilter(session: Session, filter: SearchFilter): boolean {
     [filter.deviceId, device?.id],
     [filter.origin, origin],
   ].every(([wanted, has]) => wanted === "" || wanted === has);
-}
-
-/**
- * Reads a page of a search from an authority of any release. An older one ignores the subject and
- * compares addresses as strings, so its sessions are filtered here.
- */
-export async function readSearchPage(
-  request: FindSessionsRequest,
-  send: (request: FindSessionsRequest) => Promise<FindSessionsResponse>,
-): Promise<FindSessionsResponse> {
-  let page = await send(request);
-  if (request.ipAddress !== "" && page.addressParsed !== true) {
-    page = await send({ ...request, ipAddress: "", pageSize: FALLBACK_PAGE_SIZE });
-  }
-  return { ...page, sessions: page.sessions.filter((each) => matchesFilter(each, request)) };
 }
