@@ -63,9 +63,7 @@ type Services = typeof SessionServiceService &
 export type MethodName = keyof Services;
 
 /** The request of a method, decoded. */
-type RequestOf<Method extends MethodName> = Required<
-  ReturnType<Services[Method]["requestDeserialize"]>
->;
+type RequestOf<Method extends MethodName> = ReturnType<Services[Method]["requestDeserialize"]>;
 
 /** The methods that identify a session by id or token. Their tenant field is a precondition. */
 type SessionScopedMethod =

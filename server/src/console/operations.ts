@@ -1,4 +1,4 @@
-import { InitiatingEntity, RevocationReason, SetIncidentModeRequest } from "@coatcheck/proto";
+import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
 import { z } from "zod";
 
 import { millisToDuration } from "../session/codec/convert.js";
@@ -129,7 +129,7 @@ async function run<Name extends keyof Api>(
 async function readStatus({ instances }: OperationContext): Promise<Response<"status">> {
   const { incident, ...stats } = await instances.call("getStats", {});
   return {
-    caller: stats.caller ?? "",
+    caller: stats.caller,
     version: stats.serverVersion,
     store: stats.store,
     maxStalenessMs: millis(stats.maxStaleness) ?? 0,
@@ -148,7 +148,7 @@ async function readCaller(
   { tenant: tenantId }: Request<"caller">,
 ): Promise<Response<"caller">> {
   const stats = await instances.call("getStats", { tenantId, days: 1 });
-  return { caller: stats.caller ?? "" };
+  return { caller: stats.caller };
 }
 
 async function listSessions(
@@ -217,11 +217,11 @@ async function setIncident(
   { instances }: OperationContext,
   { lastsMs, maxStalenessMs, ...switches }: Request<"incident">,
 ): Promise<Response<"incident">> {
-  const request = SetIncidentModeRequest.create({
+  const request = {
     ...switches,
     lasts: millisToDuration(lastsMs),
     maxStaleness: maxStalenessMs === undefined ? undefined : millisToDuration(maxStalenessMs),
-  });
+  };
   const reply = await instances.call("setIncidentMode", request);
   return { effectiveWithinMs: millis(reply.effectiveWithin) };
 }

@@ -1,6 +1,7 @@
 import type {
   AdminServiceClient,
   AdminServiceService,
+  PartialMessage,
   SessionServiceClient,
   SessionServiceService,
 } from "@coatcheck/proto";
@@ -14,7 +15,7 @@ export type UnaryName = {
 }[keyof Methods];
 
 /** An omitted field is encoded as its default. */
-export type RequestOf<Name extends UnaryName> = Partial<
+export type RequestOf<Name extends UnaryName> = PartialMessage<
   ReturnType<Methods[Name]["requestDeserialize"]>
 >;
 export type ResponseOf<Name extends UnaryName> = ReturnType<Methods[Name]["responseDeserialize"]>;

@@ -15,8 +15,8 @@ import {
   type status,
 } from "@grpc/grpc-js";
 
-type Call<Response> = Pick<
-  ServerWritableStream<unknown, Response>,
+type Call = Pick<
+  ServerWritableStream<unknown, unknown>,
   "write" | "end" | "emit" | "writableEnded"
 > & {
   on(event: "cancelled", listener: () => void): unknown;
@@ -29,9 +29,9 @@ class RelayedStream<Response> {
   wasCancelled = false;
   /** The responses that wait for `release`. Undefined while responses pass. */
   held: Response[] | undefined;
-  readonly call: Call<Response>;
+  readonly call: Call;
 
-  constructor(call: Call<Response>, upstream: ClientReadableStream<Response>) {
+  constructor(call: Call, upstream: ClientReadableStream<Response>) {
     this.call = call;
     upstream.on("data", (response: Response) => this.held?.push(response) ?? call.write(response));
     upstream.on("error", (error) => call.emit("error", error)).on("end", () => call.end());
@@ -64,7 +64,10 @@ export class SyncRelay {
   readonly #server = new Server();
 
   async start(upstream: RevocationServiceClient): Promise<this> {
-    const handlers: RevocationServiceServer = {
+    const handlers: Pick<
+      RevocationServiceServer,
+      "syncRevocations" | "watchRevocations" | "streamSyncs"
+    > = {
       syncRevocations: ({ request }, callback) => {
         this.syncs.push({ form: "unary", request });
         upstream.syncRevocations(request, callback);

@@ -139,7 +139,7 @@ async function eraseSubject(
       total.sessions_erased += Number(page.sessionsErased);
       total.newer_sessions += Number(page.newerSessions);
       showProgress(`${total.sessions_erased} sessions erased`, total.sessions_erased);
-      return (page.nextPageToken ?? "") !== "";
+      return page.nextPageToken !== "";
     },
     report: () => {
       print.one({

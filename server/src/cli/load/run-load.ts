@@ -1,7 +1,7 @@
 import { setMaxListeners } from "node:events";
 import { readFileSync } from "node:fs";
 
-import { TouchMode, ValidateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
+import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 
 import { sleep } from "../../base/clock.js";
 import { call, type Connection } from "../common/connection.js";
@@ -173,7 +173,7 @@ async function checkSample({ connection, tenantId }: LoadTarget, dataPath: strin
   const tokens = readTokens(dataPath);
   const stride = Math.ceil(tokens.length / SAMPLE_TOKENS);
   for (const token of tokens.filter((_token, index) => index % stride === 0)) {
-    const request = ValidateSessionRequest.create({ tenantId, token, touch: TouchMode.PEEK });
+    const request = { tenantId, token, touch: TouchMode.PEEK };
     const { outcome, superseded } = await withRetries(() =>
       call(connection, "validateSession", request),
     );

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { CreateSessionRequest, RevocationReason, RevokeSessionRequest } from "@coatcheck/proto";
+import { RevocationReason, type RevokeSessionRequest } from "@coatcheck/proto";
 
 import { sleep } from "../../base/clock.js";
 import { call, type Connection } from "../common/connection.js";
@@ -42,7 +42,7 @@ export async function createSessions(
   const attributes = new Map(Object.entries(SESSION_DATA.attributes));
   const seeded: SeededSession[] = [];
   await forEachSubject(subjects, supervision, async (subject) => {
-    const request = CreateSessionRequest.create({ ...SESSION_DATA, attributes, tenantId, subject });
+    const request = { ...SESSION_DATA, attributes, tenantId, subject };
     const { token, session } = await withRetries(() => call(connection, "createSession", request));
     seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
   });
@@ -86,12 +86,12 @@ async function revoke(
   { connection, tenantId }: TestTenant,
   target: RevokeSessionRequest["target"],
 ): Promise<void> {
-  const request = RevokeSessionRequest.create({
+  const request = {
     tenantId,
     target,
     reason: RevocationReason.ADMIN,
     reasonAdmin: "End of a load test",
-  });
+  };
   await withRetries(() => call(connection, "revokeSession", request));
 }
 

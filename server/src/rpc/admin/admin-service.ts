@@ -67,7 +67,7 @@ interface AdminContext extends IncidentContext, WatchersContext {
 export function createAdminService(
   context: AdminContext,
   calls: PipelineContext,
-): Required<AdminServiceServer> {
+): AdminServiceServer {
   const { store, counters, propagation, rates, retentionMs } = context;
   const revokeContext = { store: store.sessions, counters, propagation };
   const erasureContext = { ...revokeContext, rates, retentionMs, nowMs: () => store.now() };

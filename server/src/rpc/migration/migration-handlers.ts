@@ -16,7 +16,7 @@ import { revokeImportedSession } from "./revoke-imported-session.js";
 export function createMigrationHandlers(
   context: SessionContext,
   calls: PipelineContext,
-): Pick<Required<SessionServiceServer>, MigrationMethod> {
+): Pick<SessionServiceServer, MigrationMethod> {
   const rules = clockDependentRules(() => context.clock.wallMs()).create;
   function failed(error: unknown): ImportResult {
     const rpcError = toLoggedRpcError(error, SessionServiceService.importSessions.path, calls.log);

@@ -50,7 +50,7 @@ export type MigrationMethod = "importSessions" | "exchangeSession" | "revokeImpo
 
 /** The service's handlers. The two validation methods return already encoded responses. */
 type SessionHandlers = Pick<
-  Required<SessionServiceServer>,
+  SessionServiceServer,
   Exclude<keyof SessionServiceService, HotMethod | MigrationMethod | `stream${string}`>
 > & {
   readonly validateSession: handleUnaryCall<
