@@ -33,7 +33,7 @@ describe.each(WORKSPACES)("the package of the %s", (workspace) => {
     for (const [subpath, target] of Object.entries(exports)) {
       if (subpath === "." || typeof target === "string") continue;
       const name = subpath.slice("./".length);
-      const found = (paths[name] ?? paths["*"] ?? []).map((path) => path.replace("*", name));
+      const found = paths[name] ?? paths["*"]?.map((path) => path.replace("*", name));
       expect(found, subpath).toContain(target.types);
     }
   });

@@ -215,7 +215,7 @@ describe("a Sync", () => {
 
     expect(first?.keys.map(({ name }) => name)).toEqual(delegationKeys);
     expect(Number(storeTime?.seconds)).toBe(Math.floor(clock.wallMs() / 1_000));
-    expect(Object.keys(await sync("orders", {}))).not.toContain("signedSessionKeys");
+    expect((await sync("orders", {})).signedSessionKeys).toBeUndefined();
     expect((await sync("orders", held)).signedSessionKeys).toBeUndefined();
     expect((await sync("billing", held)).signedSessionKeys?.keys).toHaveLength(1);
 
