@@ -72,6 +72,19 @@ export class SessionRefusal extends Error {
   readonly headers: Readonly<Record<string, string>>;
   /** When and why the session ended, if that is the reason for the refusal. */
   readonly ended: SessionEnd | undefined;
+  /**
+   * The same as `status`, under the name that NestJS's default exception filter reads.
+   *
+   * @public
+   */
+  statusCode: 401 | 403 | 503;
+  /**
+   * Whether `message` may be sent to the client: true below status 500, as in the `http-errors`
+   * package. Koa sends the message only with it, and NestJS 12 ignores `statusCode` without it.
+   *
+   * @public
+   */
+  expose: boolean;
 
   constructor(code: RefusalCode, details: RefusalDetails = {}) {
     const { ended, retryAfterMs = 0, cause, isBearer = false } = details;
@@ -80,6 +93,9 @@ export class SessionRefusal extends Error {
     super(userMessage === "" ? sentence : userMessage, cause === undefined ? undefined : { cause });
     this.code = code;
     this.status = status;
+    // Error handlers assign these two, so they must not be getters.
+    this.statusCode = status;
+    this.expose = status < 500;
     this.ended = ended;
     this.headers = {
       "cache-control": "no-store",
@@ -90,24 +106,6 @@ export class SessionRefusal extends Error {
         "retry-after": String(Math.max(1, Math.ceil(retryAfterMs / 1_000))),
       }),
     };
-  }
-
-  /**
-   * The same as `status`, under the name that NestJS's default exception filter reads.
-   *
-   * @public
-   */
-  get statusCode(): 401 | 403 | 503 {
-    return this.status;
-  }
-
-  /**
-   * True below status 500, as in the `http-errors` package. NestJS 12 ignores `statusCode` without it.
-   *
-   * @public
-   */
-  get expose(): boolean {
-    return this.status < 500;
   }
 
   /** Returns the JSON body of the response. */
