@@ -5,10 +5,6 @@
  * The message names the option, what was expected, and the type and size of what was received. It
  * shows the value only for a number passed to a numeric option, because any other value could be a
  * misplaced token.
- *
- * For a number out of range, the error also passes `instanceof RangeError`, unless Node runs with
- * frozen intrinsics. To make that check pass, the SDK defines `RangeError[Symbol.hasInstance]` when
- * it first creates such an error.
  */
 export class InvalidArgumentError extends TypeError {
   /** Always `"InvalidArgumentError"`. */

@@ -1,7 +1,6 @@
 import { types } from "node:util";
 
 import { describeValue, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
-import { outOfRange } from "../base/out-of-range.js";
 import { Token, type TokenLike } from "../base/token.js";
 
 /**
@@ -31,14 +30,14 @@ function fromPredicate<Value>(
   };
 }
 
-/** Creates a validator for a number. Its error also passes `instanceof RangeError`. */
+/** Creates a validator for a number. Its error shows the number that it received. */
 function fromNumberPredicate(
   expected: string,
   accepts: (input: unknown) => input is number,
 ): OptionValidator<number> {
   return (input, option) => {
     if (accepts(input)) return input;
-    throw outOfRange(option, `${expected}; received ${describeNumber(input)}`);
+    throw new InvalidArgumentError(option, `${expected}; received ${describeNumber(input)}`);
   };
 }
 

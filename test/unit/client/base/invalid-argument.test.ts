@@ -20,34 +20,29 @@ describe("the error for a number out of bounds", () => {
     ["inFlightMax", "10"],
     ["subsetSize", 0],
     ["subsetSize", 1.5],
-  ])("is a RangeError, a TypeError and an InvalidArgumentError: %s = %s", (option, value) => {
+  ])("is a TypeError and an InvalidArgumentError: %s = %s", (option, value) => {
     const error = errorFor({ [option]: value });
 
-    for (const type of [RangeError, TypeError, InvalidArgumentError]) {
+    for (const type of [TypeError, InvalidArgumentError]) {
       expect(error).toBeInstanceOf(type);
     }
     const code = "COATCHECK_INVALID_ARGUMENT";
     expect(error).toMatchObject({ name: "InvalidArgumentError", code, option });
   });
 
-  it("is a RangeError for an option of a validation", async () => {
+  it("is the same for an option of a validation", async () => {
     await using harness = await createHarness();
     const options = { maxStaleOnErrorMs: 30_001 };
 
-    await expect(harness.client.validate(TOKEN, options)).rejects.toBeInstanceOf(RangeError);
-    expect(() => harness.client.peek(TOKEN, options)).toThrow(RangeError);
+    await expect(harness.client.validate(TOKEN, options)).rejects.toThrow(InvalidArgumentError);
+    expect(() => harness.client.peek(TOKEN, options)).toThrow(InvalidArgumentError);
   });
 
-  it("does not affect other instanceof checks", () => {
-    class OwnError extends RangeError {}
+  it("leaves the global RangeError untouched", () => {
     const error = errorFor({ deadlineMs: 0 });
 
-    expect(error).not.toBeInstanceOf(OwnError);
-    expect(new RangeError()).not.toBeInstanceOf(OwnError);
-    expect(new OwnError()).toBeInstanceOf(OwnError);
-    expect(new OwnError()).toBeInstanceOf(RangeError);
-    for (const other of [errorFor({ tenantId: "" }), new TypeError(), "text", null]) {
-      expect(other).not.toBeInstanceOf(RangeError);
-    }
+    expect(error).toBeInstanceOf(InvalidArgumentError);
+    expect(error).not.toBeInstanceOf(RangeError);
+    expect(Object.getOwnPropertySymbols(RangeError)).toEqual([]);
   });
 });
