@@ -155,11 +155,6 @@ export class HeldOutput {
     // `compression` adds this method, which has no effect before it has seen the writes.
     const { flush } = response as { flush?: Method };
     if (flush) this.#replace(response, "flush", this.#enqueue.bind(this, flush, []));
-    // On Node 22 and 24, a write that is replayed after a later `cork` would follow the final chunk.
-    for (const name of ["cork", "uncork"]) {
-      const method = Reflect.get(response, name) as Method;
-      this.#replace(response, name, () => void this.#queue.push({ method, args: [] }));
-    }
   }
 
   /** Makes the head go out with the status that it had, even if the handler assigns another. */

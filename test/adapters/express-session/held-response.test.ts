@@ -86,8 +86,6 @@ async function open(server: Server, method = "GET"): Promise<IncomingMessage> {
   const { port } = server.address() as AddressInfo;
   const headers = { "accept-encoding": "gzip" };
   const request = httpRequest({ host: "127.0.0.1", port, method, headers, agent: false }).end();
-  // Node 22 and 24 send the chunks of a corked response after its end. The bodies show the loss.
-  request.on("error", () => undefined);
   return ((await once(request, "response")) as [IncomingMessage])[0];
 }
 
