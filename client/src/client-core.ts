@@ -21,7 +21,7 @@ import { guardListener, Listeners } from "./telemetry/listeners.js";
 import { registerMetrics } from "./telemetry/register-metrics.js";
 import { RevocationListeners } from "./telemetry/revocation-listeners.js";
 import { GuardedSynchronizer } from "./test-time/fake-timers.js";
-import { openNetwork } from "./test-time/network.js";
+import type { Network } from "./test-time/network.js";
 import type { Transport } from "./transport/transport.js";
 import { Delegator } from "./validation/delegator.js";
 import { TenantRefusals } from "./validation/tenant-refusals.js";
@@ -62,12 +62,12 @@ export class ClientCore {
   /** Most clients use one tenant, and need not copy their options for each call. */
   #latestCalls: TenantCalls | undefined;
 
-  constructor(options: ResolvedOptions) {
+  constructor(options: ResolvedOptions, network: Network) {
     const { clock, randomness, logger, deadlineMs, clientName, instanceId } = options;
     this.#options = options;
     this.revocationListeners = new RevocationListeners(clock, logger);
     this.#endListeners = new Listeners("onEnded", logger);
-    const { transport, clock: networkClock, syncClock } = openNetwork(options);
+    const { transport, clock: networkClock, syncClock } = network;
     this.#transport = transport;
     this.#cache = new ValidationCache(options.cache);
     this.synchronizer = new GuardedSynchronizer({

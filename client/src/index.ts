@@ -7,7 +7,7 @@ export {
 export { InvalidArgumentError } from "./base/invalid-argument.js";
 export { Token, type TokenLike } from "./base/token.js";
 export type { EndedSession } from "./follow/expiry-tracker.js";
-export type { FollowArgument, FollowOptions } from "./follow/attribute-listener.js";
+export type { FollowOptions } from "./follow/attribute-listener.js";
 export type { Follow } from "./follow/followers.js";
 export type { FailureCause } from "./sync/failure-tracker.js";
 export type { Freshness } from "./sync/cache-synchronizer.js";
@@ -70,6 +70,7 @@ export type {
   StatusCounters,
 } from "./telemetry/client-status.js";
 export type { ClientCredentials, ServiceKey, TlsCredentials } from "./transport/channel-options.js";
+export type { DelegateOptions, Delegation, DelegationTerms } from "./validation/delegator.js";
 export type {
   Conditions,
   PresentedBinding,
@@ -84,7 +85,6 @@ export {
   type WatchedSession,
 } from "./watch/session-effect.js";
 export type {
-  AnyWatchEvent,
   Checkpointed,
   DisconnectedEvent,
   ExpiredEvent,
@@ -93,12 +93,7 @@ export type {
   ProgressEvent,
   WatchEvent,
 } from "./watch/watch-event.js";
-export type {
-  OnRevokedOptions,
-  UntypedWatchOptions,
-  WatchExpiriesOptions,
-  WatchOptions,
-} from "./watch/watchers.js";
+export type { OnRevokedOptions, WatchExpiriesOptions, WatchOptions } from "./watch/watchers.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";
@@ -126,12 +121,5 @@ export type {
   Session,
   SessionEnd,
   ValidationOutcome,
-  ValidationReply,
 } from "./base/session.js";
 export { sessionIdOf, tokenDigest } from "./base/token.js";
-export type { CustomTransport as Transport } from "./transport/custom-transport.js";
-
-// For the compiler, which must be able to name a result's type in an application's declarations
-export type { CompleteStatus } from "./telemetry/client-status.js";
-export type { CompleteValidation } from "./validation/validation.js";
-export type { DelegateOptions, Delegation, DelegationTerms } from "./validation/delegator.js";

@@ -1,11 +1,10 @@
-import type { Added } from "./base/added.js";
 import { type Awaitable, isPending } from "./base/awaitable.js";
 import { SessionAuthorityError } from "./base/errors.js";
 import type { RevocationEvent } from "./base/event.js";
 import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
 import { ClientCore } from "./client-core.js";
-import type { FollowArgument, FollowOptions } from "./follow/attribute-listener.js";
+import type { FollowOptions } from "./follow/attribute-listener.js";
 import type { EndedSession } from "./follow/expiry-tracker.js";
 import type { Follow } from "./follow/followers.js";
 import type {
@@ -50,39 +49,27 @@ import type { TenantCalls } from "./mutations/tenant-calls.js";
 import {
   READY,
   type ReadyOptions,
+  type ResolvedOptions,
   resolveOptions,
   type SessionClientOptions,
 } from "./options/client-options.js";
-import { callable, callback, isPlainObject, name } from "./options/option-validators.js";
+import { callable, callback, name } from "./options/option-validators.js";
 import { readArgument, readOptions } from "./options/read-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
-import type { ClientStatus, CompleteStatus } from "./telemetry/client-status.js";
+import type { ClientStatus } from "./telemetry/client-status.js";
+import { type Network, openNetwork } from "./test-time/network.js";
 import type { DelegateOptions, Delegation } from "./validation/delegator.js";
 import { VALIDATE_BODIES, type ValidateOptions } from "./validation/validate-options.js";
 import { type AdapterCounter, COUNT } from "./validation/validation-counters.js";
 import type { TenantScope } from "./validation/validation-input.js";
-import type { CompleteValidation, Validation } from "./validation/validation.js";
-import type { AnyWatchEvent, ExpiredEvent, WatchEvent } from "./watch/watch-event.js";
+import type { Validation } from "./validation/validation.js";
+import type { ExpiredEvent, WatchEvent } from "./watch/watch-event.js";
 import {
   ON_REVOKED,
   type OnRevokedOptions,
-  type UntypedWatchOptions,
   type WatchExpiriesOptions,
   type WatchOptions,
 } from "./watch/watchers.js";
-
-interface Delegating {
-  /**
-   * Validates a user's token, and exchanges it for a delegation token that works only at the services
-   * in `audience`. That token survives periodic rotations, ends with the session or any other
-   * rotation, and authorizes no change. Call this for each request, after your CSRF check: the client
-   * reuses recent tokens. Requires the `issuer` and `validator` roles.
-   */
-  readonly delegate: (
-    token: TokenLike | null | undefined,
-    options: DelegateOptions,
-  ) => Promise<Delegation>;
-}
 
 /**
  * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and
@@ -96,18 +83,9 @@ interface Delegating {
  * reject with a {@link SessionAuthorityError} if the call fails. An unknown or invalid option
  * causes an {@link InvalidArgumentError} before anything is sent.
  *
- * To fake a client in tests, type the fake as `Pick<SessionClient, …>`, because later releases add
- * methods. To make `delegate` mandatory in it, pick from `Required<SessionClient>`.
+ * To fake a client in a test, let your code take `Pick<SessionClient, …>` with the methods it calls.
  */
-export interface SessionClient extends AsyncDisposable, Added<Delegating> {
-  /* eslint-disable @typescript-eslint/no-explicit-any -- `SubjectLike` explains the default of `Fake` */
-
-  // `validate` and `status` have two overloads. A call uses the first with the default `IsCall`, so
-  // the added members of its result are required. TypeScript checks a fake with `any` for `IsCall`,
-  // so a fake may omit them. `ReturnType` and mock libraries use the second, which repeats the type
-  // parameter so that a fake's parameters keep their inferred types. `validateAnyTenant` and `peek`
-  // cannot do the same, because a union of two overloaded methods is not callable.
-
+export interface SessionClient extends AsyncDisposable {
   /**
    * Validates a token. The result comes from the cache if the cached entry is within the staleness
    * bound, and from the authority otherwise.
@@ -117,16 +95,7 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    * call. If the token cannot be checked, the result has the kind `unavailable`. The promise
    * rejects only with an {@link InvalidArgumentError}, for an invalid option.
    */
-  validate<IsCall = true>(
-    token: TokenLike | null | undefined,
-    options?: ValidateOptions,
-  ): Promise<IsCall extends true ? CompleteValidation : Validation>;
-  /** The signature that a fake implements. */
-  /* oxlint-disable-next-line typescript/no-unnecessary-type-parameters */ // eslint-disable-next-line @typescript-eslint/no-unused-vars -- See the comment on overloads above
-  validate<_IsCall = true>(
-    token: TokenLike | null | undefined,
-    options?: ValidateOptions,
-  ): Promise<Validation>;
+  validate(token: TokenLike | null | undefined, options?: ValidateOptions): Promise<Validation>;
   /**
    * Validates a token that may belong to any of this client's tenants. `session.tenantId` in the
    * result names the token's tenant. Otherwise it behaves like `validate`.
@@ -156,44 +125,38 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    * Reads a live or ended session from the authority, bypassing the cache. Rejects with
    * `session-not-found` if the session does not exist or belongs to another tenant or subject.
    */
-  get<Fake extends true = any>(
-    sessionId: string,
-    options?: WithSubjectLike<GetOptions, Fake>,
-  ): Promise<Session>;
+  get(sessionId: string, options?: WithSubjectLike<GetOptions>): Promise<Session>;
   /**
    * Reads a session's private attributes from the authority. They are never cached. Requires the
    * `private-reader` role.
    */
-  getPrivate<Fake extends true = any>(
+  getPrivate(
     sessionId: string,
-    options?: WithSubjectLike<GetOptions, Fake>,
+    options?: WithSubjectLike<GetOptions>,
   ): Promise<ReadonlyMap<string, string>>;
   /**
    * Reads earlier versions of a session's attributes, newest first. The array is empty unless the
    * session's policy sets `history_versions`.
    */
-  history<Fake extends true = any>(
+  history(
     sessionId: string,
-    options?: WithSubjectLike<GetOptions, Fake>,
+    options?: WithSubjectLike<GetOptions>,
   ): Promise<readonly AttributeVersion[]>;
   /** Returns one page of a subject's live sessions, oldest first. It always calls the authority. */
-  list<Fake extends true = any>(
-    subject: SubjectLike<Fake>,
-    options?: ListOptions,
-  ): Promise<SessionPage>;
+  list(subject: SubjectLike, options?: ListOptions): Promise<SessionPage>;
   /**
    * Finds the live and ended sessions that were created with `label`, and the session that was
    * imported with it as its foreign id. It always calls the authority, and does not count as
-   * activity. Rejects with `not-implemented` if the authority is too old to have labels.
+   * activity.
    */
   lookup(label: string, options?: LookupOptions): Promise<SessionLookup>;
   /**
    * Sets or removes attributes of a live session, or changes its idle timeout. Other attributes stay
    * unchanged. Rejects with `session-not-live` if the session has ended. Requires the `issuer` role.
    */
-  update<Fake extends true = any>(
+  update(
     sessionId: string,
-    options: WithSubjectLike<WithMaps<UpdateOptions>, Fake>,
+    options: WithSubjectLike<WithMaps<UpdateOptions>>,
   ): Promise<UpdatedSession>;
   /**
    * Sets or removes attributes in all live and recoverable sessions of a subject, as after a role
@@ -208,6 +171,13 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    * Requires the `issuer` role.
    */
   rotate(token: TokenLike, options: RotateOptions): Promise<Rotation>;
+  /**
+   * Validates a user's token, and exchanges it for a delegation token that works only at the services
+   * in `audience`. That token survives periodic rotations, ends with the session or any other
+   * rotation, and authorizes no change. Call this for each request, after your CSRF check: the client
+   * reuses recent tokens. Requires the `issuer` and `validator` roles.
+   */
+  delegate(token: TokenLike | null | undefined, options: DelegateOptions): Promise<Delegation>;
   /**
    * Exchanges a recovery token for a new session that continues one that expired through
    * inactivity. A session can be recovered once. If the recovery token is not valid, the promise
@@ -235,19 +205,13 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    * clients do within the staleness bound. If there is no such session, `found` in the result is
    * `false`. Requires the `revoker` role.
    */
-  revoke<Fake extends true = any>(
-    target: RevokeTarget,
-    options?: WithSubjectLike<RevokeOptions, Fake>,
-  ): Promise<Revocation>;
+  revoke(target: RevokeTarget, options?: WithSubjectLike<RevokeOptions>): Promise<Revocation>;
   /**
    * Revokes a subject's sessions in the tenant: all of them, all but one (`exceptSessionId`), or
    * those of one device (`deviceId`). The subject can log in again immediately. Requires the
    * `revoker` role.
    */
-  revokeSubject<Fake extends true = any>(
-    subject: SubjectLike<Fake>,
-    options?: RevokeSubjectOptions,
-  ): Promise<SubjectRevocation>;
+  revokeSubject(subject: SubjectLike, options?: RevokeSubjectOptions): Promise<SubjectRevocation>;
   /**
    * Applies a logout at an OpenID Connect provider. It revokes the sessions whose `provider` has the
    * same issuer, client id and `sessionId` (or `subject`, if either has no `sessionId`), and was
@@ -272,7 +236,7 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    * client can follow up to 100,000 connections; beyond that, the signal is already aborted with
    * `too-many-calls`.
    */
-  follow(token: TokenLike | null | undefined, options?: FollowArgument): Follow;
+  follow(token: TokenLike | null | undefined, options?: FollowOptions): Follow;
   /**
    * Opens the connections and resolves once the cache can be used, or once the authority reports
    * that caching is turned off. You do not have to await `ready()`: until the cache can be used,
@@ -284,12 +248,10 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    * For any other failure it keeps waiting.
    */
   ready(options?: ReadyOptions): Promise<void>;
-  /** The signature that options of the type `any` select. */
-  watch(options: UntypedWatchOptions): AsyncIterableIterator<AnyWatchEvent>;
   /**
    * Like `watch` without `expiries`, but also delivers an `expired` event for each session that
-   * times out, or a `gap`. The iteration throws `not-implemented` if the authority is too old or
-   * its audit trail is switched off.
+   * times out, or a `gap`. The iteration throws `not-implemented` if the authority's audit trail
+   * is switched off.
    */
   watch(options: WatchExpiriesOptions): AsyncIterableIterator<WatchEvent | ExpiredEvent>;
   /**
@@ -324,11 +286,7 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    */
   tenant(tenantId: string): TenantSessions;
   /** Returns a snapshot of this client's state and counters. */
-  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- See the comment on overloads above
-  status<IsCall = true>(): IsCall extends true ? CompleteStatus : ClientStatus;
-  /** The signature that a fake implements. */
-  /* oxlint-disable-next-line typescript/no-unnecessary-type-parameters */ // eslint-disable-next-line @typescript-eslint/no-unused-vars -- See the comment on overloads above
-  status<_IsCall = true>(): ClientStatus;
+  status(): ClientStatus;
   /**
    * Reports pending session activity, closes the connections and clears the cache. Afterwards,
    * validations return `unavailable` and calls that read or change sessions reject, both with the
@@ -336,7 +294,6 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
    * is safe to call more than once.
    */
   close(): Promise<void>;
-  /* eslint-enable @typescript-eslint/no-explicit-any */
 }
 
 /**
@@ -345,12 +302,8 @@ export interface SessionClient extends AsyncDisposable, Added<Delegating> {
  */
 export type TenantSessions = Omit<
   SessionClient,
-  "tenant" | "validateAnyTenant" | "status" | "close" | "delegate" | typeof Symbol.asyncDispose
-> &
-  Added<Delegating>;
-
-/** A client as an argument. A mapped type such as `Readonly` lets `delegate` be `undefined`. */
-export type ClientLike<Client = SessionClient> = Client | Omit<Client, "delegate">;
+  "tenant" | "validateAnyTenant" | "status" | "close" | typeof Symbol.asyncDispose
+>;
 
 /**
  * Creates a {@link SessionClient}. It opens no connection until it is first used. Throws an
@@ -358,7 +311,12 @@ export type ClientLike<Client = SessionClient> = Client | Omit<Client, "delegate
  */
 export function createSessionClient(options: SessionClientOptions): SessionClient {
   const resolved = resolveOptions(options);
-  return new AuthorityClient(new ClientCore(resolved), resolved.tenantIds);
+  return createClient(resolved, openNetwork(resolved));
+}
+
+/** Creates a client on a given network. The package does not export this; the SDK's tests use it. */
+export function createClient(options: ResolvedOptions, network: Network): SessionClient {
+  return new AuthorityClient(new ClientCore(options, network), options.tenantIds);
 }
 
 /** The public client, scoped to all of the core's tenants or to one of them. */
@@ -449,9 +407,7 @@ class AuthorityClient implements SessionClient {
   }
 
   async getPrivate(id: string, options: GetOptions = {}): Promise<ReadonlyMap<string, string>> {
-    const all = await this.#mutations.getPrivate(id, options);
-    // Release e436f6c3 returns the authority's internal attribute, which no update may write back.
-    return all.has("") ? new Map([...all].filter(([key]) => key !== "")) : all;
+    return await this.#mutations.getPrivate(id, options);
   }
 
   async history(sessionId: string, options: GetOptions = {}): Promise<readonly AttributeVersion[]> {
@@ -525,10 +481,7 @@ class AuthorityClient implements SessionClient {
     return await this.#revocations.revokeTenant(options);
   }
 
-  follow(token: TokenLike | null | undefined, given: unknown = {}, ...rest: unknown[]): Follow {
-    // As a callback of `map` or `forEach`, it gets an index, or a key and the collection.
-    const input =
-      typeof given === "number" || (rest.length > 0 && !isPlainObject(given)) ? {} : given;
+  follow(token: TokenLike | null | undefined, input: FollowOptions = {}): Follow {
     const { onAttributes } = readOptions<FollowOptions>(input, { onAttributes: callback() });
     const listener = onAttributes && this.#core.attributeListener(onAttributes);
     const tenantId = chooseTenant(this.#scope.tenantIds);

@@ -1,5 +1,3 @@
-import type { Added } from "@coatcheck/proto";
-
 import {
   type Authority,
   type AuthorityOptions,
@@ -19,19 +17,15 @@ export { ManualClock } from "./testing/manual-clock.js";
  * loopback port and storing sessions in memory. Call `close()` when the test ends, or declare it
  * with `await using`.
  */
-export interface TestAuthority
-  extends
-    Authority,
-    AsyncDisposable,
-    Added<{
-      /**
-       * Simulates the loss of the store: session calls fail with `store-unavailable`. A client
-       * serves its cached sessions until its cache lease expires, within the staleness bound.
-       */
-      readonly startOutage: () => void;
-      /** Ends the outage. The next call succeeds, and no session was lost. */
-      readonly endOutage: () => void;
-    }> {}
+export interface TestAuthority extends Authority, AsyncDisposable {
+  /**
+   * Simulates the loss of the store: session calls fail with `store-unavailable`. A client
+   * serves its cached sessions until its cache lease expires, within the staleness bound.
+   */
+  readonly startOutage: () => void;
+  /** Ends the outage. The next call succeeds, and no session was lost. */
+  readonly endOutage: () => void;
+}
 
 /**
  * Starts an in-process authority for tests. It accepts calls as soon as the promise resolves.

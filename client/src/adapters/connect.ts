@@ -11,7 +11,7 @@ import {
 import { isPending, recover } from "../base/awaitable.js";
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import { inCallerTrace } from "../tracing/spans.js";
 import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
@@ -73,7 +73,7 @@ export function coatcheckOf(
  * to each such list, or those methods respond without a token.
  */
 export function coatcheck(
-  sessions: ClientLike,
+  sessions: SessionClient,
   { rules = {}, ...options }: ConnectOptions = {},
 ): Interceptor {
   const gate = createGate(sessions, options);

@@ -11,7 +11,7 @@ import { type LoadedRequest, SessionLoader } from "../express-session/session-lo
 import { unavailableSession } from "../express-session/session-object.js";
 import { directoryOf, storeFor, storeOfTenant } from "../express-session/session-store.js";
 import { SessionTracker } from "../express-session/session-tracker.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import {
   isHttpResponse,
   missingResponse,
@@ -43,7 +43,7 @@ export type SessionMiddleware = (
  * for an unknown or invalid option, and emits a process warning for an option that has no effect.
  * The service needs the roles `validator`, `issuer` and `revoker`.
  */
-export function session(sessions: ClientLike, given: SessionOptions = {}): SessionMiddleware {
+export function session(sessions: SessionClient, given: SessionOptions = {}): SessionMiddleware {
   const options = readSessionOptions(given);
   const store = storeFor(sessions, options);
   const loader = new SessionLoader(sessions, options, directoryOf(store));

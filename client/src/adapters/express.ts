@@ -1,7 +1,7 @@
 import type { NextFunction, Request, Response } from "express";
 
 import { andThen, attempt, type Awaitable } from "../base/awaitable.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import { describeRoutedRequest, refuseRequest, writeHeadersInTime } from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
@@ -57,7 +57,7 @@ export interface ExpressSessions extends Middleware {
  * invalid option.
  */
 export function coatcheck(
-  sessions: ClientLike,
+  sessions: SessionClient,
   { onRefusal, ...options }: ExpressOptions = {},
 ): ExpressSessions {
   const gate = createGate(sessions, options);

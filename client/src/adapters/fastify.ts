@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 
 import { andThen, type Awaitable, isPending } from "../base/awaitable.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import { isHeaderRecord, withHeadersOf } from "../web/header-record.js";
 import {
@@ -45,7 +45,7 @@ export interface FastifySessions extends FastifyPluginCallback {
  * option.
  */
 export function coatcheck(
-  sessions: ClientLike,
+  sessions: SessionClient,
   options?: GateOptions<FastifyRequest>,
 ): FastifySessions {
   const gate = createGate(sessions, options);

@@ -1,6 +1,5 @@
-import type { Added } from "../base/added.js";
 import { isPending } from "../base/awaitable.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import { approximateResponse, headerReader, thrownResponse } from "../web/fetch-messages.js";
 import { FetchRequest } from "../web/fetch-request.js";
 import { needsRelay, relayResponse } from "../web/form-post.js";
@@ -61,16 +60,11 @@ interface Context {
 
 type Middleware = (context: Context, next: () => Promise<void>) => Promise<void>;
 
-interface NextSupport {
-  /** Applies this adapter's options to Next.js's server components and server actions. */
-  readonly forNext: (next: NextHeaders) => NextSessions;
-}
-
 /**
  * The Hono middleware that sets the `coatcheck` variable. Use its `wrap` method for other
  * frameworks that are based on the Fetch API.
  */
-export interface FetchSessions extends Middleware, Added<NextSupport> {
+export interface FetchSessions extends Middleware {
   /**
    * Returns a middleware that refuses requests whose session does not meet the rule. Without a
    * rule, it requires a logged-in user.
@@ -82,13 +76,15 @@ export interface FetchSessions extends Middleware, Added<NextSupport> {
   wrap<Incoming extends Request, Rest extends unknown[]>(
     handler: (request: Incoming, coatcheck: RequestSession, ...rest: Rest) => Answer,
   ): (request: Incoming, ...rest: Rest) => Promise<Response>;
+  /** Applies this adapter's options to Next.js's server components and server actions. */
+  readonly forNext: (next: NextHeaders) => NextSessions;
 }
 
 /**
  * Creates the adapter for Hono and the Fetch API. Throws an `InvalidArgumentError` for an unknown
  * or invalid option.
  */
-export function coatcheck(sessions: ClientLike, given: FetchOptions = {}): FetchSessions {
+export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
   const { onRefusal = defaultResponse, onError, ...options } = given;
   const gate = createGate(sessions, options);
   const visits = new RequestSlot<Visit>();

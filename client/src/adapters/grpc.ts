@@ -9,11 +9,10 @@ import {
   type StatusObject,
 } from "@grpc/grpc-js";
 
-import type { Added } from "../base/added.js";
 import { andThen, attempt, type Awaitable } from "../base/awaitable.js";
 import { errorClassOf } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import { inCallerTrace } from "../tracing/spans.js";
 import { interruptions } from "../web/follow-stream.js";
 import type { GateRequest } from "../web/gate-context.js";
@@ -27,17 +26,14 @@ import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gat
 
 export * from "./common.js";
 
-interface CallPeer {
-  /** Returns grpc-js's auth context. With mutual TLS, `sslPeerCertificate` identifies the caller. */
-  readonly getAuthContext: ServerInterceptingCallInterface["getAuthContext"];
-}
-
 /** An incoming gRPC call, as passed to the interceptor's option callbacks. */
-export interface IncomingCall extends Added<CallPeer> {
+export interface IncomingCall {
   /** The full method path, such as `/shop.v1.Orders/List`. */
   readonly path: string;
   /** The call's request metadata. */
   readonly metadata: Metadata;
+  /** Returns grpc-js's auth context. With mutual TLS, `sslPeerCertificate` identifies the caller. */
+  readonly getAuthContext: ServerInterceptingCallInterface["getAuthContext"];
 }
 
 /** The options of the gRPC server interceptor. */
@@ -121,7 +117,7 @@ export function toStatus(error: unknown): StatusObject {
  * from `cookie` for gRPC-Web. Throws an `InvalidArgumentError` for an unknown or invalid option.
  */
 export function coatcheck(
-  sessions: ClientLike,
+  sessions: SessionClient,
   { rules = {}, ...options }: GrpcOptions = {},
 ): ServerInterceptor {
   const gate = createGate(sessions, options);
@@ -209,7 +205,7 @@ function withHeadersOf(visit: Visit, metadata: Metadata): Metadata {
 }
 
 function describeCall(
-  { path, metadata }: IncomingCall,
+  { path, metadata }: Pick<IncomingCall, "path" | "metadata">,
   call: ServerInterceptingCallInterface,
   ended: RequestEnd,
 ): GateRequest<IncomingCall> {

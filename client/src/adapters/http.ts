@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
 import { errorClassOf } from "../base/errors.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import type { GateRequest } from "../web/gate-context.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import {
@@ -20,8 +20,8 @@ export { type ResponseHeaders, SessionGate, type Visit } from "../web/session-ga
 export * from "./common.js";
 
 /**
- * The adapter for a plain `node:http` server. If a method refuses a request, it sends the response
- * itself and resolves with `undefined`.
+ * The adapter for a plain `node:http` server. If `open` or `upgrade` refuses a request, it sends
+ * the response itself and resolves with `undefined`.
  */
 export interface HttpSessions {
   /**
@@ -42,10 +42,6 @@ export interface HttpSessions {
     socket: Duplex,
     rule?: Rule,
   ): Promise<RequestSession | undefined>;
-}
-
-/** The adapter for `node:http`, with a method for frameworks that send their own errors. */
-export interface NodeSessions extends HttpSessions {
   /**
    * Like `open`, but rejects with the `SessionRefusal` instead of sending it. To check an operation
    * on an open WebSocket, pass the handshake's request and `request.socket`.
@@ -59,23 +55,12 @@ export interface NodeSessions extends HttpSessions {
 
 /**
  * Creates the adapter for `node:http`. Throws an `InvalidArgumentError` for an unknown or invalid
- * option. Leave `Result` at its default.
+ * option.
  */
-export function coatcheck<Result extends NodeSessions = NodeSessions>(
-  sessions: ClientLike,
-  options?: GateOptions<IncomingMessage>,
-): NoInfer<Result>;
-/** The same signature, which lets a fake of this function omit `check`. */
-// TypeScript checks a fake of an overloaded function with `any` for its type parameters.
-// eslint-disable-next-line @typescript-eslint/unified-signatures -- See the comment above
-export function coatcheck<Result extends NodeSessions = NodeSessions>(
-  sessions: ClientLike,
-  options?: GateOptions<IncomingMessage>,
-): NoInfer<Result>;
 export function coatcheck(
-  sessions: ClientLike,
+  sessions: SessionClient,
   options?: GateOptions<IncomingMessage>,
-): NodeSessions {
+): HttpSessions {
   const gate = createGate(sessions, options);
   // Describing a handshake adds a listener to its socket, so its operations share one description.
   const described = new WeakMap<IncomingMessage, GateRequest<IncomingMessage>>();

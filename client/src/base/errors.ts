@@ -71,7 +71,7 @@ export function retryAfterMsOf(error: SessionAuthorityError): number {
  * - `not-started`: the call timed out or was cancelled before it reached the session store.
  * - `caller-unknown`: the authority could not identify this service.
  * - `caller-not-allowed`: this service lacks the required role or tenant.
- * - `not-implemented`: the authority, or a custom transport, does not support the call.
+ * - `not-implemented`: the authority, or a proxy in front of it, does not support the call.
  * - `internal`: an unexpected error occurred.
  */
 export type FailureReason =

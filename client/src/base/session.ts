@@ -140,12 +140,12 @@ export interface BindingPolicy {
    * How many leading bits of an IPv4 address are compared, up to 32. The default, 0, compares all
    * of them.
    */
-  readonly ipPrefixV4?: number;
+  readonly ipPrefixV4: number;
   /**
    * How many leading bits of an IPv6 address are compared, up to 128. The default, 0, compares all
    * of them.
    */
-  readonly ipPrefixV6?: number;
+  readonly ipPrefixV6: number;
 }
 
 /**
@@ -177,7 +177,7 @@ export interface Session {
   readonly idleExpiresAtMs: number | undefined;
   /**
    * The longest idle timeout that `update` can set, in milliseconds. It is absent if the session was
-   * created without `idleTimeoutMs`, or by an older authority. Only the policy limits it then.
+   * created without `idleTimeoutMs`, or by a release that did not store it. Only the policy limits it then.
    */
   readonly maxIdleTimeoutMs?: number;
   /** When the session expires regardless of activity. */
@@ -230,7 +230,7 @@ export interface ProviderLogin {
 }
 
 /**
- * The authority's response to one validation, as a transport returns it. Applications receive a
+ * The authority's response to one validation, as the transport returns it. Applications receive a
  * {@link Validation} instead.
  */
 export interface ValidationReply {

@@ -10,7 +10,7 @@ export interface KeyUse {
   readonly sentAt: Instant;
   /** The token's remaining lifetime at `sentAt`, in ms. */
   readonly validForMs: number;
-  /** The key's name in Sync responses; undefined if the authority is too old to list its keys. */
+  /** The key's name in Sync responses, if the response had one. */
   readonly key?: string | undefined;
   /** True for a signed session, which anyone with a leaked key can make. It confirms no key. */
   readonly isSigned?: boolean;
@@ -45,7 +45,7 @@ export class ListedKeys {
     return this.#signedSessionKeys !== NO_KEYS && this.#signedSessionKeys.id === "";
   }
 
-  /** True if the latest Sync's instance signs sessions. An older one would not withdraw the keys. */
+  /** True if the latest Sync's instance signs sessions. */
   get areSignedSessionsExpected(): boolean {
     return this.#hasStoreTime;
   }

@@ -32,7 +32,7 @@ export function outageOf(error: unknown, sessions: object): string | undefined {
   const failure = cause instanceof SessionAuthorityError ? cause : undefined;
   const reason = failure?.reason ?? cause;
   if (reason !== "unreachable" && reason !== "timeout") return undefined;
-  // An application's fake of the client may have no status.
+  // A partial fake of the client may have no `status`.
   const status = (sessions as Partial<SessionClient>).status?.();
   const { [TARGET]: target = "its target" } = (status ?? {}) as { [TARGET]?: string };
   // A validation has no `connectionFailure`, but Sync requests go to the same target.

@@ -3,7 +3,7 @@ import { EventEmitter } from "node:events";
 import { argumentError } from "../base/invalid-argument.js";
 import { flag, name, withMethods } from "../options/option-validators.js";
 import { readArgument, readOptions } from "../options/read-options.js";
-import type { ClientLike, TenantSessions } from "../session-client.js";
+import type { TenantSessions } from "../session-client.js";
 import { Reporter } from "../web/reporter.js";
 import { droppedOptions } from "./dropped-options.js";
 import { causeOf, isPermanent } from "./failures.js";
@@ -29,7 +29,7 @@ export class SessionStore extends EventEmitter {
    * For a client with several tenants, pass `sessions.tenant(id)`, or use `req.sessionStore`. Throws
    * an `InvalidArgumentError` for an unknown or invalid option.
    */
-  constructor(sessions: ClientLike<TenantSessions>, options: SessionStoreOptions = {}) {
+  constructor(sessions: TenantSessions, options: SessionStoreOptions = {}) {
     super();
     const client = withMethods<TenantSessions>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);

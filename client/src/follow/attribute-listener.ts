@@ -13,9 +13,6 @@ export interface FollowOptions {
   readonly onAttributes?: (attributes: Session["attributes"] | undefined) => void;
 }
 
-/** {@link FollowOptions}, or the index or key that `map` passes to its callback, which is ignored. */
-export type FollowArgument = FollowOptions | (FollowOptions & { toString(): string });
-
 /** Decides when to call one follower's `onAttributes`. */
 export class AttributeListener {
   /** True if the attributes may have changed since they were last read. */

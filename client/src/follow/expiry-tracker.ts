@@ -211,8 +211,7 @@ export class ExpiryTracker {
     } else if (outcome === "revoked" || ended?.reason === "replaced") {
       this.#end(tracked, "revoked", ended);
     } else {
-      // The session is live with another token family, or an older authority cannot parse the
-      // request.
+      // The session is live with another token family.
       this.#retry(tracked);
     }
   }

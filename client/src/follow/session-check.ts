@@ -28,7 +28,7 @@ export interface FollowerState {
   readonly sessionId: string;
   /** The session as it was last returned; undefined before the first response. */
   readonly session: Session | undefined;
-  /** The followed token's family; undefined if the authority did not report it. */
+  /** The followed token's family; undefined if the session has none, or before a response. */
   readonly tokenFamily: Revision | undefined;
   /** The kind of rotation seen since the token was last confirmed. */
   readonly rotation: "none" | "periodic" | "defensive";
@@ -45,7 +45,7 @@ type CheckResult = ValidationResult & { readonly isByFamily?: true };
  * asks the authority about the token family, which survives periodic rotations but no other
  * rotation.
  *
- * An older authority reports no family, and a session that it created has none. In that case the
+ * A session that was stored by a release without token families has none. In that case the
  * token itself is validated, and if only a periodic rotation retired the token, the session is read
  * by its id.
  */
@@ -76,11 +76,11 @@ export class SessionCheck {
       listener.isTokenRetired = true;
     }
     const result = await this.#queries.validateFollowed({ session, tokenFamily }, minRevision);
-    if (!isFamilyUnknown(result.validation)) return { ...result, isByFamily: true };
+    // The authority also returns ROTATED without an end if the record has no family.
+    if (!isRotated(result.validation)) return { ...result, isByFamily: true };
     const byToken = await this.#byToken(follower);
     // The session still exists, but the authority remembers only its most recent retired tokens.
-    const isForgotten = isRotated(result.validation) && isNotFound(byToken.validation);
-    return isForgotten ? result : byToken;
+    return isNotFound(byToken.validation) ? result : byToken;
   }
 
   async #byToken(follower: FollowerState): Promise<ValidationResult> {
@@ -113,15 +113,6 @@ export class SessionCheck {
       return reason === "session-not-found" ? result : { kind: "unavailable", reason };
     }
   }
-}
-
-/**
- * True if a response is inconclusive about the token family. The authority also returns ROTATED
- * without an end if the record has no family. An older authority sees a request without a token and
- * returns MALFORMED.
- */
-function isFamilyUnknown(result: Validation): boolean {
-  return isRotated(result) || (result.kind === "invalid" && result.outcome === "malformed");
 }
 
 function isNotFound(result: Validation): boolean {

@@ -87,7 +87,7 @@ export interface CreateOptions extends GivenOwner, CreateDetails, GuardedLogin {
   /**
    * The same subject's session that was just revoked with the reason `replaced` and the initiating
    * entity `user`. The new session inherits its private attributes, unless `privateAttributes` are
-   * those of a new login. An older authority ignores this option.
+   * those of a new login.
    */
   readonly predecessor?: Predecessor | undefined;
 }
@@ -136,15 +136,12 @@ export interface SessionData {
   readonly provider?: ProviderLogin;
   /**
    * Your own name for the session, 1 to 1,024 bytes, by which `lookup` finds it. It is not a
-   * credential and need not be unique. An older authority ignores it.
+   * credential and need not be unique.
    */
   readonly label?: string;
 }
 
-/**
- * The options of `importSession`. They exclude the data that an older authority would ignore,
- * because the response to an import would not reveal that.
- */
+/** The options of `importSession`. */
 export type ImportOptions = Omit<
   CreateOptions,
   "privateAttributes" | "provider" | "label" | "loginMarker"
@@ -215,7 +212,7 @@ export interface LookupOptions {
 export interface ExchangeOptions extends RequestOptions {
   /**
    * If `true`, an exchange that would revoke the session as token reuse has the outcome `rotated`
-   * and changes nothing. An older authority ignores it. Defaults to `false`.
+   * and changes nothing. Defaults to `false`.
    */
   readonly harmlessIfLate?: boolean;
 }
@@ -270,7 +267,7 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
   readonly expectedVersion?: number | undefined;
   /**
    * The version from which the new attributes were derived. The call fails with `version-conflict` if
-   * `updateSubject` has changed the session since. An older authority ignores this option.
+   * `updateSubject` has changed the session since.
    */
   readonly baseVersion?: number | undefined;
   /**

@@ -44,7 +44,7 @@ export interface SessionLookup {
 export interface UpdatedSession {
   /**
    * The idle timeout now in effect, in milliseconds. It is absent if the call had no
-   * `idleTimeoutMs`, or if the authority is too old to change it.
+   * `idleTimeoutMs`.
    */
   readonly idleTimeoutMs?: number;
   /** The session after the update. */
@@ -96,8 +96,7 @@ export type Recovery =
       /** A new session continues the expired one. */
       readonly kind: "recovered";
       /**
-       * The `restoreVersion` that was applied. It is absent if none was requested, or if the
-       * authority is too old to support it.
+       * The `restoreVersion` that was applied. It is absent if none was requested.
        */
       readonly restoredVersion?: number;
     } & CreatedSession)

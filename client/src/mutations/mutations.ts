@@ -8,8 +8,6 @@ import {
   type TokenLike,
 } from "../base/token.js";
 import { readArgument, readOptions } from "../options/read-options.js";
-import { unsupported } from "../transport/custom-transport.js";
-import { hasExpectedOwner, sessionNotFound } from "../transport/owned-session.js";
 import type {
   CallOptions,
   CreateCall,
@@ -71,8 +69,7 @@ import {
   readSubject,
   readToken,
 } from "./read-arguments.js";
-import { Revocations } from "./revocations.js";
-import { findIgnored, ignoredOption, readSessionData, toMap } from "./session-data.js";
+import { readSessionData, toMap } from "./session-data.js";
 import type { TenantCalls } from "./tenant-calls.js";
 
 const STILL_LIVE_REASON = "session-still-live";
@@ -87,9 +84,10 @@ export class Mutations {
 
   async beginLogin(rawOptions: BeginLoginOptions): Promise<string> {
     const options = this.#calls.callOptions(readOptions(rawOptions, BEGIN_LOGIN));
-    const { transport } = this.#calls;
-    if (transport.beginLogin === undefined) throw unsupported("beginLogin");
-    return await transport.beginLogin({ tenantId: this.#calls.options.tenantId }, options);
+    return await this.#calls.transport.beginLogin(
+      { tenantId: this.#calls.options.tenantId },
+      options,
+    );
   }
 
   async create(rawOptions: WithMaps<CreateOptions>): Promise<CreatedSession> {
@@ -97,11 +95,6 @@ export class Mutations {
     const call = this.#buildCreateCall(options);
     const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
     this.#calls.apply(updatesAfterCreate(reply));
-    const { privateAttributes = new Map(), provider, loginMarker } = call;
-    await this.#revokeIfOptionIgnored(
-      findIgnored({ privateAttributes, provider, loginMarker }, reply),
-      reply.token,
-    );
     return toCreatedSession(reply);
   }
 
@@ -111,18 +104,12 @@ export class Mutations {
   ): Promise<ImportOutcome> {
     const foreignId = readForeignId(rawForeignId);
     const options = readOptions(rawOptions, IMPORT);
-    const { transport } = this.#calls;
-    if (transport.importSession === undefined) throw unsupported("importSession");
     const call = { ...this.#buildCreateCall(options), foreignId };
-    return await transport.importSession(call, this.#calls.callOptions(options));
+    return await this.#calls.transport.importSession(call, this.#calls.callOptions(options));
   }
 
   async get(id: string, rawOptions: GetOptions): Promise<Session> {
-    const [call, options] = this.#buildGetCall(id, rawOptions);
-    const session = await this.#calls.transport.get(call, options);
-    // An older authority ignores the owner condition, so check it here too.
-    if (!hasExpectedOwner(session, call)) throw sessionNotFound(call.sessionId);
-    return session;
+    return await this.#calls.transport.get(...this.#buildGetCall(id, rawOptions));
   }
 
   async history(id: string, rawOptions: GetOptions): Promise<readonly AttributeVersion[]> {
@@ -130,30 +117,23 @@ export class Mutations {
   }
 
   async getPrivate(id: string, rawOptions: GetOptions): Promise<ReadonlyMap<string, string>> {
-    const { transport } = this.#calls;
-    if (transport.getPrivate === undefined) throw unsupported("getPrivate");
-    return await transport.getPrivate(...this.#buildGetCall(id, rawOptions));
+    return await this.#calls.transport.getPrivate(...this.#buildGetCall(id, rawOptions));
   }
 
   async list(rawSubject: string, rawOptions: ListOptions): Promise<SessionPage> {
     const subject = readSubject(rawSubject);
     const options = readOptions(rawOptions, LIST);
-    const { deviceId } = options;
     const { sessions, nextPageToken } = await this.#calls.transport.list(
       {
         tenantId: this.#calls.options.tenantId,
         subject,
-        deviceId: deviceId ?? "",
+        deviceId: options.deviceId ?? "",
         pageSize: options.pageSize ?? 0,
         pageToken: options.pageToken ?? "",
       },
       this.#calls.callOptions(options),
     );
-    return {
-      // An older authority ignores `deviceId`, so filter here too.
-      sessions: sessions.filter(({ device }) => deviceId === undefined || device.id === deviceId),
-      nextPageToken: nextPageToken === "" ? undefined : nextPageToken,
-    };
+    return { sessions, nextPageToken: nextPageToken === "" ? undefined : nextPageToken };
   }
 
   async lookup(rawLabel: string, rawOptions: LookupOptions): Promise<SessionLookup> {
@@ -163,17 +143,16 @@ export class Mutations {
     };
     const options = readOptions(rawOptions, LOOKUP);
     const { clientId = "" } = options;
-    const { transport } = this.#calls;
-    if (transport.lookup === undefined) throw unsupported("lookup");
-    return await transport.lookup({ ...call, clientId }, this.#calls.callOptions(options));
+    return await this.#calls.transport.lookup(
+      { ...call, clientId },
+      this.#calls.callOptions(options),
+    );
   }
 
   async update(id: string, rawOptions: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
     const options = readOptions(rawOptions, UPDATE);
     const sessionId = readSessionId(id);
     this.#calls.warnIfUndefined(options, "expectedVersion");
-    const setPrivate = toMap(options.setPrivate);
-    const { removePrivate = [] } = options;
     const { tenantId, subject } = this.#calls.owner(options);
     const carried = this.#calls.validator.beginCarried(tenantId, sessionId);
     const pendingReply = this.#calls.transport.update(
@@ -183,8 +162,8 @@ export class Mutations {
         sessionId,
         set: toMap(options.set),
         remove: options.remove ?? [],
-        setPrivate,
-        removePrivate,
+        setPrivate: toMap(options.setPrivate),
+        removePrivate: options.removePrivate ?? [],
         idleTimeoutMs: options.idleTimeoutMs,
         expectedVersion: options.expectedVersion,
         baseVersion: options.baseVersion,
@@ -208,9 +187,6 @@ export class Mutations {
         ? { kind: "uncertain", sessionId }
         : { kind: "changed", sessionId, revision, validatedBy: carried?.sendSequence },
     ]);
-    if (setPrivate.size + removePrivate.length > 0 && reply.privateApplied !== true) {
-      throw ignoredOption("private attributes", "only the other attributes were changed");
-    }
     return { session, revision, ...(idleTimeoutMs !== undefined && { idleTimeoutMs }) };
   }
 
@@ -219,10 +195,6 @@ export class Mutations {
     const options = readRotation(rawOptions);
     const sessionId = sessionIdOf(tokenString);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
-    const sessionData = {
-      ...readSessionData(options),
-      removeAttributes: options.removeAttributes ?? [],
-    };
     const pendingReply = this.#calls.transport.rotate(
       {
         tenantId: this.#calls.options.tenantId,
@@ -235,7 +207,8 @@ export class Mutations {
         requestId: this.#calls.requestId(options),
         policy: options.policy ?? "",
         device: options.device && readDevice(options.device),
-        ...sessionData,
+        ...readSessionData(options),
+        removeAttributes: options.removeAttributes ?? [],
         ...lifetimeOf(options),
       },
       this.#calls.callOptions(options),
@@ -251,7 +224,6 @@ export class Mutations {
       return { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) };
     }
     if (session === undefined) return { kind: "invalid", outcome: "not-found" };
-    await this.#revokeIfOptionIgnored(findIgnored(sessionData, { ...reply, session }), reply.token);
     return {
       kind: "rotated",
       session,
@@ -330,19 +302,6 @@ export class Mutations {
     return { found: reply?.found ?? false };
   }
 
-  /** Ends a new session that lacks some of its data, so that no user is logged in without it. */
-  async #revokeIfOptionIgnored(
-    ignoredOptionName: string | undefined,
-    token: string,
-  ): Promise<void> {
-    if (ignoredOptionName === undefined) return;
-    // This only frees the session early. Its token is never returned, so it cannot be used.
-    await Promise.allSettled([
-      new Revocations(this.#calls, { effectiveWithinMs: 0 }).revoke({ token }, {}),
-    ]);
-    throw ignoredOption(ignoredOptionName, "the new session was discarded");
-  }
-
   #buildCreateCall(options: WithMaps<CreateOptions>): CreateCall {
     const { tenantId, clientName, instanceId, randomness } = this.#calls.options;
     const { predecessor } = options;
@@ -388,7 +347,6 @@ export class Mutations {
 
 function lifetimeOf({
   maxIdleTimeoutMs,
-  // An older authority ignores the ceiling, so it must get it as the timeout.
   idleTimeoutMs = maxIdleTimeoutMs,
   absoluteTimeoutMs,
   notAfterMs,

@@ -2,15 +2,13 @@ import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js
 
 /**
  * The subject of existing sessions: a string, or a safe integer or `bigint` that stands for its
- * decimal digits. Leave `Fake` at its default. It makes a fake of the client receive a `string`.
+ * decimal digits.
  */
-// A call gets the default `any`, which selects both branches. A fake's parameter gets the constraint.
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- See the comment above
-export type SubjectLike<Fake = any> = string | (Fake extends true ? string : number | bigint);
+export type SubjectLike = string | number | bigint;
 
 /** The same options, except that `subject` can also be an integer. */
-export type WithSubjectLike<Options, Fake> = {
-  readonly [Key in keyof Options]: Key extends "subject" ? SubjectLike<Fake> : Options[Key];
+export type WithSubjectLike<Options> = {
+  readonly [Key in keyof Options]: Key extends "subject" ? SubjectLike : Options[Key];
 };
 
 /** The owner of a new session: either a subject, or `anonymous: true`. */

@@ -71,7 +71,6 @@ export function readDevice({ id, name, ipAddress, userAgent }: DeviceOptions = {
 /** Validates the options of a rotation. `trigger` is required, because no default would be safe. */
 export function readRotation(input: unknown): RotateOptions {
   const options = readOptions(input, ROTATE);
-  // An older authority would ignore these options instead of rejecting them.
   const misplaced = LOGIN_DATA.find((option) => options[option] !== undefined);
   if (misplaced !== undefined && options.bindSubject === undefined) {
     throw argumentError(

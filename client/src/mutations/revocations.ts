@@ -1,7 +1,5 @@
 import type { ProviderLogin, SessionEnd } from "../base/session.js";
 import { readArgument, readOptions } from "../options/read-options.js";
-import { unsupported } from "../transport/custom-transport.js";
-import { NOTHING_FOUND } from "../transport/owned-session.js";
 import type { CallOptions, RevocationWords } from "../transport/transport.js";
 import {
   updatesAfterRevoke,
@@ -43,6 +41,15 @@ import type { TenantCalls } from "./tenant-calls.js";
  */
 const REPLACED_PRIMARY_MS = 5_000;
 
+/** The result of revoking a malformed token, which is not sent. */
+const NOTHING_FOUND: Revocation = {
+  found: false,
+  alreadyRevoked: false,
+  revision: undefined,
+  achieved: "committed",
+  effectiveWithinMs: 0,
+};
+
 /**
  * The propagation time that the client has learned from earlier revocations, shared by all its
  * tenants.
@@ -58,9 +65,9 @@ export interface ObservedDelay {
 export class Revocations {
   readonly #calls: TenantCalls;
   readonly #observed: ObservedDelay;
-  readonly #recent: RecentRevocations | undefined;
+  readonly #recent: RecentRevocations;
 
-  constructor(calls: TenantCalls, observed: ObservedDelay, recent?: RecentRevocations) {
+  constructor(calls: TenantCalls, observed: ObservedDelay, recent: RecentRevocations) {
     this.#recent = recent;
     this.#calls = calls;
     this.#observed = observed;
@@ -102,7 +109,7 @@ export class Revocations {
     const sent = this.#trackPropagation(
       this.#calls.transport.revokeSubject(call, this.#callOptions(options)),
     );
-    this.#recent?.add({ subject, revisions: sent.then(({ revision }) => [revision]) });
+    this.#recent.add({ subject, revisions: sent.then(({ revision }) => [revision]) });
     const reply = await this.#calls.invalidateIfUncertain(sent, {
       kind: "subject-uncertain",
       tenantId,
@@ -116,13 +123,11 @@ export class Revocations {
   async updateSubject(subjectInput: string, input: UpdateSubjectOptions): Promise<SubjectUpdate> {
     const owner = { tenantId: this.#calls.options.tenantId, subject: readSubject(subjectInput) };
     const options = readOptions(input, UPDATE_SUBJECT);
-    const { transport } = this.#calls;
-    if (transport.updateSubject === undefined) throw unsupported("updateSubject");
     const { propagation, requestId } = this.#commonFields(options);
     const change = { set: toMap(options.set), remove: options.remove ?? [] };
     const call = { ...owner, ...change, propagation, requestId };
     const reply = await this.#calls.invalidateIfUncertain(
-      this.#trackPropagation(transport.updateSubject(call, this.#callOptions(options))),
+      this.#trackPropagation(this.#calls.transport.updateSubject(call, this.#callOptions(options))),
       { kind: "subject-uncertain", ...owner, revision: undefined },
     );
     this.#calls.apply([{ kind: "subject-uncertain", ...owner, revision: reply.revision }]);
@@ -135,14 +140,10 @@ export class Revocations {
   ): Promise<ProviderRevocation> {
     const logout = readArgument(claims, "logout", providerClaims);
     const options = readOptions(input, REVOKE_PROVIDER);
-    const {
-      transport,
-      options: { tenantId },
-    } = this.#calls;
-    if (transport.revokeProvider === undefined) throw unsupported("revokeProvider");
+    const { tenantId } = this.#calls.options;
     const call = { tenantId, logout, ...this.#commonFields(options) };
     // If the outcome is unknown, so are the sessions. Their events arrive through the log.
-    const revoked = await transport.revokeProvider(call, this.#callOptions(options));
+    const revoked = await this.#calls.transport.revokeProvider(call, this.#callOptions(options));
     this.#calls.apply(updatesAfterRevokeProvider(revoked));
     return { sessionIds: revoked.map(({ sessionId }) => sessionId) };
   }
@@ -160,7 +161,7 @@ export class Revocations {
     const sent = this.#trackPropagation(
       this.#calls.transport.revokeTenant(call, this.#callOptions(options)),
     );
-    this.#recent?.add({ revisions: sent.then(({ revisions }) => revisions) });
+    this.#recent.add({ revisions: sent.then(({ revisions }) => revisions) });
     const reply = await this.#calls.invalidateIfUncertain(sent, {
       kind: "tenant-uncertain",
       tenantId,

@@ -10,10 +10,7 @@ import type { Validator } from "../validation/validator.js";
 import type { RequestOptions } from "./mutation-options.js";
 import { expectedOwner, type OwnerCondition } from "./owner.js";
 
-/**
- * The options that accept an explicit `undefined` for compatibility with the first release, and its
- * effect.
- */
+/** The options that narrow a call but accept an explicit `undefined`, and its effect. */
 const IF_UNDEFINED = {
   expectedVersion: "update does not check the version",
   exceptSessionId: "revokeSubject exempts no session",

@@ -6,7 +6,7 @@ import type { Logger } from "../base/logger.js";
 import { readText } from "../base/read-text.js";
 import { name, withMethods, numberInRange } from "../options/option-validators.js";
 import { readArgument, readOptions, type Schema } from "../options/read-options.js";
-import type { ClientLike } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import { type Failure, verifyLogoutToken } from "./logout-token.js";
 import { providerKeys } from "./provider-keys.js";
 import { refusalReporter } from "./refusal-reporter.js";
@@ -92,7 +92,7 @@ interface Reply {
  * `revoker` role. Throws an `InvalidArgumentError` for a missing or invalid option.
  */
 export function backChannelLogout(
-  sessions: ClientLike,
+  sessions: SessionClient,
   given: BackChannelLogoutOptions,
 ): LogoutHandler {
   const client = withMethods("a client from createSessionClient()", ["revokeProviderSessions"]);

@@ -1,9 +1,8 @@
 import { pollSessions } from "../poll-sessions.js";
 import type { TenantSessions } from "../session-client.js";
 
-/** The methods that a refresher uses. Without `list`, it cannot find a replaced session's successor. */
-export type Sessions = Pick<TenantSessions, "get" | "getPrivate" | "update"> &
-  Partial<Pick<TenantSessions, "list">>;
+/** The methods that a refresher uses. */
+export type Sessions = Pick<TenantSessions, "get" | "getPrivate" | "update" | "list">;
 
 /** The pauses between searches. A login revokes first, and creates its session later or never. */
 const PAUSES_MS = [0, 20, 80, 200, 400, 800, 1_500, 2_000];
@@ -15,10 +14,9 @@ export async function findSuccessor(
   sessionId: string,
 ): Promise<string | undefined> {
   const old = await sessions.get(sessionId);
-  const list = sessions.list?.bind(sessions);
-  if (old.ended?.reason !== "replaced" || old.subject === "" || !list) return undefined;
+  if (old.ended?.reason !== "replaced" || old.subject === "") return undefined;
   const live = pollSessions(PAUSES_MS, (pageToken) =>
-    list(old.subject, { pageSize: 100, pageToken }),
+    sessions.list(old.subject, { pageSize: 100, pageToken }),
   );
   for await (const candidate of live) {
     let link = candidate;

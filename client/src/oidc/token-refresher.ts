@@ -56,16 +56,19 @@ const CALL: Schema<RefreshCallOptions> = { isDue: callback(), waitMs: integer(1,
 
 /**
  * Creates a function that lets one process refresh a session's upstream tokens while the others
- * wait for its result. The client needs the roles `issuer` and `private-reader`. If `sessions` has
- * no `list`, a refresh cannot continue after a login has replaced its session. Throws an
+ * wait for its result. The client needs the roles `issuer` and `private-reader`. Throws an
  * `InvalidArgumentError` for a missing or invalid option.
  */
 export function tokenRefresher(
-  sessions: Pick<TenantSessions, "get" | "getPrivate" | "update"> &
-    Partial<Pick<TenantSessions, "list">>,
+  sessions: Pick<TenantSessions, "get" | "getPrivate" | "update" | "list">,
   given: TokenRefresherOptions,
 ): TokenRefresher {
-  const client = withMethods("a client from createSessionClient()", ["getPrivate"]);
+  const client = withMethods("a client with get, getPrivate, update and list", [
+    "get",
+    "getPrivate",
+    "update",
+    "list",
+  ]);
   readArgument(sessions, "sessions", client);
   const options = readOptions(given, OPTIONS);
   const { leaseMs = 5_000, leaseKey = "coatcheck/refresh", clock = systemClock } = options;

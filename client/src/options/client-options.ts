@@ -18,21 +18,18 @@ import {
   toServiceKey,
   type TlsCredentials,
 } from "../transport/channel-options.js";
-import { adaptTransport, type CustomTransport } from "../transport/custom-transport.js";
-import type { Transport } from "../transport/transport.js";
 import {
   buffer,
   bytes,
   flag,
   type OptionValidator,
   signal,
-  text,
   stringList,
   integer,
   numberInRange,
   withMethods,
 } from "./option-validators.js";
-import { nested, readArgument, readOptions, type Schema } from "./read-options.js";
+import { nested, readOptions, type Schema } from "./read-options.js";
 
 /** The options of {@link SessionClient.ready}. */
 export interface ReadyOptions {
@@ -166,8 +163,6 @@ export interface SessionClientOptions {
   readonly clock?: Clock;
   /** Replaces the source of randomness, for tests. */
   readonly randomness?: Randomness;
-  /** Replaces the gRPC connection, for tests. `target` and `credentials` are then ignored. */
-  readonly transport?: CustomTransport;
 }
 
 /** The client's options with all defaults applied. */
@@ -202,7 +197,6 @@ export interface ResolvedOptions {
   /** Reports a call to a `ManualClock`, which waits for it. Undefined for any other clock. */
   readonly onCall: ((call: Promise<unknown>) => void) | undefined;
   readonly randomness: Randomness;
-  readonly transport: Transport | undefined;
 }
 
 /** The member that identifies the `ManualClock` of `@coatcheck/server/testing`. */
@@ -293,8 +287,8 @@ const SERVICE_KEY: OptionValidator<ServiceKey> = (input, option) => {
 };
 
 export const CLIENT: Schema<SessionClientOptions> = {
-  target: text,
-  watchTarget: text,
+  target: ADDRESS,
+  watchTarget: ADDRESS,
   subsetSize: integer(1, 1_000),
   credentials: CREDENTIALS,
   serviceKey: SERVICE_KEY,
@@ -324,12 +318,6 @@ export const CLIENT: Schema<SessionClientOptions> = {
     "requestId",
     "secret",
   ]),
-  transport: withMethods("an object with the methods validate(), sync(), watch() and close()", [
-    "validate",
-    "sync",
-    "watch",
-    "close",
-  ]),
 };
 
 /** Validates the client's options and applies the defaults. Throws `InvalidArgumentError`. */
@@ -337,17 +325,11 @@ export function resolveOptions(input: SessionClientOptions): ResolvedOptions {
   const options = readOptions(input, CLIENT);
   const { cacheEntriesMax: entriesMax = 100_000, maxStalenessMs = STALENESS_MAX_MS } = options;
   const randomness = options.randomness ?? systemRandomness;
-  const clock = backgroundClock(options.clock ?? systemClock);
   if (options.serviceKey !== undefined && options.serviceKeyFile !== undefined) {
     throw cannotCombine("serviceKeyFile", "serviceKey");
   }
-  if (options.transport === undefined) {
-    for (const option of ["target", "watchTarget"] as const) {
-      readArgument(options[option] ?? options.target, option, ADDRESS);
-    }
-  }
   return {
-    target: options.target,
+    target: CLIENT.target(options.target, "target"),
     watchTarget: options.watchTarget ?? options.target,
     subsetSize: options.subsetSize,
     credentials: options.credentials ?? {},
@@ -377,12 +359,11 @@ export function resolveOptions(input: SessionClientOptions): ResolvedOptions {
     logger: options.logger && nonThrowing(options.logger),
     meterProvider: options.meterProvider,
     tracer: options.tracerProvider?.getTracer("@coatcheck/client", SDK_VERSION),
-    clock,
+    clock: backgroundClock(options.clock ?? systemClock),
     hasSystemClock: (options.clock ?? systemClock) === systemClock,
     onCall: Object.getOwnPropertyDescriptor(options.clock ?? {}, ON_CALL)
       ?.value as ResolvedOptions["onCall"],
     randomness,
-    transport: options.transport && adaptTransport(options.transport, clock),
   };
 }
 

@@ -142,7 +142,9 @@ export class CacheSynchronizer {
    */
   async ready(signal: AbortSignal | undefined): Promise<void> {
     // Syncs use a separate connection, so connect now to spare the first validation a handshake.
-    inBackground(() => this.#options.transport.connect?.());
+    inBackground(() => {
+      this.#options.transport.connect();
+    });
     this.start();
     const { persistent: earlierFailure } = this.#failures;
     while (!this.#isReady()) {

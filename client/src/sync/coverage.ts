@@ -29,8 +29,8 @@ export class Coverage {
 
   /**
    * Records the tenants that a stream or Sync covers. Returns false if they differ from those of
-   * the current position, which then cannot be continued. An older authority does not report its
-   * coverage, so no tenant counts as covered.
+   * the current position, which then cannot be continued. Without a report, no tenant counts as
+   * covered.
    */
   update(reported: Tenants = []): boolean {
     if (this.#hasFixedTenants) return true;

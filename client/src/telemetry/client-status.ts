@@ -1,4 +1,3 @@
-import type { Added, OptionalAsIn } from "../base/added.js";
 import { ageMs, type Instant } from "../base/instant.js";
 import type { Revision } from "../base/revision.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
@@ -10,32 +9,8 @@ import {
 import type { NotedFailure } from "../sync/failure-tracker.js";
 import type { ValidationCounters } from "../validation/validation-counters.js";
 
-/** A {@link ClientStatus} as the client returns it, in which the added members are required. */
-export type CompleteStatus = ClientStatus<Model>;
-
-type Model = Record<keyof AddedFields | keyof AddedCounters, unknown>;
-
-interface AddedFields {
-  /** The number of tenants whose sessions can be cached, or `"*"` for all tenants. */
-  readonly coveredTenants: number | "*";
-  /** The sessions that the client tracks for `onEnded` listeners. */
-  readonly awaitedEnds: {
-    /** The number of sessions that are being tracked. */
-    readonly sessions: number;
-    /**
-     * The number of sessions that the client stopped tracking because it reached its limit.
-     * `onEnded` listeners are not called for them.
-     */
-    readonly dropped: number;
-  };
-}
-
 /** A snapshot of a client's state and counters, for health checks and tests. */
-export interface ClientStatus<Form extends Partial<Model> = Partial<Model>> extends OptionalAsIn<
-  Form,
-  keyof AddedFields,
-  AddedFields
-> {
+export interface ClientStatus {
   /**
    * The state of the whole cache. It is `fresh` or `cold` if all 16 partitions are in that state,
    * and `jeopardy` otherwise.
@@ -56,15 +31,15 @@ export interface ClientStatus<Form extends Partial<Model> = Partial<Model>> exte
   /**
    * The last failure of a Sync request or the watch stream, even if the client has since recovered.
    */
-  readonly lastFailure?: LastFailure | undefined;
+  readonly lastFailure: LastFailure | undefined;
   /**
    * The time since the last successful Sync request, in milliseconds, or `undefined` before the
    * first. A success proves that the authority is reachable, accepts this client's credentials and
    * can read its store, even while incident mode has stopped caching.
    */
-  readonly syncAgeMs?: number | undefined;
+  readonly syncAgeMs: number | undefined;
   /** The age in milliseconds of the oldest event that a `watch` loop has not handled, or 0. */
-  readonly watchLagMs?: number | undefined;
+  readonly watchLagMs: number;
   /** The number of cached sessions. */
   readonly entries: number;
   /** The number of sessions that the cache remembers as revoked. */
@@ -76,7 +51,19 @@ export interface ClientStatus<Form extends Partial<Model> = Partial<Model>> exte
   /** The state of each of the 16 partitions of the revocation log. */
   readonly partitions: readonly PartitionStatus[];
   /** Cache hits, cache misses, Sync requests and other totals since the client was created. */
-  readonly counters: StatusCounters<Form>;
+  readonly counters: StatusCounters;
+  /** The number of tenants whose sessions can be cached, or `"*"` for all tenants. */
+  readonly coveredTenants: number | "*";
+  /** The sessions that the client tracks for `onEnded` listeners. */
+  readonly awaitedEnds: {
+    /** The number of sessions that are being tracked. */
+    readonly sessions: number;
+    /**
+     * The number of sessions that the client stopped tracking because it reached its limit.
+     * `onEnded` listeners are not called for them.
+     */
+    readonly dropped: number;
+  };
 }
 
 /**
@@ -108,22 +95,8 @@ export interface PartitionStatus {
   readonly leaseAgeMs: number | undefined;
 }
 
-type AddedCounters = Readonly<
-  Pick<ValidationCounters, "refusalsReported" | "refusalsDropped" | "withheldCookies">
->;
-
-type OptionalCounter =
-  | "unsavedSessions"
-  | "touchesSkipped"
-  | "signedSessionsUsed"
-  | "signedSessionsIgnored";
-
 /** A client's totals since it was created. */
-export interface StatusCounters<Form extends Partial<Model> = Partial<Model>>
-  extends
-    Readonly<Omit<ValidationCounters, keyof AddedCounters | OptionalCounter>>,
-    Added<Readonly<Pick<ValidationCounters, OptionalCounter>>>,
-    OptionalAsIn<Form, keyof AddedCounters, AddedCounters> {
+export interface StatusCounters extends Readonly<ValidationCounters> {
   /** The number of Sync requests (polls for missed revocations) sent, including failed ones. */
   readonly syncs: number;
   /** The number of Sync requests that failed. */

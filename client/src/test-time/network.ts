@@ -10,7 +10,7 @@ import { createGrpcTransport } from "../transport/grpc-transport.js";
 import type { Transport } from "../transport/transport.js";
 import { failIfFrozen } from "./fake-timers.js";
 
-interface Network {
+export interface Network {
   readonly transport: Transport;
   /** The clock for call deadlines, retries and `watch` streams. */
   readonly clock: Clock;
@@ -20,8 +20,7 @@ interface Network {
 
 /** Opens the client's transport, and chooses the clocks of the components that wait for it. */
 export function openNetwork(options: ResolvedOptions): Network {
-  const { transport: custom, clock, onCall } = options;
-  if (custom !== undefined) return { transport: custom, clock, syncClock: clock };
+  const { clock, onCall } = options;
   if (onCall === undefined) {
     return { transport: observed(createGrpcTransport(options)), clock, syncClock: clock };
   }

@@ -53,7 +53,7 @@ export class AuthorityClocks {
     return metadata;
   }
 
-  /** Records the reading in a call's response headers. An older authority sends none. */
+  /** Records the reading in a call's response headers, if they have one. */
   readonly record = (headers: Metadata): void => {
     const [reading] = parseClockEntries(headers.get(CLOCK_METADATA_KEY)[0]);
     if (reading === undefined) return;

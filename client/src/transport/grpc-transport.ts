@@ -8,16 +8,9 @@ import {
   type SessionServiceClient,
   type ValidateSessionResponse,
 } from "@coatcheck/proto";
-import { selectAttributes } from "@coatcheck/proto/internal/select-attributes";
 
-import type { Session, ValidationReply } from "../base/session.js";
+import type { ValidationReply } from "../base/session.js";
 import { sliceSessionId } from "../base/token.js";
-import {
-  changeIfOwner,
-  type SessionIdField,
-  NOTHING_FOUND,
-  sessionNotFound,
-} from "./owned-session.js";
 import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
 import { fromExpiriesResponse } from "./revocation-messages.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
@@ -48,7 +41,7 @@ import {
 } from "./session-messages.js";
 import { delegationStream, METHODS, validationStream, writeStream } from "./streamed-calls.js";
 import { SyncStreams } from "./sync-stream.js";
-import type { CallOptions, GetCall, RevokeReply, Transport, ValidateCall } from "./transport.js";
+import type { CallOptions, GetCall, Transport, ValidateCall } from "./transport.js";
 import { type CallContext, callOnce, callWithRetries } from "./unary-call.js";
 import { fromHistory, fromPrivate, fromSession } from "./wire-session.js";
 
@@ -69,7 +62,7 @@ export function createGrpcTransport(
     : undefined;
 
   const methods: Omit<Transport, "close"> = {
-    ...validateCalls(calls),
+    ...validateCalls(calls, options.batching),
     ...sessionCalls(calls),
     ...streamedWrites(routes, options.batching),
     delegate: delegationStream(calls, options.batching),
@@ -119,7 +112,12 @@ function sessionCalls(
         read: () => undefined,
       });
     },
-    get: async (call, options) => await getSession(context, call, options),
+    get: async (call, options) =>
+      await callWithRetries(context, options, {
+        method: "GetSession",
+        send: (client, ...rest) => client.getSession(toGetRequest(call), ...rest),
+        read: ({ session }: GetSessionResponse) => fromSession(session),
+      }),
     getPrivate: async (call, options) =>
       await callWithRetries(context, options, {
         method: "GetSession",
@@ -149,23 +147,6 @@ function sessionCalls(
   };
 }
 
-async function getSession(
-  context: CallContext<SessionServiceClient>,
-  call: GetCall,
-  options: CallOptions,
-): Promise<Session> {
-  const request = toGetRequest(call);
-  return await callWithRetries(context, options, {
-    method: "GetSession",
-    send: (client, ...rest) => client.getSession(request, ...rest),
-    // An older authority ignores the attribute filter, so apply it here too.
-    read: ({ session }: GetSessionResponse) =>
-      fromSession(
-        session && { ...session, attributes: selectAttributes(session.attributes, request) },
-      ),
-  });
-}
-
 function toGetRequest({ sessionId, tenantId, subject, keys, prefix }: GetCall): GetSessionRequest {
   const filter = { attributeKeys: [...(keys ?? [])], attributePrefix: prefix ?? "" };
   return GetSessionRequest.create({ sessionId, tenantId, subject, ...filter });
@@ -176,7 +157,6 @@ function streamedWrites(
   { calls, revocations }: Routes,
   batching: boolean,
 ): Pick<Transport, "create" | "update" | "rotate" | "revoke" | "revokeSubject" | "touch"> {
-  const { clock } = calls.retries;
   const asIssuer = writeStream(calls, "StreamIssuerWrites", batching);
   const asRevoker = writeStream(revocations, "StreamRevokerWrites", batching);
   const asValidator = writeStream(calls, "StreamValidatorWrites", batching);
@@ -190,39 +170,17 @@ function streamedWrites(
         options,
       ),
     update: (call, options) =>
-      changeIfOwner(clock, options, {
-        session: call,
-        read: (remaining) => getSession(calls, call, remaining),
-        notFound: () => {
-          throw sessionNotFound(call.sessionId);
-        },
-        change: (idField, remaining) =>
-          asIssuer(
-            METHODS.update,
-            { request: toUpdateRequest(call, idField), sessionId: call.sessionId },
-            remaining,
-          ),
-      }),
+      asIssuer(
+        METHODS.update,
+        { request: toUpdateRequest(call), sessionId: call.sessionId },
+        options,
+      ),
     revoke: (call, options) => {
       const { target } = call;
       const sessionId = target.kind === "token" ? sliceSessionId(target.token) : target.sessionId;
       const isLongRunning = call.propagation !== "committed";
-      function change(idField: SessionIdField, remaining: CallOptions): Promise<RevokeReply> {
-        const request = toRevokeRequest(call, idField);
-        return asRevoker(METHODS.revoke, { request, sessionId, isLongRunning }, remaining);
-      }
-      if (target.kind === "token") return change("plain", options);
-      const session = {
-        tenantId: call.tenantId,
-        subject: call.subject,
-        sessionId: target.sessionId,
-      };
-      return changeIfOwner(clock, options, {
-        session,
-        change,
-        read: (remaining) => getSession(calls, session, remaining),
-        notFound: () => NOTHING_FOUND,
-      });
+      const request = toRevokeRequest(call);
+      return asRevoker(METHODS.revoke, { request, sessionId, isLongRunning }, options);
     },
     revokeSubject: (call, options) =>
       asRevoker(
@@ -305,6 +263,7 @@ function otherRevocations(
 
 function validateCalls(
   context: CallContext<SessionServiceClient>,
+  batching: boolean,
 ): Pick<Transport, "validate" | "streamValidation"> {
   function unary(invoke: typeof callOnce) {
     return async (call: ValidateCall, options: CallOptions): Promise<ValidationReply> =>
@@ -316,6 +275,6 @@ function validateCalls(
   }
   return {
     validate: unary(callWithRetries),
-    streamValidation: validationStream(context, unary(callOnce)),
+    ...(batching && { streamValidation: validationStream(context, unary(callOnce)) }),
   };
 }

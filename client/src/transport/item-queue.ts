@@ -22,7 +22,7 @@ import { ITEM_BYTES_MAX, ItemStream, type StreamContext, type StreamEnd } from "
 import { isStoreFailure, planRetry, withAppliedUnknown, withRetries } from "./retry.js";
 import { closedError } from "./unary-call.js";
 
-/** The failure reasons of an older authority, or of a proxy with a method allowlist. */
+/** The failure reasons of a proxy with a method allowlist. */
 const STREAM_UNSUPPORTED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "not-implemented",
   "caller-not-allowed",

@@ -5,7 +5,6 @@ import { unusableReply } from "../base/errors.js";
 import { isSameRevision } from "../base/revision.js";
 import type { ImportOutcome, ValidationReply } from "../base/session.js";
 import { Token } from "../base/token.js";
-import type { SessionIdField } from "./owned-session.js";
 import { fromItemStatus } from "./service-error.js";
 import type {
   ValidateCall,
@@ -138,7 +137,7 @@ export function toDelegateRequest(call: DelegateCall): wire.DelegateSessionReque
   const { tenantId, token, audience, lifetimeMs, forHeader, tokenProof } = call;
   const lifetime = lifetimeMs === undefined ? undefined : toDuration(lifetimeMs);
   const request = { tenantId, token, audience: [...audience], lifetime, forHeader, tokenProof };
-  return forHeader === true ? { ...request, wantsSignedSession: true } : request;
+  return { ...request, wantsSignedSession: forHeader === true ? true : undefined };
 }
 
 export function fromDelegateResponse(response: wire.DelegateSessionResponse): DelegateReply {
@@ -202,7 +201,9 @@ export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
     retrySecret: call.retrySecret,
     lifetime: toLifetime(call),
     predecessor: call.predecessor && {
-      ...call.predecessor,
+      token: call.predecessor.token,
+      continuesLogin: call.predecessor.continuesLogin,
+      keepsDeadline: call.predecessor.keepsDeadline,
       baseVersion: toVersion(call.predecessor.baseVersion),
       replacedAt: call.predecessor.replacedAt && toRevision(call.predecessor.replacedAt),
       ownRevocations: (call.predecessor.ownRevocations ?? []).map(toRevision),
@@ -221,8 +222,6 @@ export function fromCreateResponse(response: wire.CreateSessionResponse): Create
     recoveryToken: response.recoveryToken,
     evicted: response.evicted,
     revision: fromOptionalRevision(response.revision),
-    privateApplied: response.privateApplied,
-    loginMarkerChecked: response.loginMarkerChecked,
   };
 }
 
@@ -270,19 +269,16 @@ export function fromLookupResponse(response: wire.LookupSessionsResponse): Looku
   return { sessions: sessions.map(fromSession), wasImported, isTruncated: truncated };
 }
 
-export function toUpdateRequest(
-  call: UpdateCall,
-  idField: SessionIdField,
-): wire.UpdateSessionRequest {
+export function toUpdateRequest(call: UpdateCall): wire.UpdateSessionRequest {
   return {
     tenantId: call.tenantId,
     subject: call.subject,
-    sessionId: idField === "plain" ? call.sessionId : "",
-    ownedSessionId: idField === "owned" ? call.sessionId : "",
+    sessionId: "",
+    ownedSessionId: call.sessionId,
     set: new Map(call.set),
     remove: [...call.remove],
     setPrivate: new Map(call.setPrivate),
-    removePrivate: [...(call.removePrivate ?? [])],
+    removePrivate: [...call.removePrivate],
     idleTimeout: toTimeout(call.idleTimeoutMs),
     expectedVersion: toVersion(call.expectedVersion),
     baseVersion: toVersion(call.baseVersion),
@@ -298,7 +294,6 @@ export function fromUpdateResponse(response: wire.UpdateSessionResponse): Update
     session,
     validation: response.validation && toValidationReply(response.validation, session),
     revision: fromOptionalRevision(response.revision),
-    privateApplied: response.privateApplied,
     idleTimeoutMs: response.idleTimeout && fromDuration(response.idleTimeout, 0),
   };
 }
@@ -338,7 +333,7 @@ export function toRotateRequest(call: RotateCall): wire.RotateSessionRequest {
     lifetime: toLifetime(call),
     device: call.device && { ...call.device },
     ...toSessionData(call),
-    removeAttributes: [...(call.removeAttributes ?? [])],
+    removeAttributes: [...call.removeAttributes],
   };
 }
 
@@ -353,8 +348,6 @@ export function fromRotateResponse(response: wire.RotateSessionResponse): Rotate
     revision: fromOptionalRevision(response.revision),
     replacedRevision: fromOptionalRevision(response.replacedRevision),
     ended: fromSessionEnd(response.ended),
-    privateApplied: response.privateApplied,
-    loginMarkerChecked: response.loginMarkerChecked,
   };
 }
 
@@ -376,7 +369,7 @@ export function fromRecoverResponse(response: wire.RecoverSessionResponse): Reco
   };
 }
 
-/** Encodes the lifetime options. Without any, the field is omitted, as an older SDK would do. */
+/** Encodes the lifetime options. Without any, the field is omitted. */
 function toLifetime(call: LifetimeCall): wire.SessionLifetime | undefined {
   const { idleTimeoutMs, absoluteTimeoutMs, notAfterMs } = call;
   return (idleTimeoutMs ?? absoluteTimeoutMs ?? notAfterMs) === undefined
@@ -393,10 +386,7 @@ function toTimeout(timeoutMs: number | undefined): wire.Duration | undefined {
   return timeoutMs === undefined ? undefined : toDuration(timeoutMs);
 }
 
-export function toRevokeRequest(
-  call: RevokeCall,
-  idField: SessionIdField,
-): wire.RevokeSessionRequest {
+export function toRevokeRequest(call: RevokeCall): wire.RevokeSessionRequest {
   const { target } = call;
   return {
     tenantId: call.tenantId,
@@ -404,10 +394,7 @@ export function toRevokeRequest(
     target:
       target.kind === "token"
         ? { $case: "token", value: target.token }
-        : {
-            $case: idField === "owned" ? "ownedSessionId" : "sessionId",
-            value: target.sessionId,
-          },
+        : { $case: "ownedSessionId", value: target.sessionId },
     ...toRevocationFields(call),
   };
 }

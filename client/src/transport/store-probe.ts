@@ -26,7 +26,7 @@ interface ProbeResult {
 
 /**
  * Asks each instance on a channel whether it can use the store (P-118). An instance that does not
- * respond, or is too old to know the health check, counts as neither failing nor healthy. So do all
+ * respond, or is behind a proxy that blocks the health check, counts as neither failing nor healthy. So do all
  * instances of a channel that was closed.
  *
  * grpc-js can neither list a channel's connections nor send a call on a given one. Round-robin

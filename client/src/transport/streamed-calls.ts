@@ -166,10 +166,7 @@ export function writeStream(context: Context, name: string, batching: boolean): 
  * Returns a function that sends exchanges on StreamDelegations calls. A proxy may deny
  * DelegateSession without knowing the stream, so a unary call must get through first (P-117).
  */
-export function delegationStream(
-  context: Context,
-  batching: boolean,
-): NonNullable<Transport["delegate"]> {
+export function delegationStream(context: Context, batching: boolean): Transport["delegate"] {
   const streamed = writeStream(context, "StreamDelegations", batching);
   const unary = writeStream(context, "StreamDelegations", false);
   const { clock } = context.retries;

@@ -19,7 +19,7 @@ import { type CallContext, timeoutError } from "./unary-call.js";
  * Carries Syncs on a stream while all is well (P-128).
  *
  * A stream is opened after a Sync has succeeded, and is used only once the authority has confirmed
- * it. Every other Sync is a unary call. An older authority or a proxy that blocks the stream thus
+ * it. Every other Sync is a unary call. A proxy that blocks the stream thus
  * never delays a Sync, and a retry can reach another authority instance.
  */
 

@@ -40,8 +40,8 @@ export interface SessionUse {
   readonly idleForMs: number;
 }
 
-/** The result of `touch`. The SDK's own transport adds when each session's next touch is due. */
-export type TouchReply = readonly ValidationOutcome[] & {
+/** The outcomes of `touch`, and when each session's next touch is due. */
+type TouchReply = readonly ValidationOutcome[] & {
   readonly touchDueInMs?: readonly number[] | undefined;
 };
 
@@ -78,21 +78,11 @@ export interface LifetimeCall {
 
 /** The data of a new session. */
 export interface SessionDataCall {
-  readonly attributes?: ReadonlyMap<string, string>;
-  readonly privateAttributes?: ReadonlyMap<string, string>;
+  readonly attributes: ReadonlyMap<string, string>;
+  readonly privateAttributes: ReadonlyMap<string, string>;
   readonly provider?: ProviderLogin | undefined;
   readonly label?: string | undefined;
   readonly loginMarker?: string | undefined;
-}
-
-/** Whether the request's private attributes were stored. An older authority ignores them. */
-interface PrivateReply {
-  readonly privateApplied?: boolean;
-}
-
-/** Whether the request's login marker was checked. An older authority ignores it. */
-interface LoginReply extends PrivateReply {
-  readonly loginMarkerChecked?: boolean;
 }
 
 /** The session that a new one continues. */
@@ -116,7 +106,6 @@ export interface CreateCall extends LifetimeCall, SessionDataCall {
   readonly aal: number;
   readonly amr: readonly string[];
   readonly authenticatedAtMs: number | undefined;
-  readonly attributes: ReadonlyMap<string, string>;
   readonly actor: string;
   readonly requestId: string;
   readonly retrySecret: Buffer;
@@ -124,7 +113,7 @@ export interface CreateCall extends LifetimeCall, SessionDataCall {
 }
 
 /** The reply to a creation. */
-export interface CreateReply extends LoginReply {
+export interface CreateReply {
   readonly session: Session;
   readonly token: string;
   /** Empty if the policy does not allow recovery. */
@@ -184,8 +173,8 @@ export interface UpdateCall extends OwnerCall {
   readonly sessionId: string;
   readonly set: ReadonlyMap<string, string>;
   readonly remove: readonly string[];
-  readonly setPrivate?: ReadonlyMap<string, string>;
-  readonly removePrivate?: readonly string[];
+  readonly setPrivate: ReadonlyMap<string, string>;
+  readonly removePrivate: readonly string[];
   readonly idleTimeoutMs?: number | undefined;
   readonly expectedVersion: number | undefined;
   readonly baseVersion?: number | undefined;
@@ -196,8 +185,8 @@ export interface UpdateCall extends OwnerCall {
 }
 
 /** The changed session. */
-export interface UpdateReply extends PrivateReply {
-  /** The idle timeout now in effect, if the call had one and it was applied. */
+export interface UpdateReply {
+  /** The idle timeout now in effect, if the call had one. */
   readonly idleTimeoutMs?: number | undefined;
   readonly session: Session;
   readonly revision: Revision | undefined;
@@ -236,7 +225,7 @@ export interface RotateCall extends LifetimeCall, SessionDataCall {
    */
   readonly policy: string;
   readonly device: Device | undefined;
-  readonly removeAttributes?: readonly string[];
+  readonly removeAttributes: readonly string[];
   readonly aal: number;
   readonly amr: readonly string[];
   readonly authenticatedAtMs: number | undefined;
@@ -244,7 +233,7 @@ export interface RotateCall extends LifetimeCall, SessionDataCall {
 }
 
 /** The response to a rotation: the new token, or the outcome that prevented it. */
-export interface RotateReply extends LoginReply {
+export interface RotateReply {
   readonly outcome: ValidationOutcome;
   readonly session: Session | undefined;
   readonly token: string;
@@ -442,46 +431,40 @@ export interface WatchStream {
 export interface Transport {
   /** Validates one token, or checks one session by id on behalf of `follow`. */
   validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply>;
-  /**
-   * Validates up to 32 tokens in one call, without retries. The SDK passes it the cache misses of
-   * one partition that start together. If a transport lacks this method, the SDK calls `validate`
-   * for each token.
-   */
-  validateBatch?(calls: readonly ValidateCall[], options: CallOptions): Promise<BatchReply>;
-  /** Validates one token over a stream. Only the SDK's own gRPC transport has this function. */
+  /** Validates one token over a stream. It is absent if `batching` is off. */
   readonly streamValidation?: (outgoing: OutgoingValidation) => Promise<ValidationReply>;
   /** Reports activity on up to 1,000 sessions. Returns their outcomes in the same order. */
-  touch(uses: readonly SessionUse[], options: CallOptions): Promise<readonly ValidationOutcome[]>;
+  touch(uses: readonly SessionUse[], options: CallOptions): Promise<TouchReply>;
   /**
    * Reports validations that the SDK rejected locally. It is not idempotent: a retry counts them
    * again.
    */
   reportRefusals(call: ReportCall, options: CallOptions): Promise<void>;
   /** Returns a login marker. */
-  beginLogin?(call: { readonly tenantId: string }, options: CallOptions): Promise<string>;
+  beginLogin(call: { readonly tenantId: string }, options: CallOptions): Promise<string>;
   /** Exchanges a session token for a delegation token. */
-  delegate?(call: DelegateCall, options: CallOptions): Promise<DelegateReply>;
+  delegate(call: DelegateCall, options: CallOptions): Promise<DelegateReply>;
   /** Creates a session. */
   create(call: CreateCall, options: CallOptions): Promise<CreateReply>;
   get(call: GetCall, options: CallOptions): Promise<Session>;
   /** Reads earlier versions of a session's attributes, newest first. */
   history(call: GetCall, options: CallOptions): Promise<readonly AttributeVersion[]>;
   /** Reads a session's private attributes. */
-  getPrivate?(call: GetCall, options: CallOptions): Promise<ReadonlyMap<string, string>>;
+  getPrivate(call: GetCall, options: CallOptions): Promise<ReadonlyMap<string, string>>;
   /** Returns one page of a subject's live sessions. */
   list(call: ListCall, options: CallOptions): Promise<ListReply>;
   /** Returns the live and ended sessions that have a label. */
-  lookup?(call: LookupCall, options: CallOptions): Promise<LookupReply>;
+  lookup(call: LookupCall, options: CallOptions): Promise<LookupReply>;
   /** Changes a session's attributes or idle timeout. */
   update(call: UpdateCall, options: CallOptions): Promise<UpdateReply>;
   /** Changes attributes in all of a subject's sessions. */
-  updateSubject?(call: UpdateSubjectCall, options: CallOptions): Promise<UpdateSubjectReply>;
+  updateSubject(call: UpdateSubjectCall, options: CallOptions): Promise<UpdateSubjectReply>;
   /** Replaces a session's token. */
   rotate(call: RotateCall, options: CallOptions): Promise<RotateReply>;
   /** Continues a session that expired through inactivity as a new session. */
   recover(call: RecoverCall, options: CallOptions): Promise<RecoverReply>;
   /** Imports one session from another store. */
-  importSession?(
+  importSession(
     call: CreateCall & Pick<ForeignCall, "foreignId">,
     options: CallOptions,
   ): Promise<ImportOutcome>;
@@ -494,7 +477,7 @@ export interface Transport {
   /** Revokes a subject's sessions. */
   revokeSubject(call: RevokeSubjectCall, options: CallOptions): Promise<RevokeSubjectReply>;
   /** Revokes the sessions that match a logout at an OpenID Connect provider. */
-  revokeProvider?(
+  revokeProvider(
     call: RevokeProviderCall,
     options: CallOptions,
   ): Promise<readonly RevokedSession[]>;
@@ -508,9 +491,9 @@ export interface Transport {
   /** Opens the watch stream, and passes its messages and its end to `listener`. */
   watch(call: WatchCall, listener: WatchListener): WatchStream;
   /** Reads the next expiries of each readable partition, without retries. */
-  listExpiries?(call: ExpiriesCall, options: CallOptions): Promise<readonly ExpiryPage[]>;
+  listExpiries(call: ExpiriesCall, options: CallOptions): Promise<readonly ExpiryPage[]>;
   /** Starts connecting in the background, so that the first call does not wait for a handshake. */
-  connect?(): void;
+  connect(): void;
   /** Closes the transport. Calls that are in flight reject. */
   close(): void;
 }
@@ -582,6 +565,3 @@ export interface OutgoingValidation {
   /** Called with a response that arrives after the request has failed with `timeout`. */
   readonly onLate: (reply: ValidationReply) => void;
 }
-
-/** The response or error for each item of a batch, in request order. */
-export type BatchReply = readonly (ValidationReply | SessionAuthorityError)[];

@@ -1,6 +1,6 @@
 import type * as wire from "@coatcheck/proto";
 
-import { SessionAuthorityError, unusableReply } from "../base/errors.js";
+import { unusableReply } from "../base/errors.js";
 import type {
   AttributeVersion,
   BindingPolicy,
@@ -35,14 +35,14 @@ type MissingFields = Exclude<FieldName<keyof wire.Session>, keyof Session | "sub
  * Equals `Session` if that has every protobuf field. Otherwise it causes a compile error that names
  * the missing field.
  */
-type CompleteSession = [MissingFields] extends [never]
+type CheckedSession = [MissingFields] extends [never]
   ? Session
   : { readonly "Session lacks": MissingFields };
 
 /**
  * Decodes a required session. The result is frozen, because many callers share a cached session.
  */
-export function fromSession(session: wire.Session | undefined): CompleteSession {
+export function fromSession(session: wire.Session | undefined): CheckedSession {
   if (session === undefined) throw unusableReply("the session is missing");
   const { device, bindingPolicy } = session;
   return Object.freeze({
@@ -108,12 +108,9 @@ function fromBindingPolicy(policy: wire.Session["bindingPolicy"]): BindingPolicy
   return isOff ? NO_BINDING : Object.freeze(decoded);
 }
 
-/**
- * Decodes an attribute history. An older authority omits the field, which must not be read as an
- * empty history.
- */
+/** Decodes an attribute history. A missing field must not be read as an empty history. */
 export function fromHistory({ history }: wire.GetSessionResponse): AttributeVersion[] {
-  if (history === undefined) throw notReturned("attribute history");
+  if (history === undefined) throw unusableReply("the attribute history is missing");
   return history.entries.map(({ version, updatedAt, attributes }) => ({
     version: Number(version),
     updatedAtMs: fromTimestamp(updatedAt) ?? 0,
@@ -121,15 +118,11 @@ export function fromHistory({ history }: wire.GetSessionResponse): AttributeVers
   }));
 }
 
-/** Decodes private attributes. An older authority omits the field, which does not mean "none". */
+/** Decodes private attributes. A missing field does not mean "none". */
 export function fromPrivate(response: wire.GetSessionResponse): ReadonlyMap<string, string> {
-  if (response.privateAttributes === undefined) throw notReturned("private attributes");
+  if (response.privateAttributes === undefined)
+    throw unusableReply("the private attributes are missing");
   return response.privateAttributes.entries;
-}
-
-function notReturned(feature: string): SessionAuthorityError {
-  const message = `GetSession failed: this version of the authority does not support ${feature}. Upgrade the authority`;
-  return new SessionAuthorityError({ reason: "not-implemented", applied: "no", message });
 }
 
 const READ_ONLY = "session.attributes is read-only. Use update() to change attributes";

@@ -13,7 +13,6 @@ import type { ResolvedOptions } from "../options/client-options.js";
 import { listOf, name, numberInRange } from "../options/option-validators.js";
 import { readArgument, readOptions, type Schema } from "../options/read-options.js";
 import { inBackground } from "../tracing/background.js";
-import { unsupported } from "../transport/custom-transport.js";
 import type { DelegateCall, Transport } from "../transport/transport.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
 import { SignedSessionCopy } from "./signed-session-copy.js";
@@ -278,7 +277,6 @@ export class Delegator {
 
   async #exchange(key: string, call: DelegateCall): Promise<Delegation> {
     const { transport, options, cache } = this.#context;
-    if (transport.delegate === undefined) throw unsupported("delegate");
     const sentAt = instantOf(options.clock);
     const reply = await transport.delegate(call, { deadlineMs: options.deadlineMs });
     const { outcome, ended, validForMs, renewInMs = Infinity, delegationKey } = reply;

@@ -22,7 +22,7 @@ const SESSIONS_MAX = 64;
 const REFUSALS_MAX = 1_000_000;
 /**
  * How long to pause after the authority rejects a report, in ms. The reporter then tries again,
- * because the instance may have been an older version during an upgrade.
+ * because a proxy's rules or this caller's roles may have changed.
  */
 const REJECTED_PAUSE_MS = 10 * 60_000;
 

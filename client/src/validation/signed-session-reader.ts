@@ -70,7 +70,7 @@ export class SignedSessionReader {
     return undefined;
   }
 
-  /** An older instance delivers no keys, but still lists those that it accepts (P-162). */
+  /** A key is used only while the latest Sync lists it (P-162). */
   #listedReaders(): readonly NamedReader[] {
     const { listedKeys } = this.#context.cache;
     const { keys } = listedKeys.signedSessionKeys;

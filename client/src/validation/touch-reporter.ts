@@ -13,7 +13,7 @@ import type { Session } from "../base/session.js";
 import { toHexDigest } from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { inBackground } from "../tracing/background.js";
-import type { SessionUse, TouchReply, Transport } from "../transport/transport.js";
+import type { SessionUse, Transport } from "../transport/transport.js";
 import type { ValidationCounters } from "./validation-counters.js";
 
 const TOUCHES_PER_CALL_MAX = 1_000;
@@ -152,7 +152,7 @@ export class TouchReporter {
     // An entry that is cached later may have a shorter idle timeout than the response reflects.
     const entries = items.map(({ sessionId }) => cache.findById(sessionId));
     try {
-      const outcomes: TouchReply = await transport.touch(items, { deadlineMs });
+      const outcomes = await transport.touch(items, { deadlineMs });
       counters.touchesReported += items.length;
       for (const [index, { sessionId }] of items.entries()) {
         const entry = entries[index];

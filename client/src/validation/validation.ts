@@ -1,4 +1,3 @@
-import type { OptionalAsIn } from "../base/added.js";
 import type { FailureReason } from "../base/errors.js";
 import type { Instant } from "../base/instant.js";
 import type { BindingField, Session, SessionEnd, ValidationOutcome } from "../base/session.js";
@@ -43,26 +42,8 @@ export type Validation =
       readonly ageMs: number;
     };
 
-/** A {@link Validation} as `validate` returns it, in which `holdsForMs` is required. */
-export type CompleteValidation = ValidResult<Model> | Exclude<Validation, { kind: "valid" }>;
-
-type Model = Record<keyof AddedFields, unknown>;
-
-interface AddedFields {
-  /**
-   * How long you may rely on this result, in milliseconds from when you called `validate`. This
-   * period ends when the client's cache lease or the token expires, whichever is sooner. It is 0 if
-   * the result must not be cached. The property is optional only so that test fakes can omit it.
-   */
-  readonly holdsForMs: number;
-}
-
 /** The result of validating a valid token. */
-export interface ValidResult<Form extends Partial<Model> = Partial<Model>> extends OptionalAsIn<
-  Form,
-  keyof AddedFields,
-  AddedFields
-> {
+export interface ValidResult {
   /** The token is valid. */
   readonly kind: "valid";
   /** The session. Check that `subject` is not empty before you treat the user as logged in. */
@@ -81,6 +62,12 @@ export interface ValidResult<Form extends Partial<Model> = Partial<Model>> exten
    * `warn`.
    */
   readonly bindingWarnings: readonly BindingField[];
+  /**
+   * How long you may rely on this result, in milliseconds from when you called `validate`. This
+   * period ends when the client's cache lease or the token expires, whichever is sooner. It is 0 if
+   * the result must not be cached.
+   */
+  readonly holdsForMs: number;
 }
 
 /** A validation result, with its supporting data if it is `valid` or `stale`. */

@@ -15,8 +15,7 @@ import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
 import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
 import { traceMiss } from "../tracing/spans.js";
-import type { ValidateCall, Transport } from "../transport/transport.js";
-import { validationSender, type SendValidation } from "../transport/validation-sender.js";
+import type { OutgoingValidation, ValidateCall, Transport } from "../transport/transport.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
 import { SignedSessionReader } from "./signed-session-reader.js";
@@ -101,7 +100,6 @@ export class Validator {
   readonly #retryAfterGate: RetryAfterGate;
   readonly #versionHintValidator: VersionHintValidator;
   readonly #signedSessions: SignedSessionReader;
-  readonly #sendValidation: SendValidation;
 
   constructor(context: ValidatorContext) {
     this.#context = context;
@@ -122,7 +120,6 @@ export class Validator {
       counters: context.counters,
       onEntry: context.onSignedEntry,
     });
-    this.#sendValidation = validationSender(context.transport, context.options);
   }
 
   /** The number of requests in flight to the authority. */
@@ -414,7 +411,7 @@ export class Validator {
         try {
           return this.#onResponse(input, sendState, response);
         } catch (thrown) {
-          // A custom transport can return anything.
+          // A response that cannot be processed must give `unavailable`, not a rejection.
           return { error: toSessionAuthorityError(thrown) };
         }
       },
@@ -425,6 +422,14 @@ export class Validator {
         return { error };
       },
     );
+  }
+
+  /** Sends a cache miss on a stream, or as a unary call if `batching` is off. */
+  #sendValidation(outgoing: OutgoingValidation): Promise<ValidationReply> {
+    const { transport } = this.#context;
+    if (transport.streamValidation !== undefined) return transport.streamValidation(outgoing);
+    outgoing.onSend();
+    return transport.validate(outgoing.call, { deadlineMs: outgoing.deadlineMs });
   }
 
   /** After an outage, a renewed lease turns most of the queued validations into cache hits. */
@@ -560,7 +565,7 @@ function failsOnEstimate(
   return verdict.kind === "refused" && verdict.outcome === "authentication-too-old";
 }
 
-/** True if an older authority or custom transport has not read the delegation token (P-149). */
+/** True if the authority has not checked the delegation token, as when a proxy drops it (P-149). */
 function ignoresDelegation(
   { isDelegated }: Pick<ValidationInput, "isDelegated">,
   { outcome, delegationValidForMs }: ValidationReply,

@@ -3,7 +3,6 @@ import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.js";
 import { Backoff } from "../sync/backoff.js";
 import { causeOf, PERSISTENT_CAUSES, PERSISTENT_FAILURES_MIN } from "../sync/failure-tracker.js";
 import { inBackground } from "../tracing/background.js";
-import { unsupported } from "../transport/custom-transport.js";
 import type { ExpiryPage } from "../transport/transport.js";
 import type { LogCursor } from "./log-cursor.js";
 import { LogReader, type ReaderContext, type ReaderSink } from "./log-reader.js";
@@ -80,10 +79,8 @@ export class ExpiryReader {
   }
 
   async #poll(): Promise<readonly ExpiryPage[]> {
-    const { transport } = this.#context;
-    if (transport.listExpiries === undefined) throw unsupported("listExpiries");
     const options = { deadlineMs: POLL_DEADLINE_MS, signal: this.#closing.signal };
-    return await transport.listExpiries(this.#cursor.expiriesRequest(), options);
+    return await this.#context.transport.listExpiries(this.#cursor.expiriesRequest(), options);
   }
 
   readonly #onPages = (pages: readonly ExpiryPage[]): void => {

@@ -135,7 +135,6 @@ export class LogCursor {
       this.#deploymentId !== "" && this.#deploymentId !== opened.deploymentId;
     const isLost = isOtherDeployment || this.#isRefused;
     const covered = this.#tenantIds.length > 0 ? this.#tenantIds : opened.coverage;
-    // An older authority does not report the tenants that it covers.
     const tenants = covered === undefined ? this.#tenants : digestOf(covered);
     const haveTenantsChanged = this.#tenants !== "" && this.#tenants !== tenants;
     this.#deploymentId = opened.deploymentId;

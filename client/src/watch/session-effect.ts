@@ -1,6 +1,6 @@
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
-import type { AnyWatchEvent, GapEvent, LogEvent } from "./watch-event.js";
+import type { ExpiredEvent, GapEvent, LogEvent, WatchEvent } from "./watch-event.js";
 
 /** The result of {@link effectOnSession}. */
 export type SessionEffect =
@@ -49,7 +49,10 @@ export function recordValid(session: Session, asOf: Revision): void {
  * SDK then knows whether that validation came before the event. For any other object, such as a
  * stored copy, a rotation or a revocation of many sessions that may include it gives `unknown`.
  */
-export function effectOnSession(event: AnyWatchEvent, session: WatchedSession): SessionEffect {
+export function effectOnSession(
+  event: WatchEvent | ExpiredEvent,
+  session: WatchedSession,
+): SessionEffect {
   switch (event.kind) {
     case "gap":
       return effectOfGap(event, session);

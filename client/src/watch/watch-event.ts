@@ -42,13 +42,13 @@ export interface ExpiredEvent extends Checkpointed {
   readonly recordedAtMs: number | undefined;
 }
 
-/** A {@link WatchEvent} that affects no session. Leave `Form` at its default. */
-export interface ProgressEvent<out Form = true> extends Checkpointed {
+/** A {@link WatchEvent} that affects no session. */
+export interface ProgressEvent extends Checkpointed {
   /**
    * - `connected`: the watch has started, or has resumed after `disconnected`.
    * - `progress`: only the checkpoint has moved, for example past the events of other tenants.
    */
-  readonly kind: "connected" | "progress" | (Form extends true ? never : "expired");
+  readonly kind: "connected" | "progress";
 }
 
 /** A {@link WatchEvent} that reports an outage, once. The watch keeps reconnecting. */
@@ -61,12 +61,3 @@ export interface DisconnectedEvent extends Checkpointed {
 
 /** An item of {@link SessionClient.watch}. Ignore kinds that you do not know. */
 export type WatchEvent = LogEvent | GapEvent | ProgressEvent | DisconnectedEvent;
-
-/**
- * A {@link WatchEvent} or an {@link ExpiredEvent}. Unlike their union, it is assignable to
- * `WatchEvent`, so code that was written without expiries accepts it.
- */
-// TypeScript compares two forms of `ProgressEvent` by their type arguments, and `any` matches all.
-// `out` keeps the `any` form from being a subtype, which a guard for `WatchEvent` would narrow away.
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- See the comment above
-export type AnyWatchEvent = WatchEvent | (ExpiredEvent & ProgressEvent<any>);

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../base/clock.js";
 import type { Logger } from "../base/logger.js";
-import type { AnyWatchEvent } from "./watch-event.js";
+import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
 
 const WARNING_LAG_MS = 30_000;
 const CHECK_INTERVAL_MS = 5_000;
@@ -8,7 +8,10 @@ const CHECK_INTERVAL_MS = 5_000;
 /** Measures how far the consumers of a client's watches are behind, and warns of a long lag. */
 export class WatchLag {
   readonly #context: { readonly clock: Clock; readonly logger?: Logger | undefined };
-  readonly #busy = new Map<object, { sinceMs: number; unhandled: () => AnyWatchEvent[] }>();
+  readonly #busy = new Map<
+    object,
+    { sinceMs: number; unhandled: () => (WatchEvent | ExpiredEvent)[] }
+  >();
   #timer: Timer | undefined;
   #isLate = false;
 
@@ -16,7 +19,7 @@ export class WatchLag {
     this.#context = { clock, logger };
   }
 
-  onBusy(watcher: object, unhandled: () => AnyWatchEvent[]): void {
+  onBusy(watcher: object, unhandled: () => (WatchEvent | ExpiredEvent)[]): void {
     this.#busy.set(watcher, { sinceMs: this.#context.clock.monotonicMs(), unhandled });
     this.#timer ??= this.#context.clock.setTimer(CHECK_INTERVAL_MS, this.#check);
   }
@@ -47,7 +50,7 @@ export class WatchLag {
   };
 }
 
-function timeOf(event: AnyWatchEvent): number | undefined {
+function timeOf(event: WatchEvent | ExpiredEvent): number | undefined {
   if (event.kind === "expired") return event.recordedAtMs;
   return "revokedAtMs" in event ? event.revokedAtMs : undefined;
 }

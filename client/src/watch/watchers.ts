@@ -31,12 +31,6 @@ export interface WatchExpiriesOptions extends WatchOptions {
   readonly expiries: boolean | undefined;
 }
 
-/** Options that only a value of the type `any` matches. */
-export interface UntypedWatchOptions extends WatchExpiriesOptions {
-  /** No value has this member. */
-  readonly untyped: never;
-}
-
 export const WATCH: Schema<Partial<WatchExpiriesOptions>> = {
   checkpoint: text,
   signal,

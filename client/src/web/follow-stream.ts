@@ -95,16 +95,15 @@ export async function unlessAborted<Result>(
   step: () => Promise<Result>,
 ): Promise<Result> {
   signal.throwIfAborted();
-  let removeListener: (() => void) | undefined;
+  const { promise, resolve, reject } = Promise.withResolvers<Result>();
+  const removeListener = onAbort(signal, () => {
+    reject(signal.reason);
+  });
   try {
-    return await new Promise((resolve, reject) => {
-      removeListener = onAbort(signal, () => {
-        reject(signal.reason as Error);
-      });
-      step().then(resolve, reject);
-    });
+    step().then(resolve, reject);
+    return await promise;
   } finally {
-    removeListener?.();
+    removeListener();
   }
 }
 

@@ -222,6 +222,6 @@ export function gateOptionSchema<Native>(): Schema<GateOptions<Native>> {
     maxStaleOnErrorMs: (limit, option) =>
       typeof limit === "function" ? (limit as () => number) : staleLimit(limit, option),
     logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
-    clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
+    clock: withMethods<Clock>("a Clock", ["monotonicMs", "wallMs"]),
   };
 }

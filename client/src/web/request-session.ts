@@ -1,4 +1,3 @@
-import type { Added } from "../base/added.js";
 import type { Session } from "../base/session.js";
 import type { FollowOptions } from "../follow/attribute-listener.js";
 import type { Follow } from "../follow/followers.js";
@@ -49,21 +48,6 @@ export interface RenewOptions extends AuthenticationFacts {
   readonly trigger: Exclude<RotateOptions["trigger"], "periodic" | "login">;
 }
 
-interface LoginMarking {
-  /**
-   * Takes a new marker for this request's login, and returns it. Call it after the handler has
-   * itself revoked the user's sessions, or to guard a login that takes several requests. No
-   * earlier revocation then stops the login, so check the credentials after this call, unless you
-   * have just reset them. Requires the `issuer` role.
-   */
-  readonly beginLogin: () => Promise<string>;
-  /**
-   * Makes this request's login use a marker that `beginLogin` returned in an earlier request. Throws
-   * an `InvalidArgumentError` if the marker is missing.
-   */
-  readonly continueLogin: (loginMarker: string) => void;
-}
-
 /**
  * The session of one request, and the operations that a handler can perform on it. The adapter
  * updates the cookies automatically, even if the handler fails afterwards.
@@ -73,7 +57,7 @@ interface LoginMarking {
  * client's own errors. Await these methods before you respond: once the response headers are sent,
  * a method that issues a token rejects and changes nothing.
  */
-export interface RequestSession extends Added<LoginMarking> {
+export interface RequestSession {
   /**
    * The request's session, which may be anonymous, or `undefined` if it has none. It is valid, or
    * stale if the adapter's `maxStaleOnErrorMs` allows that.
@@ -133,4 +117,16 @@ export interface RequestSession extends Added<LoginMarking> {
    * the request has no session or `csrf.secrets` is not set.
    */
   csrfToken(): string;
+  /**
+   * Takes a new marker for this request's login, and returns it. Call it after the handler has
+   * itself revoked the user's sessions, or to guard a login that takes several requests. No
+   * earlier revocation then stops the login, so check the credentials after this call, unless you
+   * have just reset them. Requires the `issuer` role.
+   */
+  beginLogin(): Promise<string>;
+  /**
+   * Makes this request's login use a marker that `beginLogin` returned in an earlier request. Throws
+   * an `InvalidArgumentError` if the marker is missing.
+   */
+  continueLogin(loginMarker: string): void;
 }

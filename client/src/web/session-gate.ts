@@ -1,8 +1,8 @@
 import { andThen, type Awaitable, recover } from "../base/awaitable.js";
-import { type Clock, systemClock } from "../base/clock.js";
+import { systemClock } from "../base/clock.js";
 import { withMethods } from "../options/option-validators.js";
 import { readArgument, readOptions } from "../options/read-options.js";
-import type { ClientLike, SessionClient } from "../session-client.js";
+import type { SessionClient } from "../session-client.js";
 import { admit } from "./admit.js";
 import { CsrfTokens } from "./csrf.js";
 import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.js";
@@ -67,7 +67,7 @@ export class SessionGate<Native> {
   readonly #gate: GateContext<Native>;
 
   /** Throws an `InvalidArgumentError` for an unknown or invalid option. */
-  constructor(sessions: ClientLike, given: GateOptions<Native> = {}) {
+  constructor(sessions: SessionClient, given: GateOptions<Native> = {}) {
     this.#gate = createGate(sessions, given);
   }
 
@@ -82,11 +82,11 @@ export class SessionGate<Native> {
 
 /** Throws an `InvalidArgumentError` for an unknown or invalid option. */
 export function createGate<Native>(
-  clientLike: ClientLike,
+  client: SessionClient,
   given: GateOptions<Native> = {},
 ): GateContext<Native> {
-  const client = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
-  const sessions = readArgument(clientLike, "sessions", client);
+  const validator = withMethods<SessionClient>("a client from createSessionClient()", ["validate"]);
+  const sessions = readArgument(client, "sessions", validator);
   const options = readOptions(given, gateOptionSchema<Native>());
   const { csrf, rotation, imported, cookie } = options;
   if (imported?.keep === true && imported.domain !== undefined && cookie?.domain === undefined) {
@@ -94,7 +94,7 @@ export function createGate<Native>(
       "Coatcheck: imported.domain and imported.keep are set without cookie.domain. Only the first host that exchanges a cookie gets its session, and a stolen cookie is not detected",
     );
   }
-  const clock = withWallClock(options.clock ?? systemClock);
+  const clock = options.clock ?? systemClock;
   return {
     sessions,
     options,
@@ -148,12 +148,6 @@ class OpenVisit<Native> implements Visit {
     else if (state.token !== undefined && !headers.has("cache-control"))
       headers.set("cache-control", "no-store");
   };
-}
-
-/** The option `clock` accepts an object that has only `monotonicMs`. */
-function withWallClock(clock: Clock): Clock {
-  if (typeof Reflect.get(clock, "wallMs") === "function") return clock;
-  return { ...systemClock, monotonicMs: () => clock.monotonicMs() };
 }
 
 /**

@@ -26,7 +26,12 @@ async function hold(client: SessionClient) {
   const update = vi.fn<SessionClient["update"]>(client.update.bind(client));
   const clock = new ManualClock();
   const result = tokenRefresher(
-    { get: client.get.bind(client), getPrivate: client.getPrivate.bind(client), update },
+    {
+      get: client.get.bind(client),
+      getPrivate: client.getPrivate.bind(client),
+      list: client.list.bind(client),
+      update,
+    },
     { isDue, clock, leaseMs: LEASE_MS, refresh: () => new Promise((done) => (respond = done)) },
   )(id, { waitMs: 60_000 });
   await eventually(() => respond !== undefined);

@@ -90,18 +90,11 @@ describe("a guard after other middleware", () => {
     expect((await visit(() => undefined, rule)).is).toContain(code);
   });
 
-  it("works with a clock that has only monotonicMs", async () => {
-    const { sessions, browser } = await openSite(onNode);
-    await browser.logIn();
-    const auth = forExpress(sessions, { clock: { monotonicMs: () => 0 } as never });
-    const app = express().use(auth, auth.require(), (_request, response) => {
-      response.send("admitted");
-    });
-    const served = await serve(createServer(app));
-    onTestFinished(served.close);
-    const headers = { cookie: `__Host-session=${browser.token}` };
+  it("rejects a clock without wallMs", async () => {
+    const { sessions } = await openSite(onNode);
+    const clock = { monotonicMs: () => 0 } as never;
 
-    expect((await new Browser([served]).get("user", { headers })).is).toBe("200 admitted");
+    expect(() => forExpress(sessions, { clock })).toThrow("Invalid clock");
   });
 
   it("does not give a request's session to an object derived from that request", async () => {

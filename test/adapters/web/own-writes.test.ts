@@ -2,9 +2,10 @@ import { EventEmitter, once } from "node:events";
 
 import { resolveOptions } from "#client/options/client-options.js";
 import { createGrpcTransport } from "#client/transport/grpc-transport.js";
-import { createSessionClient, type SessionClient } from "@coatcheck/client";
+import type { SessionClient } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { createClientOn } from "../../kit/clients/on-transport.js";
 import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { repetitions } from "../../kit/random/scale.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -52,12 +53,16 @@ async function openReader(maxStalenessMs = LONG_TIMING.authority.maxStalenessMs)
   const { authority, sessions, clock } = await openSite(onNode);
   const names = { tenantId: "acme", clientName: "reader", clock, maxStalenessMs };
   const real = createGrpcTransport(
-    resolveOptions({ ...names, target: authority.address, credentials: "plaintext" }),
+    resolveOptions({
+      ...names,
+      target: authority.address,
+      credentials: "plaintext",
+      batching: false,
+    }),
   );
   const link = { calls: 0, onReply: (): unknown => undefined };
   const transport = {
     ...real,
-    streamValidation: undefined,
     async validate(...call: Parameters<typeof real.validate>) {
       const reply = await real.validate(...call);
       link.calls += 1;
@@ -65,7 +70,7 @@ async function openReader(maxStalenessMs = LONG_TIMING.authority.maxStalenessMs)
       return reply;
     },
   };
-  const reader = createSessionClient({ ...names, ...LONG_TIMING.client, transport });
+  const reader = createClientOn(transport, { ...names, ...LONG_TIMING.client });
   onTestFinished(() => reader.close());
   const browser = new Browser([await startApplication(onNode, reader, {})]);
   const { token, session } = await sessions.create({ subject: "ada" });

@@ -7,8 +7,11 @@ import { SessionAuthorityError } from "@coatcheck/client";
 import { delegationHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
+import { createClientOn } from "../../kit/clients/on-transport.js";
 import { ADA, CALLERS, createUser, createUsers, gateOf } from "../../kit/deployment/delegation.js";
 import { CHAIN, SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 const MINUTE = 60_000;
 const OVERLOADED = new SessionAuthorityError({ reason: "overloaded", applied: "no", message: "" });
@@ -18,7 +21,7 @@ type Exchange = (real: () => Promise<DelegateReply>) => Promise<DelegateReply>;
 /** Starts a gateway whose exchanges the test can count and disturb. */
 async function start(gateOptions = {}, clientOptions = {}) {
   const started = await startSigning();
-  const { authority, clock, connect, gateway, session } = started;
+  const { authority, clock, gateway, session } = started;
   const names = { clientName: "test", tenantId: session.tenantId, serviceKey: CALLERS.gateway.key };
   const { transport } = openNetwork(
     resolveOptions({ ...names, clock, target: authority.address, credentials: "plaintext" }),
@@ -32,9 +35,12 @@ async function start(gateOptions = {}, clientOptions = {}) {
     pending.push(reply);
     return reply;
   };
-  const connected = connect("gateway", { transport, ...clientOptions });
+  const client = deployment.use(
+    createClientOn(transport, { ...names, clock, ...LONG_TIMING.client, ...clientOptions }),
+  );
+  const ready = client.ready();
   await clock.advance(0);
-  const client = await connected;
+  await ready;
   const admit = gateOf(client, { clock, ...gateOptions });
   async function signed(token = started.token) {
     return (await delegationHeaders(await admit(token), CHAIN))[SIGNED_HEADER];

@@ -13,7 +13,6 @@ import { readFailure } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { deferred } from "../../unit/client/support/fake-transport.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -85,8 +84,8 @@ describe("a stated deadline", () => {
   it("can pass while the write waits for another change to its session", async () => {
     const { send, readClock, intercept } = await start();
     const { id, ms } = await readClock();
-    const isBlocked = deferred<undefined>();
-    const release = deferred<undefined>();
+    const isBlocked = Promise.withResolvers<undefined>();
+    const release = Promise.withResolvers<undefined>();
     intercept.before = () => {
       isBlocked.resolve(undefined);
       return release.promise;

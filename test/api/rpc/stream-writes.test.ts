@@ -27,7 +27,6 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { deferred } from "../../unit/client/support/fake-transport.js";
 
 const SERVICE = "coatcheck.v1.SessionService";
 
@@ -41,7 +40,7 @@ async function start(options: InstanceOptions = {}, serviceKey?: string) {
   const api = deployment.api(authority.address, { serviceKey });
   /** Makes one operation wait in front of the store. */
   function hold(operation: string): { count: number; release: () => void } {
-    const gate = deferred<undefined>();
+    const gate = Promise.withResolvers<undefined>();
     const held = {
       count: 0,
       release: () => {

@@ -14,7 +14,7 @@ import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { traceService } from "../../kit/telemetry/service-traces.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { tokenInPartition } from "../../unit/client/support/batching-transport.js";
+import { tokenInPartition } from "../../unit/client/support/partition-tokens.js";
 
 const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags: 0 };
 

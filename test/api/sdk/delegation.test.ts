@@ -235,7 +235,7 @@ async function throughRelay(
   return deployment.sdk(`127.0.0.1:${port}`, { batching: false, clock });
 }
 
-it("an instance that does not know the field makes the token unavailable, not invalid", async () => {
+it("a proxy that drops the field makes the token unavailable, not invalid", async () => {
   const started = await start();
 
   expect(await check(await throughRelay(started), started.job)).toBe("not-implemented");

@@ -297,14 +297,4 @@ describe("a numeric subject", () => {
       await expect(sessions.revokeSubject(subject)).rejects.toThrow("safe integer");
     },
   );
-
-  it("leaves the parameters of a fake typed as strings", async () => {
-    const seen: (string | undefined)[] = [];
-    const fake: Pick<SessionClient, "revokeSubject" | "update"> = {
-      revokeSubject: (subject) => Promise.reject(new Error(String(seen.push(subject.trim())))),
-      update: (_id, options) => Promise.reject(new Error(String(seen.push(options.subject)))),
-    };
-
-    await expect(fake.revokeSubject("ada")).rejects.toThrow("1");
-  });
 });

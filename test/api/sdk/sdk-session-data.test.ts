@@ -7,7 +7,6 @@ import { onNode } from "../../adapters/web/frameworks/http.js";
 import { Browser, connect, startApplication } from "../../adapters/web/site.js";
 import { validationOutcome } from "../../kit/clients/sdk.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { FakeTransport } from "../../unit/client/support/fake-transport.js";
 
 const CART = new Map([
   ["cart", "7"],
@@ -176,7 +175,7 @@ describe("importSession", () => {
   });
 
   it.for(Object.entries({ provider, privateAttributes: SECRETS }))(
-    "refuses %s, which an older authority would ignore unnoticed",
+    "refuses %s",
     async ([option, value]) => {
       const { sessions } = await start();
 
@@ -197,18 +196,4 @@ describe("importSession", () => {
       expect(await sessions.exchange(id)).toEqual({ kind: "invalid", outcome: "not-found" });
     }
   });
-});
-
-it("rejects the methods that a custom transport lacks with not-implemented", async () => {
-  const sessions = deployment.sdk("", { transport: new FakeTransport() });
-  const { issuer, clientId } = provider;
-
-  const results = await Promise.allSettled([
-    sessions.getPrivate("0".repeat(24)),
-    sessions.importSession("a".repeat(32)),
-    sessions.revokeProviderSessions({ issuer, clientId, subject: "ada", issuedAtMs: Date.now() }),
-  ]);
-
-  const rejected = { reason: { reason: "not-implemented", applied: "no" } };
-  expect(results).toMatchObject([rejected, rejected, rejected]);
 });

@@ -10,8 +10,7 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { wrappedStore, type Intercept } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
-import { tokenInPartition } from "../../unit/client/support/batching-transport.js";
-import { deferred } from "../../unit/client/support/fake-transport.js";
+import { tokenInPartition } from "../../unit/client/support/partition-tokens.js";
 
 const PARTITIONS = Array.from({ length: 16 }, (_, partition) => partition);
 
@@ -61,9 +60,20 @@ describe("streamed validations of the SDK", () => {
     expect(metrics).toMatch(/_count\{[^}]*StreamValidations[^}]*\} 1$/m);
   });
 
+  it("are unary calls with `batching: false`", async () => {
+    const { authority } = await start();
+    const client = deployment.sdk(authority, { batching: false });
+
+    expect(summarize(await client.validate(tokenInPartition(0, 0)))).toBe("not-found");
+
+    const metrics = await (await fetch(`http://${authority.metricsAddress ?? ""}/metrics`)).text();
+    expect(metrics).toMatch(/_count\{[^}]*ValidateSession[^}]*\} 1$/m);
+    expect(metrics).not.toMatch(/_count\{[^}]*StreamValidations[^}]*\} [1-9]/m);
+  });
+
   it("leave fifteen partitions unaffected while one is frozen", async () => {
     const { intercept, validateMany } = await start();
-    const thaw = deferred<undefined>();
+    const thaw = Promise.withResolvers<undefined>();
     intercept.before = async (_method, command) => {
       if (partitionOf((command as ValidateCommand).sessionId) === 0) await thaw.promise;
     };

@@ -13,7 +13,6 @@ import { endWith, type Forward, startMethodProxy } from "../../kit/network/metho
 import { freePort } from "../../kit/process/free-port.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { deferred } from "../../unit/client/support/fake-transport.js";
 
 function ignore(): void {
   // The test expects this failure.
@@ -244,7 +243,7 @@ describe("the SDK's revocations (P-119)", () => {
       sdk.create({ subject: "ada" }),
       sdk.create({ subject: "bob" }),
     ]);
-    const allCommitted = deferred<undefined>();
+    const allCommitted = Promise.withResolvers<undefined>();
     let commits = 0;
     intercept.after = (method) => {
       if (method === "revoke" && ++commits === 600) allCommitted.resolve(undefined);

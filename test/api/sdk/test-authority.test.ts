@@ -6,7 +6,7 @@ import {
   type SessionClientOptions,
 } from "@coatcheck/client";
 import { ManualClock, startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
-import { describe, expect, expectTypeOf, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import { LONG_TIMING } from "../../kit/deployment/timing.js";
 
@@ -234,8 +234,4 @@ it("the test authority keeps the configured limits of its store", async () => {
   const { sessions } = await start({ configurationText: "limits: { memory_sessions_max: 1 }" });
 
   await expect(sessions.create({ subject: "bob" })).rejects.toThrow(/full|capacity/);
-});
-
-it("a fake of the test authority needs no outage methods", () => {
-  expectTypeOf<Omit<TestAuthority, "startOutage" | "endOutage">>().toExtend<TestAuthority>();
 });

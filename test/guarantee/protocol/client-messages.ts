@@ -55,7 +55,13 @@ export class SessionTable {
       aal: directive.count("aal") ?? 1,
       amr: directive.names("amr"),
       device: { id: "", name: "", ipAddress: directive.option("ip") ?? "", userAgent: "" },
-      bindingPolicy: { ipAddress: bindingMode(directive), userAgent: "off", deviceId: "off" },
+      bindingPolicy: {
+        ipAddress: bindingMode(directive),
+        userAgent: "off",
+        deviceId: "off",
+        ipPrefixV4: 0,
+        ipPrefixV6: 0,
+      },
     });
   }
 

@@ -44,11 +44,12 @@ import type { FailureReason } from "#client/base/errors.js";
 import type { WatchMessage } from "#client/base/event.js";
 import type { Revision } from "#client/base/revision.js";
 import type { ValidationOutcome } from "#client/base/session.js";
-import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import type { SessionClient } from "#client/session-client.js";
 import { ADAPTER_REQUEST, type AdapterRequest } from "#client/validation/delegator.js";
 import type { ValidateOptions } from "#client/validation/validate-options.js";
 import type { Validation } from "#client/validation/validation.js";
 
+import { createClientOn } from "../../kit/clients/on-transport.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
 import { fakeToken } from "../../unit/client/support/fake-token.js";
 import { allPartitionsAt, authorityError } from "../../unit/client/support/fake-transport.js";
@@ -124,12 +125,10 @@ export class ServiceRunner {
     const tenantIds = parseTenants(directive, "tenants") ?? ["acme"];
     directive.end();
     if (this.#hasManualSyncs) this.#transport.syncAt = undefined;
-    this.#client = createSessionClient({
-      target: "",
+    this.#client = createClientOn(this.#transport, {
       tenantIds,
       clientName: "scenario",
       clock: this.#clock,
-      transport: this.#transport,
       randomness: {
         fraction: () => fraction,
         requestId: () => "request",

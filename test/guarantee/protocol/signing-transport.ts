@@ -21,7 +21,7 @@ import { SessionState, ValidateSessionResponse } from "@coatcheck/proto";
 import { sealSignedSession } from "@coatcheck/proto/internal/signed-session";
 
 import { withChecksum } from "../../unit/client/support/fake-token.js";
-import { deferred, FakeTransport } from "../../unit/client/support/fake-transport.js";
+import { FakeTransport } from "../../unit/client/support/fake-transport.js";
 import { type Directive, parseRevision } from "./notation.js";
 
 const CALLER = "service";
@@ -32,7 +32,7 @@ const VALID_FOR_MS = 1_800_000;
 export class SigningTransport extends FakeTransport {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #signed = new Map<string, string>();
-  readonly #exchanges: ReturnType<typeof deferred<DelegateReply>>[] = [];
+  readonly #exchanges: PromiseWithResolvers<DelegateReply>[] = [];
   readonly #output: string[] = [];
   #keys: { readonly names: readonly string[]; readonly isWithheld: boolean } | undefined;
   #exchangeCount = 0;
@@ -104,8 +104,8 @@ export class SigningTransport extends FakeTransport {
   }
 
   /** @public Called by the client. */
-  async delegate({ forHeader }: DelegateCall): Promise<DelegateReply> {
-    const exchange = deferred<DelegateReply>();
+  override async delegate({ forHeader }: DelegateCall): Promise<DelegateReply> {
+    const exchange = Promise.withResolvers<DelegateReply>();
     this.#exchanges.push(exchange);
     this.#output.push(forHeader === true ? "asks for a header token" : "asks for a token");
     return await exchange.promise;
@@ -133,7 +133,7 @@ export class SigningTransport extends FakeTransport {
     this.#takeExchange(directive).reject(error);
   }
 
-  #takeExchange(directive: Directive): ReturnType<typeof deferred<DelegateReply>> {
+  #takeExchange(directive: Directive): PromiseWithResolvers<DelegateReply> {
     const exchange = this.#exchanges.shift();
     if (exchange === undefined) throw directive.error("no exchange is pending");
     return exchange;

@@ -1,6 +1,7 @@
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
+import { createClientOn } from "../../kit/clients/on-transport.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
 import { SESSION_ID, TOKEN, validReply } from "./support/client-harness.js";
 import { FakeTransport } from "./support/fake-transport.js";
@@ -20,7 +21,7 @@ describe("a client of several tenants", () => {
 
   it("requires each call to name one of its configured tenants", async () => {
     const transport = new FakeTransport();
-    await using client = createSessionClient({ ...OPTIONS, transport, clock: new ManualClock() });
+    await using client = createClientOn(transport, { ...OPTIONS, clock: new ManualClock() });
 
     await expect(client.validate(undefined)).rejects.toThrow(TypeError);
     await expect(client.create({ subject: "ada" })).rejects.toThrow(TypeError);
@@ -33,7 +34,7 @@ describe("a client of several tenants", () => {
 
   it("reports touches and refusals under their session's tenant", async () => {
     const transport = new FakeTransport();
-    const client = createSessionClient({ ...OPTIONS, transport, clock: new ManualClock() });
+    const client = createClientOn(transport, { ...OPTIONS, clock: new ManualClock() });
     const results = [1, 3].map((minAal) =>
       client.validateAnyTenant(TOKEN, { requirements: { minAal } }),
     );

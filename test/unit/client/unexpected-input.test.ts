@@ -519,7 +519,13 @@ describe("unexpected input to the SDK", () => {
 
   it("as the device id of a binding gives binding-mismatch, and is not coerced to a string", async () => {
     const device = { id: "7", name: "", ipAddress: "", userAgent: "" };
-    const bindingPolicy = { ipAddress: "off", userAgent: "off", deviceId: "enforce" } as const;
+    const bindingPolicy = {
+      ipAddress: "off",
+      userAgent: "off",
+      deviceId: "enforce",
+      ipPrefixV4: 0,
+      ipPrefixV6: 0,
+    } as const;
     const bound = session({ sessionId: SESSION_ID, device, bindingPolicy });
     await using own = await createHarness();
     const first = own.validate({ binding: { deviceId: "7" } });
@@ -617,15 +623,9 @@ describe("the options of a client", () => {
     expect(thrown).toMatchObject({ option });
   });
 
-  it("accept an instance of a subclass as the transport", async () => {
-    class OwnTransport extends FakeTransport {}
-    const client = createSessionClient({
-      ...BASE_OPTIONS,
-      target: "",
-      transport: new OwnTransport(),
-    });
+  it("have no transport, so a test that passes one cannot reach a real authority by mistake", () => {
+    const options = { ...BASE_OPTIONS, transport: new FakeTransport() };
 
-    expect(client.status().state).toBe("cold");
-    await client.close();
+    expect(() => createSessionClient(options)).toThrow('Unknown option "transport"');
   });
 });

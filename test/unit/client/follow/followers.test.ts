@@ -239,7 +239,7 @@ describe("follow", () => {
     // The session has been used since, so it outlives the deadline that the client knows.
     const inFamily = { asOf: rev(2, 1, PARTITION), session: undefined, validForMs: 600_000 };
     await harness.respond(validReply({ ...inFamily, tokenFamily: FAMILY }));
-    // An older authority instance responds, which does not support token families.
+    // The record has lost its token family.
     harness.transport.storedSession = session({
       ...fields,
       idleExpiresAtMs: authorityMs + 800_000,

@@ -102,19 +102,6 @@ describe("the client's own mutations", () => {
     expect(events).toEqual(["session"]);
   });
 
-  it("return no session of another owner, even if the authority does not check ownership", async () => {
-    await using harness = await createHarness();
-    const { client, transport } = harness;
-    transport.storedSession = session({ sessionId: SESSION_ID, subject: "alice" });
-    expect(await client.get(SESSION_ID, { subject: "alice" })).toBe(transport.storedSession);
-    const notFound = { reason: "session-not-found", applied: "no" };
-
-    await expect(client.get(SESSION_ID, { subject: "bob" })).rejects.toMatchObject(notFound);
-    await expect(client.get(SESSION_ID, { anonymous: true })).rejects.toMatchObject(notFound);
-    transport.storedSession = session({ sessionId: SESSION_ID, tenantId: "globex" });
-    await expect(client.get(SESSION_ID)).rejects.toMatchObject(notFound);
-  });
-
   it("with an unknown outcome drop the cached entry", async () => {
     await using harness = await createHarness();
     await harness.warm();

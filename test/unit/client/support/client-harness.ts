@@ -1,11 +1,12 @@
 import type { RevocationEvent, WatchMessage } from "#client/base/event.js";
 import type { ValidationReply } from "#client/base/session.js";
 import type { SessionClientOptions } from "#client/options/client-options.js";
-import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import type { SessionClient } from "#client/session-client.js";
 import type { ValidateOptions } from "#client/validation/validate-options.js";
 import type { Validation } from "#client/validation/validation.js";
 import { onTestFinished } from "vitest";
 
+import { createClientOn } from "../../../kit/clients/on-transport.js";
 import { ManualClock } from "../../../kit/time/manual-clock.js";
 import { TOKEN_VECTORS } from "../../token-vectors.js";
 import { FakeTransport } from "./fake-transport.js";
@@ -37,12 +38,10 @@ export async function createHarness(
   transport = new FakeTransport(),
 ): Promise<ClientHarness> {
   const clock = new ManualClock();
-  const client = createSessionClient({
-    target: "",
+  const client = createClientOn(transport, {
     ...(options.tenantIds === undefined ? { tenantId: "acme" } : {}),
     clientName: "test",
     clock,
-    transport,
     randomness: {
       fraction: () => 0.5,
       requestId: () => "request",
@@ -77,8 +76,7 @@ export function createColdClient(): Pick<ClientHarness, "client" | "transport" |
   const transport = new FakeTransport();
   transport.syncAt = undefined;
   const clock = new ManualClock();
-  const options = { target: "", tenantId: "acme", clientName: "test", transport, clock };
-  const client = createSessionClient(options);
+  const client = createClientOn(transport, { tenantId: "acme", clientName: "test", clock });
   onTestFinished(() => client.close());
   return { client, transport, clock };
 }

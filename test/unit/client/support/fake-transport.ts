@@ -6,6 +6,7 @@ import type {
   CallOptions,
   CreateCall,
   CreateReply,
+  DelegateCall,
   GetCall,
   ListReply,
   RecoverCall,
@@ -28,12 +29,6 @@ import type {
 
 import { L_MS, rev, session } from "./fixtures.js";
 
-interface Pending<T> {
-  readonly promise: Promise<T>;
-  resolve(value: T): void;
-  reject(error: Error): void;
-}
-
 interface FakeStream {
   readonly call: WatchCall;
   readonly listener: WatchListener;
@@ -47,15 +42,6 @@ export function authorityError(
   return new SessionAuthorityError({ reason, applied: "unknown", message: reason, retryAfterMs });
 }
 
-export function deferred<T>(): Pending<T> {
-  let resolvers: Omit<Pending<T>, "promise"> | undefined;
-  const promise = new Promise<T>((resolve, reject) => {
-    resolvers = { resolve, reject };
-  });
-  if (resolvers === undefined) throw new Error("A promise runs its executor at once");
-  return { promise, ...resolvers };
-}
-
 export function allPartitionsAt(sequence: number, generation = 1): Revision[] {
   return Array.from({ length: 16 }, (_, partition) => rev(sequence, generation, partition));
 }
@@ -65,9 +51,13 @@ export class FakeTransport implements Transport {
   readonly validations: {
     call: ValidateCall;
     options: CallOptions;
-    reply: Pending<ValidationReply>;
+    reply: PromiseWithResolvers<ValidationReply>;
   }[] = [];
-  readonly syncs: { call: SyncCall; options: CallOptions; reply: Pending<SyncReply> }[] = [];
+  readonly syncs: {
+    call: SyncCall;
+    options: CallOptions;
+    reply: PromiseWithResolvers<SyncReply>;
+  }[] = [];
   readonly streams: FakeStream[] = [];
   readonly touches: SessionUse[][] = [];
   readonly reports: ReportCall[] = [];
@@ -78,7 +68,7 @@ export class FakeTransport implements Transport {
   readonly revokeDeadlines: number[] = [];
   isClosed = false;
   touchOutcome: ValidationOutcome | Error = "valid";
-  /** Undefined as with an older authority. */
+  /** If undefined, responses state no due time. */
   touchDueInMs: number | undefined;
   createReply: CreateReply | undefined;
   rotateReply: RotateReply | Error = authorityError("internal");
@@ -94,7 +84,7 @@ export class FakeTransport implements Transport {
   syncAt: Revision[] | undefined = allPartitionsAt(0);
 
   async validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply> {
-    const reply = deferred<ValidationReply>();
+    const reply = Promise.withResolvers<ValidationReply>();
     this.validations.push({ call, options, reply });
     return await reply.promise;
   }
@@ -143,8 +133,40 @@ export class FakeTransport implements Transport {
     await Promise.resolve();
   }
 
-  async history(): Promise<never> {
-    return await Promise.reject(authorityError("not-implemented"));
+  history(): ReturnType<Transport["history"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  beginLogin(): ReturnType<Transport["beginLogin"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  delegate(_call: DelegateCall): ReturnType<Transport["delegate"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  getPrivate(): ReturnType<Transport["getPrivate"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  lookup(): ReturnType<Transport["lookup"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  updateSubject(): ReturnType<Transport["updateSubject"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  importSession(): ReturnType<Transport["importSession"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  revokeProvider(): ReturnType<Transport["revokeProvider"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
+  listExpiries(): ReturnType<Transport["listExpiries"]> {
+    return Promise.reject(authorityError("not-implemented"));
   }
 
   async recover(call: RecoverCall): Promise<RecoverReply> {
@@ -167,7 +189,7 @@ export class FakeTransport implements Transport {
   }
 
   async sync(call: SyncCall, options: CallOptions): Promise<SyncReply> {
-    const reply = deferred<SyncReply>();
+    const reply = Promise.withResolvers<SyncReply>();
     this.syncs.push({ call, options, reply });
     if (this.syncAt !== undefined) reply.resolve(emptySync(this.syncAt));
     return await reply.promise;
@@ -181,6 +203,10 @@ export class FakeTransport implements Transport {
         stream.isCancelled = true;
       },
     };
+  }
+
+  connect(): void {
+    // There is no connection to open.
   }
 
   close(): void {

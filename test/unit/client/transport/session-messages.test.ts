@@ -64,7 +64,7 @@ describe("a request that must check the owner of a session", () => {
   const { sessionId } = ACTIVE;
   const owner = { tenantId: "acme", subject: "ada" };
 
-  it("sends the id as ownedSessionId, so that an older authority rejects it instead of skipping the check", () => {
+  it("sends the id as ownedSessionId", () => {
     const revocation = {
       ...owner,
       target: { kind: "session-id", sessionId },
@@ -80,17 +80,17 @@ describe("a request that must check the owner of a session", () => {
       sessionId,
       set: new Map<string, string>(),
       remove: [],
+      setPrivate: new Map<string, string>(),
+      removePrivate: [],
       expectedVersion: undefined,
       invalidateCaches: false,
       requestId: "",
     };
 
-    expect(toRevokeRequest(revocation, "owned").target?.$case).toBe("ownedSessionId");
-    expect(toRevokeRequest(revocation, "plain").target?.$case).toBe("sessionId");
-    expect(toUpdateRequest(change, "owned")).toMatchObject({
+    expect(toRevokeRequest(revocation).target?.$case).toBe("ownedSessionId");
+    expect(toUpdateRequest(change)).toMatchObject({
       sessionId: "",
       ownedSessionId: sessionId,
     });
-    expect(toUpdateRequest(change, "plain")).toMatchObject({ sessionId, ownedSessionId: "" });
   });
 });

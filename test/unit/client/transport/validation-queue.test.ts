@@ -2,7 +2,7 @@ import type { SessionClientOptions } from "#client/options/client-options.js";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { tokenInPartition, validReplyTo } from "../support/batching-transport.js";
+import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
 import { allPartitionsAt, emptySync } from "../support/fake-transport.js";
 import { range } from "../support/fixtures.js";
 import { createStreamHarness, failureOf, resultOf } from "../support/stream-harness.js";
@@ -95,12 +95,6 @@ describe("streamed validations (P-111)", () => {
     channel.last.respond({ items });
     const unusable = { kind: "unavailable", reason: "unusable-reply" };
     expect(await results).toMatchObject([unusable, unusable, VALID]);
-  });
-
-  it("are unary calls with `batching: false`", async () => {
-    const { channel, transport, validateMany } = await start({ batching: false });
-    await validateMany(3);
-    expect([channel.calls.length, transport.validations.length]).toEqual([0, 3]);
   });
 
   it("fail when the client closes, whether queued, outstanding or waiting for a retry", async () => {

@@ -3,7 +3,7 @@
 
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";
-import type { BatchReply, ValidateCall } from "#client/transport/transport.js";
+import type { ValidateCall } from "#client/transport/transport.js";
 import type { Validation } from "#client/validation/validation.js";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
@@ -12,7 +12,7 @@ import { describe, expect, it } from "vitest";
 import { SEED } from "../../../kit/random/seed.js";
 import { pick, seededRandom } from "../../../kit/random/seeded-random.js";
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { tokenInPartition, validReplyTo } from "../support/batching-transport.js";
+import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
 import { createHarness } from "../support/client-harness.js";
 import { authorityError, FakeTransport } from "../support/fake-transport.js";
 import type { FakeValidationCall, WrittenItem } from "../support/fake-validation-streams.js";
@@ -40,8 +40,9 @@ const FAILURES = [
 class SlowAuthority extends FakeTransport {
   readonly ends = new Map<string, { atMs: number; isDelivered: boolean }>();
   clock = new ManualClock();
-  /** The number of validations that arrived in a batch or on a stream. */
+  /** The number of validations that arrived on a stream. */
   items = 0;
+  unaryCalls = 0;
   readonly violations: string[] = [];
   readonly #random: () => number;
 
@@ -51,12 +52,8 @@ class SlowAuthority extends FakeTransport {
   }
 
   override async validate(call: ValidateCall): Promise<ValidationReply> {
+    this.unaryCalls += 1;
     return await this.#exchange(() => this.#replyTo(call));
-  }
-
-  async validateBatch(calls: readonly ValidateCall[]): Promise<BatchReply> {
-    this.items += calls.length;
-    return await this.#exchange(() => calls.map((call) => this.#failure() ?? this.#replyTo(call)));
   }
 
   /** Serves a stream: each item takes its own time, and any response may change the credit. */
@@ -150,9 +147,9 @@ async function onStreams(authority: SlowAuthority) {
 }
 
 describe.each([
-  ["streams", onStreams],
-  ["a custom transport's batches", (authority: SlowAuthority) => createHarness({}, authority)],
-])("the staleness bound with %s", (_, start) => {
+  ["streams", onStreams, "items"],
+  ["unary calls", (authority: SlowAuthority) => createHarness({}, authority), "unaryCalls"],
+] as const)("the staleness bound with %s", (_, start, counter) => {
   it("holds under every schedule, and every caller is answered (R1, P-112)", async () => {
     const random = seededRandom(SEED);
     const seen = { items: 0, valid: 0, invalid: 0, unavailable: 0, stale: 0 };
@@ -178,7 +175,7 @@ describe.each([
       expect(client.status().inFlight, `seed ${SEED}`).toBe(0);
       expect((await Promise.all(faults)).filter(Boolean), `seed ${SEED}`).toEqual([]);
       expect(authority.violations, `seed ${SEED}`).toEqual([]);
-      seen.items += authority.items;
+      seen.items += authority[counter];
     }
     expect(Math.min(seen.items, seen.valid, seen.invalid, seen.unavailable)).toBeGreaterThan(
       SCHEDULES,

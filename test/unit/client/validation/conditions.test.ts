@@ -85,7 +85,13 @@ describe("conditions", () => {
     const bound = snapshot({
       session: session({
         device: { id: "", name: "", ipAddress: "10.0.0.1", userAgent: "" },
-        bindingPolicy: { ipAddress: mode, userAgent: "off", deviceId: "off" },
+        bindingPolicy: {
+          ipAddress: mode,
+          userAgent: "off",
+          deviceId: "off",
+          ipPrefixV4: 0,
+          ipPrefixV6: 0,
+        },
       }),
     });
 
@@ -95,7 +101,13 @@ describe("conditions", () => {
   it("name the fields that differ if the policy only warns", () => {
     const bound = snapshot({
       session: session({
-        bindingPolicy: { ipAddress: "warn", userAgent: "off", deviceId: "warn" },
+        bindingPolicy: {
+          ipAddress: "warn",
+          userAgent: "off",
+          deviceId: "warn",
+          ipPrefixV4: 0,
+          ipPrefixV6: 0,
+        },
       }),
     });
     const binding = { ipAddress: "10.0.0.2", userAgent: "", deviceId: "d" };
@@ -111,7 +123,13 @@ describe("conditions", () => {
     const unknown = snapshot({
       session: session({
         device: { id: "", name: "", ipAddress: "", userAgent: "" },
-        bindingPolicy: { ipAddress: "warn", userAgent: "warn", deviceId: "warn" },
+        bindingPolicy: {
+          ipAddress: "warn",
+          userAgent: "warn",
+          deviceId: "warn",
+          ipPrefixV4: 0,
+          ipPrefixV6: 0,
+        },
       }),
     });
     const binding = { ipAddress: "", userAgent: "", deviceId: "" };

@@ -10,7 +10,7 @@ import {
   validReply,
 } from "../support/client-harness.js";
 import { fakeToken } from "../support/fake-token.js";
-import { authorityError, deferred } from "../support/fake-transport.js";
+import { authorityError } from "../support/fake-transport.js";
 import { rev, session } from "../support/fixtures.js";
 
 const MANY = Array.from({ length: 1_500 }, (_, index) => fakeToken(index));
@@ -157,7 +157,7 @@ describe("touches that are not due, P-82", () => {
     expect(client.status().counters).toMatchObject({ touchesSkipped: 1, touchesReported: 1 });
   });
 
-  it("do not exist with an older authority, which states no due time", async () => {
+  it("do not exist if the response states no due time", async () => {
     await using harness = await createHarness();
     await harness.warm();
     for (let clicks = 0; clicks < 5; clicks += 1) {
@@ -210,7 +210,7 @@ describe("touches that are not due, P-82", () => {
     await using harness = await start(0);
     const { client, clock, transport } = harness;
     const touch = transport.touch.bind(transport);
-    const response = deferred<undefined>();
+    const response = Promise.withResolvers<undefined>();
     transport.touchDueInMs = 60_000;
     transport.touch = (uses) => response.promise.then(() => touch(uses));
     client.peek(TOKEN);

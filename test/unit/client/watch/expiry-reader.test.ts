@@ -140,16 +140,6 @@ it("reports gaps if its first poll failed", async () => {
   expect(seen).toEqual(["disconnected", "late-start", "connected", "late-start"]);
 });
 
-it("throws if a custom transport lacks the method", async () => {
-  await harness.client.close();
-  harness = await createHarness();
-
-  const seen = await consume();
-  await harness.clock.advanceAsync(1_000);
-
-  expect(seen.at(-1)).toMatch(/Cannot use listExpiries: the custom transport does not support it/);
-});
-
 it.each(["abort", "close"])("%s ends the watch and cancels a poll in flight", async (how) => {
   const controller = new AbortController();
   const seen = await consume(controller.signal);

@@ -1,0 +1,19 @@
+import type { ValidationReply } from "#client/base/session.js";
+import { sessionIdOf } from "#client/base/token.js";
+import type { ValidateCall } from "#client/transport/transport.js";
+
+import { fakeToken } from "./fake-token.js";
+import { reply, rev, session } from "./fixtures.js";
+
+/** Returns a different token in the partition for each index. */
+export function tokenInPartition(partition: number, index: number): string {
+  return fakeToken(16 * index + partition).token;
+}
+
+/** A VALID response for a token in partition 0, as of a log sequence. */
+export function validReplyTo(
+  { token }: Pick<ValidateCall, "token">,
+  sequence = 0,
+): ValidationReply {
+  return reply({ session: session({ sessionId: sessionIdOf(token) ?? "" }), asOf: rev(sequence) });
+}
