@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 import type { Child, ChildOptions } from "../../test/kit/process/child.js";
-import { type BuildOptions, startBuilt } from "../runner/builds.js";
+import { startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
 import { profileFlags } from "../runner/servers.js";
 
@@ -18,7 +18,7 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>;
 }
 
-interface AppOptions extends BuildOptions, Pick<ChildOptions, "args" | "env"> {
+interface AppOptions extends Pick<ChildOptions, "args" | "env"> {
   /** The name of the CPU profile. @default the application's name */
   readonly profile?: string;
 }
@@ -62,12 +62,12 @@ function readManifest(path: string): Manifest {
 export async function startApp(
   bench: Bench,
   name: string,
-  { args = [], build, env: variables, profile = name }: AppOptions,
+  { args = [], env: variables, profile = name }: AppOptions,
 ): Promise<App> {
   installLibraries();
   const env = { NODE_ENV: "production", ...variables };
   const nodeArgs = profileFlags(bench, profile);
-  const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env, nodeArgs, build });
+  const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env, nodeArgs });
   // Node writes a profile only at an orderly exit.
   if (nodeArgs.length > 0) bench.defer(() => child.kill("SIGTERM"));
   const [, port = ""] = await child.waitForLine(/^listens on (\d+)$/, START_TIMEOUT_MS);

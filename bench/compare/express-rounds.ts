@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { eventually } from "../../test/kit/time/eventually.js";
 import { hasDefaultTimeouts, type Setup, startSetup } from "../load/setup.js";
 import { runWrk, type WrkResult } from "../load/wrk.js";
-import type { BuildOptions } from "../runner/builds.js";
 import { runConcurrently } from "../runner/concurrency.js";
 import type { Processes } from "../runner/cpu.js";
 import { measure, type Throughput } from "../runner/rounds.js";
@@ -30,7 +29,7 @@ export interface SiteWithStore extends Site {
   readonly countSessions: () => Promise<number>;
 }
 
-interface SiteOptions extends BuildOptions {
+interface SiteOptions {
   /** @default a Redis of its own */
   readonly redis?: BenchRedis;
 }
@@ -50,14 +49,14 @@ export function sdkEnvironment(bench: Bench, setup: Setup): Setup["variables"] {
 export async function startSite(
   bench: Bench,
   name: string,
-  { build, ...options }: SiteOptions = {},
+  options: SiteOptions = {},
 ): Promise<SiteWithStore> {
   const redis = options.redis ?? (await startRedis(bench, APPEND_ONLY));
   const setup = COATCHECK_APPS.includes(name)
-    ? await startSetup(bench, { build, name: `authority-of-${name}` })
+    ? await startSetup(bench, { name: `authority-of-${name}` })
     : undefined;
   const env = setup ? sdkEnvironment(bench, setup) : {};
-  const app = await startApp(bench, name, { args: [redis.url], build, env });
+  const app = await startApp(bench, name, { args: [redis.url], env });
   if (name !== "no-sessions") assert.equal(await visit(app, ""), 401);
   const store: Processes = setup
     ? { server: setup.child.pid, Redis: [setup.redis.pid, redis.pid] }

@@ -5,7 +5,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { credentials } from "@grpc/grpc-js";
 
 import { SessionApi } from "../../test/kit/clients/session-api.js";
-import type { BuildOptions } from "../runner/builds.js";
 import { runConcurrently } from "../runner/concurrency.js";
 import { pinToCores } from "../runner/cores.js";
 import { startCpuCount } from "../runner/cpu.js";
@@ -14,10 +13,9 @@ import type { CallingFleet } from "./processes/calling-fleet.js";
 import { startRemote } from "./remote.js";
 import { type Setup, startSetup } from "./setup.js";
 
-/** The clients of one process, and the versions that they and their authority run. */
-export interface Fleet extends BuildOptions {
+/** The clients of one process. */
+export interface Fleet {
   readonly kind: "sdk" | "plain";
-  readonly authority?: BuildOptions["build"];
 }
 
 export interface Outage {
@@ -62,7 +60,7 @@ export async function measureOutage(
   fleet: Fleet,
   { clients, fault }: Outage,
 ): Promise<Recovery> {
-  const { setup, remote, pinning, stop } = await startProcesses(bench, fleet);
+  const { setup, remote, pinning, stop } = await startProcesses(bench);
   const tokens = await createTokens(setup);
   const settleMs = bench.quick ? 0 : SETTLE_MS;
   let startMs = performance.now();
@@ -92,7 +90,7 @@ export async function measureOutage(
 
 /** Returns the instance's CPU time per connection in ms, for each of three rounds. */
 export async function measureHandshakes(bench: Bench): Promise<number[]> {
-  const { setup, remote, stop } = await startProcesses(bench, { kind: "plain" });
+  const { setup, remote, stop } = await startProcesses(bench);
   const count = bench.quick ? 8 : 500;
   const samples: number[] = [];
   while (samples.length < 3) {
@@ -104,16 +102,16 @@ export async function measureHandshakes(bench: Bench): Promise<number[]> {
   return samples;
 }
 
-async function startProcesses(scenario: Bench, { build, authority }: Fleet) {
+async function startProcesses(scenario: Bench) {
   const cleanUps: (() => unknown)[] = [];
   async function stop(): Promise<void> {
     for (const step of cleanUps.splice(0)) await step();
   }
   scenario.defer(stop);
   const bench: Bench = { ...scenario, defer: (step) => cleanUps.unshift(step) };
-  const setup = await startSetup(bench, { build: authority });
+  const setup = await startSetup(bench);
   const args = targetAndFiles(setup, "orders");
-  const remote = await startRemote<CallingFleet>(bench, "calling-fleet", { args, build });
+  const remote = await startRemote<CallingFleet>(bench, "calling-fleet", { args });
   const pinning = pinToCores(
     { "the authority": setup.child.pid, Redis: setup.redis.pid },
     { "the clients": remote.child.pid },

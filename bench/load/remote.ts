@@ -19,10 +19,7 @@ interface Remote<Api extends Calls> {
 export async function startRemote<Api extends Calls>(
   bench: Bench,
   file: string,
-  options: Pick<
-    NonNullable<Parameters<typeof startBuilt>[2]>,
-    "args" | "nodeArgs" | "build" | "env"
-  > = {},
+  options: Pick<NonNullable<Parameters<typeof startBuilt>[2]>, "args" | "nodeArgs" | "env"> = {},
 ): Promise<Remote<Api>> {
   let resolveCall: ((result: CallResult) => void) | undefined;
   const child = startBuilt(bench, `bench/load/processes/${file}.ts`, {

@@ -9,7 +9,7 @@ import { type Child, startProcess } from "../../test/kit/process/child.js";
 import { freePort } from "../../test/kit/process/free-port.js";
 import { REDIS_PROGRAM } from "../../test/kit/redis/program.js";
 import { eventually } from "../../test/kit/time/eventually.js";
-import { type BuildOptions, startBuilt } from "../runner/builds.js";
+import { startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
 import {
   type BenchRedis,
@@ -47,7 +47,7 @@ export function hasDefaultTimeouts({ quick, profileFolder }: Bench): boolean {
   return !quick && profileFolder === undefined;
 }
 
-interface SetupOptions extends BuildOptions {
+interface SetupOptions {
   /** The name of the instance's CPU profile. */
   readonly name?: string;
   /** Changes the files of `init` before anything starts. */
@@ -57,14 +57,13 @@ interface SetupOptions extends BuildOptions {
 /** Starts a setup that ends with the scenario. */
 export async function startSetup(
   bench: Bench,
-  { name = "server", build, edit }: SetupOptions = {},
+  { name = "server", edit }: SetupOptions = {},
 ): Promise<Setup> {
   const directory = mkdtempSync(join(bench.folder, "setup-"));
   const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
   const ports = [`--ports=${port}`, `--health-ports=${healthPort}`, `--redis-port=${redisPort}`];
   const init = startBuilt(bench, "server/src/cli/coatcheck.ts", {
     args: ["init", directory, "--load-test", ...ports],
-    build,
   });
   assert.equal((await init.exited).code, 0, init.stderr);
   const limits = { ...RATE_LIMITS, ...(!hasDefaultTimeouts(bench) && RELAXED_LIMITS) };
@@ -79,7 +78,6 @@ export async function startSetup(
   function startInstance(): Child {
     return startBuilt(bench, "server/src/cli/coatcheck.ts", {
       args: ["serve"],
-      build,
       nodeArgs: profileFlags(bench, name),
       env: { ...cleanEnvironment(), ...variables },
     });

@@ -2,7 +2,7 @@ import { Redis } from "ioredis";
 
 import { type AuthorityProcess, Deployment } from "../../test/kit/deployment/deployment.js";
 import { freePort } from "../../test/kit/process/free-port.js";
-import { type BuildOptions, startBuilt } from "./builds.js";
+import { startBuilt } from "./builds.js";
 import type { Bench } from "./scenario.js";
 
 /** Returns a deployment that stops with the scenario, in order with its other clean-up steps. */
@@ -33,7 +33,7 @@ export async function startRedis(
   return { url, port, pid, admin };
 }
 
-export interface AuthorityOptions extends BuildOptions {
+export interface AuthorityOptions {
   /** The name of its CPU profile. @default its port */
   readonly name?: string;
   readonly port?: number;
@@ -65,7 +65,6 @@ export async function startAuthority(
     configuration: { ...options.config, limits: { ...RELAXED_LIMITS, ...options.limits } },
     spawn: ({ env }) =>
       startBuilt(bench, "server/src/main.ts", {
-        build: options.build,
         nodeArgs: [...profileFlags(bench, options.name ?? port), ...(options.nodeArgs ?? [])],
         env: { ...cleanEnvironment(), ...env, ...options.env },
       }),

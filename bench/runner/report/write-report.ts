@@ -2,7 +2,6 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
 import { ROOT } from "../../../test/kit/process/child.js";
-import { namesRelease } from "../builds.js";
 import { findScenarios, loadScenario } from "../run-scenario.js";
 import type { Figure, Scenario, Table } from "../scenario.js";
 import { median } from "../statistics.js";
@@ -133,8 +132,8 @@ function formatCell(figure: Figure | undefined): string {
 }
 
 /**
- * Lists the figures with a target that no table shows, even under another name. Targets and
- * comparisons with a release concern developers, who see them in the terminal.
+ * Lists the figures with a target that no table shows, even under another name. The targets
+ * concern developers, who see them in the terminal.
  */
 function otherFigures({ scenario: { tables }, result: { figures } }: Section): string[] {
   function identity({ name, samples }: Figure): string {
@@ -143,7 +142,7 @@ function otherFigures({ scenario: { tables }, result: { figures } }: Section): s
   const cells = tables?.flatMap((table) => rowsOf(table, figures)).flatMap((row) => row.cells);
   const shown = new Set(cells?.map((cell) => cell && identity(cell)));
   const rows = figures
-    .filter(({ name, target }) => !tables || (target !== undefined && !namesRelease(name)))
+    .filter(({ target }) => !tables || target !== undefined)
     .filter((figure) => !shown.has(identity(figure)))
     .map((figure) => [figure.name, formatFigure(figure)]);
   return rows.length === 0 ? [] : [markdownTable(["Figure", "Result"], rows)];

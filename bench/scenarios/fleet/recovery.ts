@@ -10,9 +10,6 @@ import { SETUP_NOTE } from "../../load/setup.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import { cost, count, ratio } from "../../runner/statistics.js";
 
-/** A release whose SDK dials without backoff, and leaves abandoned handshakes open. */
-const RELEASE = "483b531e";
-
 const MEASURES = {
   faultDials: "Dials during the fault",
   dials: "Dials in total",
@@ -52,14 +49,6 @@ const PARTS: Readonly<Record<string, Part>> = {
     fault: { kind: "redis", ms: 15_000 },
     fleets: CURRENT,
     atMost: { dials: 500 },
-  },
-  released: {
-    ...STALL,
-    fleets: {
-      [`SDKs of ${RELEASE}`]: { kind: "sdk", build: RELEASE },
-      [`SDKs and authority of ${RELEASE}`]: { kind: "sdk", build: RELEASE, authority: RELEASE },
-    },
-    ratioAtMost: { seconds: 0.5 },
   },
 };
 

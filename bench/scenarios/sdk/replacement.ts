@@ -113,7 +113,6 @@ export const scenario: Scenario = {
       type: "boolean",
       description: "give the applications one core, and all else another",
     },
-    release: { type: "boolean", description: "run the replacement of release e436f6c3 instead" },
   },
   tables: [
     {
@@ -150,10 +149,9 @@ export const scenario: Scenario = {
     const workloads = Object.entries(WORKLOADS).filter(([part]) => bench.parts.includes(part));
     const oldSite = await startSite(bench, "express-session");
     const sites = new Map<AppName, SiteWithStore>([["express-session", oldSite]]);
-    const build = bench.options["release"] === true ? "e436f6c3" : "current";
     for (const name of workloads.flatMap(([, workload]) => appsOf(workload))) {
       if (!sites.has(name))
-        sites.set(name, await startSite(bench, APPS[name], { redis: oldSite.redis, build }));
+        sites.set(name, await startSite(bench, APPS[name], { redis: oldSite.redis }));
     }
     const pinning =
       bench.options["pinned"] === true ? pin([...sites.values()]) : "No process is pinned.";

@@ -8,9 +8,8 @@ import { startBuilt } from "../../runner/builds.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { cleanEnvironment } from "../../runner/servers.js";
-import { cost, ratio } from "../../runner/statistics.js";
+import { cost } from "../../runner/statistics.js";
 
-const RELEASE = "e436f6c3";
 const ROUNDS = 41;
 const COMMAND = "server/src/cli/coatcheck.ts";
 const USER_AGENT = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0";
@@ -30,8 +29,7 @@ interface Program {
 interface Case extends Program {
   /** A part of the correct output. */
   readonly expected: string;
-  readonly atMost: number;
-  /** Another way to do the same, which is also compared with the release. */
+  /** Another way to do the same. */
   readonly variant: Partial<Program> & { readonly label: string };
 }
 
@@ -54,7 +52,6 @@ export const scenario: Scenario = {
         entry: COMMAND,
         args: ["--help"],
         expected: "Exit codes: 0 success",
-        atMost: 0.3,
         variant: UNCACHED,
       },
       list: {
@@ -62,14 +59,12 @@ export const scenario: Scenario = {
         args: ["sessions", "list", "acme", "alice"],
         env: caller("operator"),
         expected: "Firefox 140 on Linux",
-        atMost: 0.5,
         variant: UNCACHED,
       },
       sdk: {
         entry: "bench/load/processes/validate-once.ts",
         env: { ...caller("orders"), TOKEN: token },
         expected: "alice",
-        atMost: 0.8,
         variant: {
           label: "with the generated gRPC client instead (the floor)",
           entry: "bench/load/processes/call-once.ts",
@@ -94,41 +89,23 @@ export const scenario: Scenario = {
 };
 
 async function compare(bench: Bench, part: keyof typeof LABELS, test: Case): Promise<Figure[]> {
-  async function run(
-    build: "current" | typeof RELEASE,
-    variant: Partial<Program> = {},
-  ): Promise<void> {
+  async function run(variant: Partial<Program> = {}): Promise<void> {
     const env = { ...test.env, ...variant.env };
-    const output = await runProgram(bench, { ...test, ...variant, env }, build);
+    const output = await runProgram(bench, { ...test, ...variant, env });
     assert(output.includes(test.expected), output);
   }
-  // The first start of a build compiles it, and a quick run has no warm-up.
-  if (bench.quick) await run(RELEASE);
   const rounds = await interleave(bench, ROUNDS, {
-    current: () => timeMs(() => run("current")),
-    variant: () => timeMs(() => run("current", test.variant)),
-    release: () => timeMs(() => run(RELEASE)),
+    usual: () => timeMs(() => run()),
+    variant: () => timeMs(() => run(test.variant)),
   });
-  const times = [
-    cost(`${part}: current`, "ms", rounds.current),
-    cost(`${part}: ${RELEASE}`, "ms", rounds.release),
-  ] as const;
-  const name = `${LABELS[part]}: time relative to release ${RELEASE}`;
-  const variant = cost(`${part}: variant`, "ms", rounds.variant);
   return [
-    ...times,
-    variant,
-    ratio(name, times, { atMost: test.atMost }),
-    ratio(`${name}, ${test.variant.label}`, [variant, times[1]], {}),
+    cost(LABELS[part], "ms", rounds.usual),
+    cost(`${LABELS[part]}, ${test.variant.label}`, "ms", rounds.variant),
   ];
 }
 
 /** Runs a program to its end, and returns its output. */
-async function runProgram(
-  bench: Bench,
-  { entry, args = [], env }: Program,
-  build?: "current" | typeof RELEASE,
-): Promise<string> {
+async function runProgram(bench: Bench, { entry, args = [], env }: Program): Promise<string> {
   const variables = {
     ...cleanEnvironment(),
     NODE_COMPILE_CACHE: undefined,
@@ -136,7 +113,7 @@ async function runProgram(
     XDG_CACHE_HOME: bench.folder,
     ...env,
   };
-  const child = startBuilt(bench, entry, { args, build, env: variables });
+  const child = startBuilt(bench, entry, { args, env: variables });
   assert.equal((await child.exited).code, 0, child.stderr);
   return child.stdout;
 }

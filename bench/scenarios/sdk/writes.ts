@@ -2,7 +2,6 @@ import { startInstance } from "../../load/instance.js";
 import type { Writer } from "../../load/processes/writer.js";
 import { startRemote } from "../../load/remote.js";
 import { startEcho } from "../../load/start-echo.js";
-import type { BuildOptions } from "../../runner/builds.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, measure, type Throughput, throughputFigures } from "../../runner/rounds.js";
@@ -10,8 +9,6 @@ import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { APPEND_ONLY, profileFlags, startRedis } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
-/** The latest release, than which no write may be slower. */
-const LATEST = "e436f6c3";
 const CONCURRENCY = 64;
 const WRITES = ["create", "update", "revoke"] as const;
 const CALLS = [...WRITES, "echo"] as const;
@@ -22,17 +19,10 @@ export const scenario: Scenario = {
   question: "How much CPU time do the SDK, the authority and Redis spend on a write?",
   async run(bench) {
     const count = bench.quick ? 512 : 5_120;
-    const current = await startWriter(bench, { count });
-    const latest = await startWriter(bench, { count, build: LATEST });
-    const rounds = await interleave(bench, 7, {
-      current: current.round,
-      latest: latest.round,
-    });
-    const sides: Record<string, Throughput[]> = { echo: rounds.current.map(({ echo }) => echo) };
-    for (const write of WRITES) {
-      sides[write] = rounds.current.map((round) => round[write]);
-      sides[`${write} at ${LATEST}`] = rounds.latest.map((round) => round[write]);
-    }
+    const writer = await startWriter(bench, count);
+    const { rounds } = await interleave(bench, 7, { rounds: writer.round });
+    const sides: Record<string, Throughput[]> = { echo: rounds.map(({ echo }) => echo) };
+    for (const write of WRITES) sides[write] = rounds.map((round) => round[write]);
     function inEchoes(side: string): Figure {
       return ratio(`CPU per ${side}, in unary echoes`, [totalCpu(side), totalCpu("echo")]);
     }
@@ -44,34 +34,25 @@ export const scenario: Scenario = {
     return {
       figures: [
         ...WRITES.map((write) => ({ ...inEchoes(write), target: { atMost: 1.5 } })),
-        ...WRITES.map((write) =>
-          ratio(
-            `CPU per ${write}, relative to ${LATEST}`,
-            [totalCpu(write), totalCpu(`${write} at ${LATEST}`)],
-            { atMost: 1.05 },
-          ),
-        ),
         inEchoes("echo"),
         ...throughputFigures(sides),
       ],
       notes: [
-        `In each round, one client creates ${formatNumber(count)} sessions of new subjects, changes one attribute of each with \`invalidateCaches\`, and revokes each. Each build has its own SDK, authority and Redis, with an append-only file, the audit trail and statistics. The times are those of the whole processes, so they include the delivery of events to the writing client.`,
-        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. ${current.pinning} Redis may run on any core.`,
+        `In each round, one client creates ${formatNumber(count)} sessions of new subjects, changes one attribute of each with \`invalidateCaches\`, and revokes each. Redis has an append-only file, and the audit trail and statistics are on. The times are those of the whole processes, so they include the delivery of events to the writing client.`,
+        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. ${writer.pinning} Redis may run on any core.`,
       ],
     };
   },
 };
 
-/** Starts the authority and the service of a build. A round makes each kind of call in turn. */
-async function startWriter(bench: Bench, { count, ...build }: BuildOptions & { count: number }) {
-  const name = build.build ?? "current";
+/** Starts the authority and the service. A round makes each kind of call in turn. */
+async function startWriter(bench: Bench, count: number) {
   const redis = await startRedis(bench, APPEND_ONLY);
-  const instance = await startInstance(bench, { name, redis, ...build });
+  const instance = await startInstance(bench, { name: "server", redis });
   const echo = await startEcho(bench, instance);
   const service = await startRemote<Writer>(bench, "writer", {
     args: [instance.address, echo.address, String(count), String(CONCURRENCY)],
-    nodeArgs: profileFlags(bench, `service-${name}`),
-    ...build,
+    nodeArgs: profileFlags(bench, "service"),
   });
   bench.defer(() => service.child.kill("SIGTERM"));
   const client = { service: service.child.pid };
