@@ -13,7 +13,7 @@ import { CHART, manualValues, type PodSpec, runHelm, setFlags } from "./chart.js
 import { CONTROLLER_VERSIONS, kubeControllerManager } from "./programs.js";
 
 const PODS = "/api/v1/namespaces/auth/pods";
-const RELEASE = "88e20c3d";
+const RELEASE = "cdd485ce";
 const WAIT_SECONDS = 4;
 
 interface Pod {

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { describe, expect, it } from "vitest";
 
-import { releasesSince } from "../../compat/support/releases.js";
+import { SUPPORTED } from "../../compat/support/releases.js";
 import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
 import { ALL_PROXIES, send, type HttpRequest } from "./backend.js";
 import { deploy, type Deployment, releasedSample, RULES } from "./deployment.js";
@@ -142,16 +142,7 @@ describe.each(ALL_PROXIES)("strip_token through %s", (name) => {
   });
 });
 
-/** The releases that changed a sample file. */
-const SAMPLE_RELEASES = releasesSince("ae8e04c9").filter(({ commit }, index, all) => {
-  const earlier = all[index - 1]?.commit;
-  return (
-    earlier === undefined ||
-    ALL_PROXIES.some((name) => releasedSample(name, commit) !== releasedSample(name, earlier))
-  );
-});
-
-describe.each(SAMPLE_RELEASES)("the files of release $name", (release) => {
+describe.each(SUPPORTED)("the files of release $name", (release) => {
   it.each(ALL_PROXIES)(
     "for %s keep working with all options on, and let no client claim an address",
     async (name) => {
@@ -167,11 +158,9 @@ describe.each(SAMPLE_RELEASES)("the files of release $name", (release) => {
       const navigation = await send(port, "/", { headers: { "sec-fetch-mode": "navigate" } });
       const [cookie] = await received(port, "/", [`Cookie: a=1; __Host-session=${token}`]);
 
-      // Only Envoy applies the options without the support that later files have for them.
-      const hasOptions = name === "Envoy" || release.name !== "ae8e04c9";
       const redirect = name === "Envoy" ? "302 no-token" : "302";
-      expect(navigation.verdict).toBe(hasOptions ? redirect : "401 no-token");
-      expect(cookie).toBe(hasOptions ? "a=1" : `a=1; __Host-session=${token}`);
+      expect(navigation.verdict).toBe(redirect);
+      expect(cookie).toBe("a=1");
       expect(await verdictsFor(deployment, "127.0.0.1", sent)).toBe("200");
       expect(await verdictsFor(deployment, "192.0.2.1", sent)).toBe("401 binding-mismatch");
     },

@@ -1,4 +1,4 @@
-// The production setup on three hosts, and as an earlier release's guide builds it.
+// The production setup on three hosts.
 
 import { mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -113,16 +113,3 @@ it("fails over while a restarted primary is still loading its data", async () =>
   await eventually(() => run(logIn), FAILOVER);
   await expect(primary.ping()).rejects.toThrow("LOADING");
 }, 300_000);
-
-it("serves with the script from the guide of release 483b531e", async () => {
-  const { blocks, sentinelPorts } = await readPage("test/store/redis/topologies/guide-483b531e.md");
-  const project = createProject();
-  const run = startShell(project);
-
-  for (const block of blocks) await run(block);
-
-  await Promise.all(sentinelPorts.map((port) => untilDiscovered(port, `${project}/production`)));
-  expect(await run("coatcheck sessions create --env login.env acme ada --wait=2m")).toContain(
-    "active",
-  );
-}, 200_000);
