@@ -1,11 +1,8 @@
 // Assigns the test files to the suites that Vitest runs. docs/internals/testing.md describes them.
 
-import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { readdirSync } from "node:fs";
 
 import { parseCLI } from "vitest/node";
-
-import { FLEET_SELECTION } from "./compat/support/fleets.js";
 
 // The lists below hold path prefixes.
 
@@ -68,18 +65,11 @@ const TOPOLOGIES = ["store/redis/topologies/"];
 /** Tests that need more than Node and Redis: apt, Chromium, Python, Go, proxies, Helm, git. */
 const EXTERNAL = ["compat/", "external/"];
 
-/** The files of `versions` that `.ci/run` leaves whole to `.ci/run integration`. */
-const MIDDLE_FLEETS = [
-  // These concern a release between the oldest and the newest.
-  ...within("compat/", "attributes express-session history idle-labels sdk-session-data"),
-  // These use much CPU.
-  ...within("compat/", "failback large-sessions enterprise idle-eviction"),
-];
-
 /**
- * The files of `SLOW` that `.ci/run` leaves to `.ci/run integration`, because each uses about ten
- * CPU seconds or more. The models and most failovers stay in `.ci/run` whatever they use. So do the
- * tests of each mutant that can let a revoked session be accepted, as repo/mutants.test.ts checks.
+ * The files of `SLOW` and of compat/ that `.ci/run` leaves to `.ci/run integration`, because each
+ * uses about ten CPU seconds or more. The models, most failovers and the releases' Redis data stay in
+ * `.ci/run` whatever they use. So do the tests of each mutant that can let a revoked session be
+ * accepted, as repo/mutants.test.ts checks.
  */
 const HEAVY = [
   ...within("store/redis/", "rpc operator express-session small-redis memory-pressure.redis leaks"),
@@ -97,21 +87,8 @@ const HEAVY = [
   ...within("unit/", "client/unexpected-input bench/report"),
   ...within("repo/", "readme guide interrupted-run"),
   "kit/redis/acquire",
-];
-
-/** The tests of transports, TLS, timers and private interfaces, in which Node versions differ. */
-const RUNTIME = [
-  ...within("unit/", "client/transport/ client/base/ server/transport/ server/base/"),
-  ...within("unit/", "server/overload/queues/"),
-  ...within("api/rpc/", "server-name certificate connections connection-failure frames transfers"),
-  ...within("api/rpc/", "backpressure watch-backpressure connection-age"),
-  ...within("api/sdk/", "sdk-routing sdk-pause sdk-context sdk-subset.test"),
-  ...within("api/sdk/", "client-credentials test-authority"),
-  ...within("guarantee/fault/", "full-pipe abandoned-sockets"),
-  ...within("adapters/rpc/", "grpc certificates connect follow-stream frameworks uploads"),
-  ...within("adapters/", "express-session/held-response express-session/revoked-refresh"),
-  ...within("store/redis/", "tls cluster-tls driver-socket"),
-  ...["adapters/web/socket-io", "api/edge/tls"],
+  ...within("compat/", "eviction idle-eviction failback enterprise journal voter-files history"),
+  ...within("compat/", "large-sessions guide"),
 ];
 
 /**
@@ -121,10 +98,7 @@ const RUNTIME = [
 const FIRST = [
   // The two files of voters use much CPU and allow no request to fail, so they start apart.
   "store/redis/topologies/vote-rollout",
-  ...within(
-    "compat/",
-    "idle-eviction eviction stored-data consumers mapped-types journal failback votes",
-  ),
+  ...within("compat/", "idle-eviction eviction stored-data programs journal failback votes"),
   "store/redis/topologies/voters",
   ...TOPOLOGIES,
   ...within("store/redis/", "sentinel-majority votes/ rpc operator express-session lifecycle"),
@@ -148,7 +122,6 @@ const SUITES: Readonly<Record<string, (path: string) => boolean>> = {
   slow: under(...SLOW),
   gate: (path) => isIn([...SLOW, ...TOPOLOGIES, "compat/"], path) && !isIn(HEAVY, path),
   heavy: under(...HEAVY),
-  runtime: under(...RUNTIME),
   bare: under("external/bare/"),
   example: under("external/examples/"),
   foreign: under("external/foreign/"),
@@ -173,7 +146,7 @@ export function testFiles(mode: string): string[] {
     (path) => path.endsWith(".test.ts"),
   );
   const isIncluded = SUITES[mode];
-  if (isIncluded !== undefined) return all.filter((path) => isIncluded(path) && isSelected(path));
+  if (isIncluded !== undefined) return all.filter(isIncluded);
 
   // `npm test` leaves out the slow suites, unless its arguments select tests.
   const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], {
@@ -182,13 +155,6 @@ export function testFiles(mode: string): string[] {
   const selects = filter.length > 0 || options.testNamePattern !== undefined;
   const leftOut = selects ? EXTERNAL : [...EXTERNAL, ...SLOW, ...TOPOLOGIES];
   return all.filter((path) => !isIn(leftOut, path));
-}
-
-/** Applies COATCHECK_TEST_FLEETS. A file that imports fleets.ts selects its own tests. */
-function isSelected(path: string): boolean {
-  if (FLEET_SELECTION === undefined || !path.startsWith("compat/")) return true;
-  if (readFileSync(join(import.meta.dirname, path), "utf8").includes("/fleets.js")) return true;
-  return FLEET_SELECTION === (isIn(MIDDLE_FLEETS, path) ? "middle" : "ends");
 }
 
 export function isModel(path: string): boolean {

@@ -7,7 +7,6 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 // These reject an invalid seed or scale before anything else is printed.
 import "./kit/random/scale.js";
 import "./kit/random/seed.js";
-import { FLEET_SELECTION } from "./compat/support/fleets.js";
 import { exposeInternals } from "./guarantee/model/expose-internals.js";
 import { isModel, rankOf, testFiles } from "./suites.js";
 
@@ -17,6 +16,7 @@ const MODE_SETUP: Readonly<Record<string, string>> = {
   proxies: "external/proxies/global-setup.ts",
   versions: "compat/support/global-setup.ts",
   gate: "compat/support/global-setup.ts",
+  heavy: "compat/support/global-setup.ts",
 };
 
 /** The heap within which each parser must handle its largest input. */
@@ -46,8 +46,6 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
       name,
       include: files.filter((path) => isModel(path) === (name === "models")),
       globalSetup: (name === "tests" ? MODE_SETUP[mode] : undefined) ?? [],
-      // The mixed fleets of a feature of the newest release have no release in the middle.
-      ...(FLEET_SELECTION === "middle" && { passWithNoTests: true }),
       setupFiles: ["kit/random/property-setup.ts", "kit/process/cpu-setup.ts"],
       provide: { isModelDeep: mode === "model", isFuzzingLong: mode === "parsers" },
       env: {

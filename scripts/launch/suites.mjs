@@ -9,7 +9,6 @@ const SUITES = new Map([
   ["slow", `--redis ${VITEST} --mode=slow`],
   ["gate", `--redis ${VITEST} --mode=gate`],
   ["heavy", `--redis ${VITEST} --mode=heavy`],
-  ["runtime", `--redis ${VITEST} --mode=runtime`],
   ["coverage", `--redis ${VITEST} --mode=main --coverage`],
   ["long", "--redis scripts/long-runs.ts"],
   ["stores", `--redis ${VITEST} --mode=stores`],

@@ -14,12 +14,11 @@ import * as grpc from "@grpc/grpc-js";
 import express, { type Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { LONG_TIMING } from "../kit/deployment/timing.js";
-import { suiteDeployment } from "../kit/deployment/vitest.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { listenDuringTest } from "../kit/network/listen.js";
 import { type Application, SITES } from "./support/applications.js";
 import { Build, CURRENT } from "./support/build.js";
-import { releasesSince } from "./support/releases.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const SECRETS = ["s".repeat(32)];
 const OPTIONS = { cookie: { recoveryPath: "/recover" }, csrf: { secrets: SECRETS } };
@@ -55,29 +54,19 @@ const SESSION_ACTIONS: Record<string, (session: Request["session"]) => unknown> 
   destroy: (session) => promisify(session.destroy.bind(session))(),
 };
 
-/** Results that a later build corrected, as "<release> <adapter>: <case>". */
-const CORRECTED = [
-  // Writing the version cookie hid the exception from the framework. ae8e04c9 is correct.
-  /^88e20c3d wrap: user, update and throw$/,
-];
-
 type Results = Map<string, object>;
 type HeaderValues = Record<string, string>;
 
 const authority = await CURRENT.serve(suiteDeployment());
 
 describe.each([
-  ...Object.keys(SITES).map((name) => ({
-    name,
-    since: name === "connect" ? "e436f6c3" : "ae8e04c9",
-    run: visitSite,
-  })),
-  { name: "grpc", since: "ae8e04c9", run: callService },
-  { name: "express-session", since: "88e20c3d", run: useExpressSession },
-])("the adapter $name", { timeout: 600_000 }, ({ name: adapter, since, run }) => {
+  ...Object.keys(SITES).map((name) => ({ name, run: visitSite })),
+  { name: "grpc", run: callService },
+  { name: "express-session", run: useExpressSession },
+])("the adapter $name", { timeout: 600_000 }, ({ name: adapter, run }) => {
   let current: Results | undefined;
 
-  it.each(releasesSince(since))("behaves as in release $name", async ({ name }) => {
+  it.each(SUPPORTED)("behaves as in release $name", async ({ name }) => {
     const before = await run(new Build(name), adapter);
     current ??= await run(CURRENT, adapter);
 
@@ -85,14 +74,13 @@ describe.each([
       5,
     );
     for (const [title, result] of before) {
-      if (CORRECTED.some((pattern) => pattern.test(`${name} ${adapter}: ${title}`))) continue;
       expect.soft(current.get(title), title).toMatchObject(result);
     }
   });
 });
 
 async function visitSite(build: Build, adapter: string): Promise<Results> {
-  const client = await connect(build);
+  const client = await build.connect(deployment, authority);
   const { CsrfTokens } = await build.loadAdapter<typeof Cookies>("cookies");
   let handle: Application["handle"];
   const send = await serve(
@@ -112,7 +100,7 @@ async function visitSite(build: Build, adapter: string): Promise<Results> {
 }
 
 async function callService(build: Build): Promise<Results> {
-  const client = await connect(build);
+  const client = await build.connect(deployment, authority);
   const { CsrfTokens } = await build.loadAdapter<typeof Cookies>("cookies");
   const { coatcheck, coatcheckOf, toStatus } = await build.loadAdapter<typeof ForGrpc>("grpc");
   const rules = { "/Shop/Open": "optional" } as const;
@@ -174,7 +162,7 @@ async function callService(build: Build): Promise<Results> {
 }
 
 async function useExpressSession(build: Build): Promise<Results> {
-  const client = await connect(build);
+  const client = await build.connect(deployment, authority);
   const { session } = await build.loadAdapter<typeof ForExpressSession>("express-session");
   const actions = new Map(withReturnAndThrow(SESSION_ACTIONS));
   const app = express()
@@ -246,17 +234,6 @@ function withReturnAndThrow<Target>(actions: Record<string, (target: Target) => 
       return [[name, ending].join(" and "), run] as const;
     }),
   );
-}
-
-async function connect(build: Build): Promise<SessionClient> {
-  const client = (await build.loadSdk()).createSessionClient({
-    ...{ target: authority.address, credentials: "plaintext", clientName: "shop" },
-    tenantId: "acme",
-    ...LONG_TIMING.client,
-  });
-  onTestFinished(() => client.close());
-  await client.ready();
-  return client;
 }
 
 /** Serves a site, and returns a function that posts to it. */

@@ -7,10 +7,9 @@ import { describe, expect, it } from "vitest";
 import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
 import type { AuthorityProcess } from "../kit/deployment/deployment.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { runCli } from "../kit/process/run-cli.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { fleetOf, FLEETS } from "./support/fleets.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const configuration = {
   limits: { log_retention: "1s", event_loop_delay_max: "0s", store_wait_max: "10s" },
@@ -37,7 +36,7 @@ async function revokeCached(client: SessionClient, other: SessionClient): Promis
   return token;
 }
 
-describe.each(FLEETS)("release $name", ({ name }) => {
+describe.each(SUPPORTED)("release $name", ({ name }) => {
   it("runs, starts and revokes on a log that has aged out", async () => {
     const { namespace } = deployment;
     const [older, current] = await Promise.all([
@@ -64,19 +63,3 @@ describe.each(FLEETS)("release $name", ({ name }) => {
     }
   });
 });
-
-it.each(fleetOf("ae8e04c9"))(
-  "coatcheck sessions find filters by subject although release $name does not",
-  async ({ name }) => {
-    const authority = await new Build(name).serve(deployment);
-    const client = await connect(authority);
-    await client.create({ subject: "bob" });
-    const { sessionId } = (await client.create({ subject: "ada" })).session;
-
-    const { stdout } = await runCli(["sessions", "find", "--subject", "ada", "--ids"], {
-      COATCHECK_TARGET: authority.address,
-    });
-
-    expect(stdout).toBe(`${sessionId}\n`);
-  },
-);

@@ -6,10 +6,9 @@ import { open } from "../api/console/http.js";
 import { deployment } from "../kit/deployment/vitest.js";
 import { runCli } from "../kit/process/run-cli.js";
 import { Build } from "./support/build.js";
-import { FLEETS } from "./support/fleets.js";
-import { isSince } from "./support/releases.js";
+import { SUPPORTED } from "./support/releases.js";
 
-it.each(FLEETS.map(({ name }) => name))(
+it.each(SUPPORTED.map(({ name }) => name))(
   "searches and revokes on an authority of release %s",
   async (release) => {
     const { api, address } = await new Build(release).serve(deployment);
@@ -21,26 +20,19 @@ it.each(FLEETS.map(({ name }) => name))(
     });
     await api.create({ tenantId: "acme", subject: "bob", clientId: "tv" });
     const { call } = await open(await startConsole(["--target", address], {}));
-    const canFind = release !== "12c9e9ef";
     const row = { subject: "ada", record: { deviceName: "Phone" } };
 
-    expect(await call("status")).toMatchObject({
-      caller: isSince(release, "e436f6c3") ? "local" : "",
-    });
+    expect(await call("status")).toMatchObject({ caller: "local" });
     expect((await call("recent", { tenant: "acme" }))["rows"]).toContainEqual(
       expect.objectContaining({ subject: "bob" }),
     );
     expect(await call("ended", { tenant: "acme", subject: "ada" })).toMatchObject({
-      rows: [{ reason: "user logout", ...(canFind && { record: row.record }) }],
-      isPartial: !canFind,
+      rows: [{ reason: "user logout", record: row.record }],
+      isPartial: false,
     });
     expect(
       await call("address", { tenant: "acme", address: device.ipAddress, cursor: "" }),
-    ).toMatchObject(
-      canFind
-        ? { rows: [row] }
-        : { message: `${address} does not support this request, and may need an upgrade` },
-    );
+    ).toMatchObject({ rows: [row] });
 
     const env = { COATCHECK_TARGET: address };
     const mistyped = await runCli(["sessions", "revoke-subject", "acme", "Bob"], env);
@@ -48,9 +40,7 @@ it.each(FLEETS.map(({ name }) => name))(
       0,
       expect.stringContaining("No active session matched"),
     ]);
-    // The first release does not implement RevokeTenantSessions.
-    if (!canFind) return;
-    // Releases before 483b531e compare addresses as strings.
+
     const { session } = await api.create({
       tenantId: "acme",
       device: { ...device, ipAddress: "::ffff:198.51.100.7" },

@@ -13,14 +13,12 @@ import {
   gateOf,
   rotated,
 } from "../kit/deployment/delegation.js";
-import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { freePort } from "../kit/process/free-port.js";
 import { eventually } from "../kit/time/eventually.js";
 import { ShiftedClock } from "../kit/time/shifted-clock.js";
 import { Build, CURRENT, PATIENT } from "./support/build.js";
-import { fleetOf, fleetsBefore, fleetsSince } from "./support/fleets.js";
-import { isSince } from "./support/releases.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const { VALID, ROTATED } = ValidationOutcome;
 const ACCEPT = { acceptDelegation: true };
@@ -36,9 +34,7 @@ async function startBoth(release: string) {
   const metricsAddress = `127.0.0.1:${await freePort()}`;
   const env = {
     COATCHECK_METRICS_LISTEN: metricsAddress,
-    ...(isSince(release, "89ad1710") && {
-      COATCHECK_CONFIG: deployment.configurationFile(configuration).path,
-    }),
+    COATCHECK_CONFIG: deployment.configurationFile(configuration).path,
   };
   const instances = {
     older: { ...(await new Build(release).serveRedis(deployment, url, env)), metricsAddress },
@@ -57,17 +53,12 @@ async function startBoth(release: string) {
 async function connectAll(release: string, more: Partial<SessionClientOptions> = {}) {
   const { instances } = await startBoth(release);
   const ends = [];
-  for (const [sdk, build] of Object.entries({ older: new Build(release), current: CURRENT })) {
-    const { createSessionClient } = await build.loadSdk();
+  for (const build of [new Build(release), CURRENT]) {
     const http = await build.loadAdapter<typeof ForHttp>("http");
-    for (const [instance, { address: target }] of Object.entries(instances)) {
-      const options = { target, tenantId: "acme", clientName: "test", ...LONG_TIMING.client };
-      const client = deployment.use(
-        createSessionClient({ ...options, credentials: "plaintext", ...more }),
-      );
-      await client.ready();
+    for (const instance of Object.values(instances)) {
+      const client = await build.connect(deployment, instance, more);
       const admit = gateOf(client, ACCEPT, http.SessionGate);
-      ends.push({ isCurrent: sdk === "current" && instance === "current", client, http, admit });
+      ends.push({ client, http, admit });
     }
   }
   return { instances, ends };
@@ -78,25 +69,7 @@ function exchange({ client }: SessionApi, request: Partial<DelegateSessionReques
   return invoke(client.delegateSession.bind(client), { ...defaults, forHeader: true, ...request });
 }
 
-it.each(fleetsBefore("89ad1710"))(
-  "an instance of release $name cannot tell, and its revocation ends the token",
-  async ({ name }) => {
-    const { older, current } = await startBoth(name);
-    const { token } = await current.create({ subject: "ada" });
-    const job = await delegated(current, token);
-
-    expect(await older.validate(job, ACCEPT)).toEqual({
-      kind: "unavailable",
-      reason: "not-implemented",
-    });
-    await expect(delegated(older, token)).rejects.toMatchObject({ reason: "not-implemented" });
-    await older.revoke({ token });
-
-    expect(await current.validate(job, ACCEPT)).toMatchObject({ outcome: "revoked" });
-  },
-);
-
-it.each(fleetsSince("89ad1710"))(
+it.each(SUPPORTED)(
   "an instance of release $name and a current one verify and end each other's tokens",
   async ({ name }) => {
     const { older, current } = await startBoth(name);
@@ -120,12 +93,12 @@ it.each(fleetsSince("89ad1710"))(
   },
 );
 
-it.each(fleetsSince("89ad1710"))(
+it.each(SUPPORTED)(
   "gateways, services and instances of release $name and current ones work in every combination",
   async ({ name }) => {
     const { ends } = await connectAll(name);
 
-    for (const { isCurrent, client, http, admit } of ends) {
+    for (const { client, http, admit } of ends) {
       const { token } = await client.create({ subject: "ada" });
       const connection = await admit({ authorization: `Bearer ${token.reveal()}` });
       // The second exchange tries the stream.
@@ -135,9 +108,7 @@ it.each(fleetsSince("89ad1710"))(
         expect((await service.admit(headers)).session?.subject).toBe("ada");
 
       const next = await rotated(client, token.reveal(), "periodic");
-      const later = http.delegationHeaders(connection, { audience: ["orders"] });
-      if (isCurrent || isSince(name, "e32ebbd9")) expect(await later).toEqual(headers);
-      else await expect(later).rejects.toMatchObject({ status: 401, code: "rotated" });
+      expect(await http.delegationHeaders(connection, { audience: ["orders"] })).toEqual(headers);
 
       await client.revoke({ token: next });
       for (const service of ends)
@@ -146,7 +117,7 @@ it.each(fleetsSince("89ad1710"))(
   },
 );
 
-it.each(fleetsSince("e32ebbd9"))(
+it.each(SUPPORTED)(
   "an instance of release $name and a current one agree on header tokens, key names and proofs",
   async ({ name }) => {
     const { older, instances } = await startBoth(name);
@@ -173,7 +144,7 @@ it.each(fleetsSince("e32ebbd9"))(
   },
 );
 
-it.each(fleetsSince("e32ebbd9"))(
+it.each(SUPPORTED)(
   "SDKs of release $name and current ones reuse a header token while either's Syncs list its key",
   async ({ name }) => {
     const clock = new ShiftedClock();
@@ -202,15 +173,18 @@ it.each(fleetsSince("e32ebbd9"))(
   },
 );
 
-it.each(fleetOf("12c9e9ef"))(
-  "a session of release $name has no token family until it is rotated",
-  async ({ name }) => {
-    const { older, current } = await startBoth(name);
-    const { token } = await older.create({ subject: "ada" });
+it("a session of release 12c9e9ef has no token family until it is rotated", async () => {
+  const older = await new Build("12c9e9ef").serveRedis(deployment, url);
+  const { token } = await eventually(() => older.api.create());
+  await older.child.kill("SIGTERM");
+  const configuration = { delegation: delegatingConfiguration().delegation, limits: PATIENT };
+  const current = deployment.sdk(
+    await deployment.startAuthority({ redis: { url }, configuration }),
+  );
+  await current.ready();
 
-    await expect(delegated(current, token)).rejects.toThrow(/token family.*older release/);
+  await expect(delegated(current, token)).rejects.toThrow(/token family.*older release/);
 
-    const next = await rotated(current, token, "privilege-change");
-    expect((await current.validate(await delegated(current, next), ACCEPT)).kind).toBe("valid");
-  },
-);
+  const next = await rotated(current, token, "privilege-change");
+  expect((await current.validate(await delegated(current, next), ACCEPT)).kind).toBe("valid");
+});

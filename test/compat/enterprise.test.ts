@@ -9,17 +9,17 @@ import { EnterpriseRedis } from "../kit/redis/enterprise.js";
 import { eventually } from "../kit/time/eventually.js";
 import { countValid, logIn, logOut } from "../store/redis/enterprise/fixtures.js";
 import { Build, CURRENT } from "./support/build.js";
-import { releasesSince } from "./support/releases.js";
+import { isSupported, releasesSince } from "./support/releases.js";
 
 /** A subject's sessions share a partition. */
 const SUBJECT = "ada";
 
 const PAIRS = releasesSince("e32ebbd9").flatMap(({ name }) => [
   { writer: new Build(name), reader: CURRENT },
-  { writer: CURRENT, reader: new Build(name) },
+  ...(isSupported(name) ? [{ writer: CURRENT, reader: new Build(name) }] : []),
 ]);
 
-describe.each(PAIRS)("build $reader.name beside $writer.name", ({ writer, reader }) => {
+describe.each(PAIRS)("build $reader.name after $writer.name", ({ writer, reader }) => {
   it("continues the memory count and the list of generations, and stores the same request", async () => {
     const service = await EnterpriseRedis.start(deployment);
     const first = await serve(writer, service);
@@ -61,7 +61,9 @@ describe.each(PAIRS)("build $reader.name beside $writer.name", ({ writer, reader
     });
   });
 
-  it.each(["the writer's memory", "the writer's journal"])(
+  const isFleet = writer === CURRENT || isSupported(writer.name);
+
+  it.each([...(isFleet ? ["the writer's memory"] : []), "the writer's journal"])(
     "gets a logout back from %s after a silent failover has reused its revision",
     async (source) => {
       const service = await EnterpriseRedis.start(deployment);
@@ -106,7 +108,7 @@ async function serve(build: Build, service: EnterpriseRedis, env: Record<string,
   const endpoint = await service.endpoint();
   const instance = await build.serveRedis(deployment, endpoint.url, {
     COATCHECK_REDIS_ENTERPRISE: "1gb,noeviction",
-    // Older releases refuse the version that the service reports.
+    // Release e32ebbd9 refuses the version that the service reports.
     COATCHECK_REDIS_SKIP_CHECKS: "version",
     ...env,
   });

@@ -1,25 +1,29 @@
 // A release and the current build take turns to evict unused sessions from one Redis. The test waits
-// twice for the minimum age and for lasting memory pressure, which are both a minute.
+// twice for the minimum age and for lasting memory pressure, which are both a minute. Only a supported
+// release runs beside the current build. An earlier one stops first.
 
 import { partitionOf } from "#server/session/partition.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { TouchMode } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import { deployment } from "../kit/deployment/vitest.js";
+import { Deployment } from "../kit/deployment/deployment.js";
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { fillTo } from "../kit/redis/memory.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { fleetsSince } from "./support/fleets.js";
+import { isSupported, releasesSince } from "./support/releases.js";
 
 const LIMIT = 32 * 2 ** 20;
 const LONG_POLL = { timeoutMs: 240_000, intervalMs: 250 };
 const EVICTING = { COATCHECK_EVICT_UNUSED_SESSIONS_AFTER: "1m" };
 
-it.each(fleetsSince("89ad1710"))(
-  "release $name and the current build respect each other's marks, and continue each other's count",
+it.concurrent.each(releasesSince("89ad1710"))(
+  "an eviction after release $name respects the marks, and continues the count",
   { timeout: 600_000 },
   async ({ name }) => {
+    await using deployment = new Deployment(LONG_TIMING);
+    const release = new Build(name);
     const config = { appendonly: "yes", maxmemory: String(LIMIT) };
     const { url, admin } = await deployment.startRedis({ config });
     async function countEvicted(): Promise<number> {
@@ -29,17 +33,11 @@ it.each(fleetsSince("89ad1710"))(
     }
 
     for (const [writer, evictor, total] of [
-      [CURRENT, new Build(name), 1],
-      [new Build(name), CURRENT, 2],
+      [isSupported(name) ? CURRENT : release, release, 1],
+      [release, CURRENT, 2],
     ] as const) {
-      const [writing, evicting] = await Promise.all([
-        writer.serveRedis(deployment, url),
-        evictor.serveRedis(deployment, url, EVICTING),
-      ]);
-      const client = deployment.sdk(writing);
-      await eventually(() =>
-        Promise.all([client.list("ada"), evicting.api.list({ subject: "ada" })]),
-      );
+      const writing = await writer.serveRedis(deployment, url);
+      let client = await writer.connect(deployment, writing);
       const marked = await client.create();
       // Each partition has its own count, so both builds must evict from the same one.
       let unused = marked;
@@ -47,17 +45,21 @@ it.each(fleetsSince("89ad1710"))(
         await writing.api.validate(unused.token.reveal(), { touch: TouchMode.TOUCH });
         unused = await client.create();
       }
+      const [markedToken, unusedToken] = [marked.token.reveal(), unused.token.reveal()];
+      if (!isSupported(name)) await Promise.all([client.close(), writing.child.kill("SIGTERM")]);
+      const evicting = await evictor.serveRedis(deployment, url, EVICTING);
+      if (!isSupported(name)) client = await evictor.connect(deployment, evicting);
       const passive = { touch: false };
       await eventually(async () => {
-        const result = await client.validate(unused.token, passive);
+        const result = await client.validate(unusedToken, passive);
         return result.kind === "valid" && result.source === "cache";
       });
 
       await fillTo(admin, LIMIT, 0.9);
 
       await eventually(async () => (await countEvicted()) >= total, LONG_POLL);
-      await eventually(() => client.peek(unused.token, passive)?.kind !== "valid");
-      expect(await client.validate(unused.token)).toMatchObject({ outcome: "not-found" });
+      await eventually(() => client.peek(unusedToken, passive)?.kind !== "valid");
+      expect(await client.validate(unusedToken)).toMatchObject({ outcome: "not-found" });
       // A pass has examined the partition of the marked session since it reached the minimum age.
       const head = createKeySpace(deployment.namespace).head(partitionOf(marked.session.sessionId));
       await eventually(
@@ -65,7 +67,7 @@ it.each(fleetsSince("89ad1710"))(
           Number(await admin.hget(head, "evict:next")) > marked.session.createdAtMs + 65_000,
         LONG_POLL,
       );
-      expect(await client.validate(marked.token, passive)).toMatchObject({ kind: "valid" });
+      expect(await client.validate(markedToken, passive)).toMatchObject({ kind: "valid" });
       expect(await countEvicted()).toBe(total);
 
       await client.close();

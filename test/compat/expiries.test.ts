@@ -3,11 +3,9 @@
 import type { ExpiredEvent, WatchEvent } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { Build, CURRENT } from "./support/build.js";
-import { FLEETS, fleetsBefore, fleetsSince } from "./support/fleets.js";
-import { isSince } from "./support/releases.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -19,20 +17,8 @@ async function firstOf(
   return undefined;
 }
 
-it.each(fleetsBefore("e436f6c3"))(
-  "release $name makes a watch with expiries throw",
-  async ({ name }) => {
-    const client = deployment.sdk(await new Build(name).serve(deployment));
-
-    await expect(firstOf(client.watch({ expiries: true }), "connected")).rejects.toMatchObject({
-      reason: "not-implemented",
-      message: expect.stringContaining("ListExpiries") as string,
-    });
-  },
-);
-
-it.each(FLEETS)(
-  "release $name records expiries that a current instance delivers, or reports as a gap",
+it.each(SUPPORTED)(
+  "release $name records expiries that a current instance delivers",
   async ({ name }) => {
     await new Build(name).serveRedis(deployment, url);
     const current = await deployment.startAuthority({ redis: { url, reapIntervalMs: 0 } });
@@ -42,25 +28,15 @@ it.each(FLEETS)(
     const { sessionId } = (await client.create({ absoluteTimeoutMs: 1_000 })).session;
 
     const watch = client.watch({ expiries: true, checkpoint: start?.checkpoint });
-    expect(await firstOf(watch, "expired", "gap")).toMatchObject(
-      // The first release writes no audit entry for an expiry.
-      name === "12c9e9ef" ? { feed: "expiries", reason: "too-old" } : { target: { sessionId } },
-    );
+    expect(await firstOf(watch, "expired", "gap")).toMatchObject({ target: { sessionId } });
   },
 );
 
-it.each(fleetsSince("e436f6c3"))(
+it.each(SUPPORTED)(
   "release $name and the current build resume each other's checkpoints without a gap",
   async ({ name }) => {
     async function connect(build: Build) {
-      const { address: target } = await build.serveRedis(deployment, url);
-      const names = { tenantId: "acme", clientName: "shop", ...LONG_TIMING.client };
-      const { createSessionClient } = await build.loadSdk();
-      const client = deployment.use(
-        createSessionClient({ target, credentials: "plaintext", ...names }),
-      );
-      await client.ready();
-      return client;
+      return await build.connect(deployment, await build.serveRedis(deployment, url));
     }
     const [older, current] = [await connect(new Build(name)), await connect(CURRENT)];
     const ofOlder = await firstOf(older.watch({ expiries: true }), "connected");
@@ -81,8 +57,8 @@ it.each(fleetsSince("e436f6c3"))(
   },
 );
 
-it.each(fleetsSince("e436f6c3"))(
-  "release $name delivers an anonymous expiry that a current instance recorded, or reports a gap",
+it.each(SUPPORTED)(
+  "release $name delivers an anonymous expiry that a current instance recorded",
   async ({ name }) => {
     const older = await new Build(name).serveRedis(deployment, url);
     const client = deployment.sdk(await deployment.startAuthority({ redis: { url } }));
@@ -96,10 +72,9 @@ it.each(fleetsSince("e436f6c3"))(
     process.kill(older.child.pid, "SIGCONT");
 
     expect(delivered).toMatchObject({ kind: "expired", target: { sessionId } });
-    expect(await firstOf(deployment.sdk(older).watch(options), "expired", "gap")).toMatchObject(
-      isSince(name, "483b531e")
-        ? { kind: "expired", target: { sessionId } }
-        : { kind: "gap", feed: "expiries" },
-    );
+    expect(await firstOf(deployment.sdk(older).watch(options), "expired", "gap")).toMatchObject({
+      kind: "expired",
+      target: { sessionId },
+    });
   },
 );

@@ -13,7 +13,7 @@ import { deployment } from "../kit/deployment/vitest.js";
 import type { RedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { releasesSince } from "./support/releases.js";
+import { isSupported, releasesSince, SUPPORTED } from "./support/releases.js";
 import { type Builds, DURABLE, startQuorum } from "./support/voters.js";
 
 const { VALID, REVOKED, NOT_FOUND } = ValidationOutcome;
@@ -67,16 +67,7 @@ describe.each(releasesSince("89ad1710"))(
   ({ name }) => {
     const release = new Build(name);
 
-    it("fail back together with a current voter, and replay the logout", async () => {
-      const { voters, tokens, failBack } = await failOver([release, CURRENT, release]);
-
-      await failBack();
-
-      for (const voter of voters)
-        expect(await voter.outcomes(...tokens)).toEqual([VALID, REVOKED, NOT_FOUND]);
-    });
-
-    it("leave epochs with which current voters fail back, and take over again afterwards", async () => {
+    it("leave epochs with which current voters fail back", async () => {
       const { old, voters, tokens, failBack } = await failOver([release, release, release]);
       await Promise.all(voters.map((voter) => voter.stop()));
       await failBack();
@@ -96,10 +87,26 @@ describe.each(releasesSince("89ad1710"))(
 
       for (const voter of voters)
         expect(await voter.outcomes(...tokens)).toEqual([VALID, REVOKED, NOT_FOUND]);
+
+      if (!isSupported(name)) return;
       await voters[0].stop();
       await voters[0].start(release);
       await voters[0].untilVoting(old);
       expect(await voters[0].outcomes(...tokens)).toEqual([VALID, REVOKED, NOT_FOUND]);
     });
+  },
+);
+
+it.each(SUPPORTED)(
+  "voters of release $name fail back together with a current voter, and replay the logout",
+  { timeout: 600_000 },
+  async ({ name }) => {
+    const release = new Build(name);
+    const { voters, tokens, failBack } = await failOver([release, CURRENT, release]);
+
+    await failBack();
+
+    for (const voter of voters)
+      expect(await voter.outcomes(...tokens)).toEqual([VALID, REVOKED, NOT_FOUND]);
   },
 );

@@ -1,5 +1,5 @@
 // A release and the current build take turns in one pass of the eviction of idle sessions. Each turn
-// waits for a minute of refusals.
+// waits for a minute of refusals. Only a supported release runs beside the current build.
 
 import { createHash } from "node:crypto";
 
@@ -9,11 +9,12 @@ import { ValidationOutcome } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
 import type { SessionApi } from "../kit/clients/session-api.js";
-import { deployment } from "../kit/deployment/vitest.js";
+import { Deployment } from "../kit/deployment/deployment.js";
+import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { fillTo } from "../kit/redis/memory.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT, PATIENT } from "./support/build.js";
-import { releasesSince } from "./support/releases.js";
+import { isSupported, releasesSince } from "./support/releases.js";
 
 const LIMIT = 32 * 2 ** 20;
 const LONG_POLL = { timeoutMs: 240_000, intervalMs: 500 };
@@ -25,19 +26,24 @@ const CONFIGURATION = {
   policies: { default: { touch_interval: "0s", idle_timeout: "1h", absolute_timeout: "1h" } },
 };
 
-it.each(releasesSince("e32ebbd9"))(
-  "release $name and the current build continue from each other's cursor, and respect each other's touches",
+it.concurrent.each(releasesSince("e32ebbd9"))(
+  "an eviction after release $name continues from the cursor, and respects the touches",
   { timeout: 900_000 },
   async ({ name }) => {
+    await using deployment = new Deployment(LONG_TIMING);
+    const release = new Build(name);
     const config = { appendonly: "yes", maxmemory: String(LIMIT) };
     const { url, admin } = await deployment.startRedis({ config });
     const keys = createKeySpace(deployment.namespace);
     const env = { COATCHECK_CONFIG: deployment.configurationFile(CONFIGURATION).path };
     async function serve(build: Build) {
       const instance = await build.serveRedis(deployment, url, env);
-      const client = deployment.sdk(instance);
-      await eventually(() => client.list("ada"));
-      return { build, api: instance.api, client };
+      const client = await build.connect(deployment, instance);
+      async function stop(): Promise<void> {
+        await client.close();
+        await instance.child.kill("SIGTERM");
+      }
+      return { api: instance.api, client, stop };
     }
     async function stateOf(partition: number): Promise<Record<string, number>> {
       const fields = Object.entries(await admin.hgetall(keys.head(partition)));
@@ -45,22 +51,24 @@ it.each(releasesSince("e32ebbd9"))(
         fields.map(([field, value]) => [field.replace("evict:idle:", ""), Number(value)]),
       );
     }
-    const [older, current] = await Promise.all([serve(new Build(name)), serve(CURRENT)]);
+    const [older, peer] = await Promise.all([
+      serve(release),
+      serve(isSupported(name) ? CURRENT : release),
+    ]);
     const [active, idle]: [Visitor[], Visitor[]] = [[], []];
     while (idle.length < 20) {
       active.push(await visit(older.api));
-      idle.push(await visit(current.api));
+      idle.push(await visit(peer.api));
     }
     // The minimum idle time, and the time that caches get to report their hits.
     const allIdleAtMs = Date.now() + 60_000 + 15_000;
     await fillTo(admin, LIMIT, 0.9);
+    await Promise.all([older.stop(), peer.stop()]);
 
     let before: Record<string, number> = {};
-    for (const [{ build }, other] of [
-      [older, current],
-      [current, older],
-      [older, current],
-    ] as const) {
+    for (const build of [release, CURRENT, ...(isSupported(name) ? [release] : [])]) {
+      const opposite = build === CURRENT ? release : CURRENT;
+      const other = await serve(isSupported(name) ? opposite : build);
       const { evicted = 0, score = 0 } = before;
       const { token } = idle[evicted] ?? expect.fail("No idle session is left");
       await eventually(async () => {
@@ -97,6 +105,7 @@ it.each(releasesSince("e32ebbd9"))(
       expect(await other.client.validate(token)).toMatchObject({ outcome: "not-found" });
       for (const each of active)
         expect((await other.api.validate(each.token)).outcome).toBe(ValidationOutcome.VALID);
+      await other.stop();
       before = after;
     }
   },

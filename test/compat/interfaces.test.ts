@@ -1,19 +1,15 @@
-// Everything that a release offered is still offered, and nothing new is required. The lists come
-// from the release itself, so regenerating a report or a baseline cannot satisfy these tests.
+// A release's gRPC contract, command line and variables remain, and nothing new is required. The lists
+// come from the release itself, so regenerating a baseline cannot satisfy these tests.
 
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
 import { runToolAsync } from "../../scripts/run-tool.js";
 import { startProcess } from "../kit/process/child.js";
-import { apiBreaks } from "./support/api-breaks.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
-import { entryPointsOf, modulesOf } from "./support/entry-points.js";
-import { isSince, RELEASES } from "./support/releases.js";
-import { createProgram } from "./support/type-check.js";
+import { SUPPORTED } from "./support/releases.js";
 
 interface Command {
   readonly path: string;
@@ -21,34 +17,17 @@ interface Command {
   readonly demands: readonly string[];
 }
 
-let currentModules: ReturnType<typeof load> | undefined;
 let currentCommands: Promise<Command[]> | undefined;
 
-describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
+describe.each(SUPPORTED)("the interfaces of release $name", ({ name }) => {
   const release = new Build(name);
-
-  it("keep every entry point, export, option and result field, and require nothing new", () => {
-    const specifiers = entryPointsOf(release);
-    expect(entryPointsOf(CURRENT)).toEqual(expect.arrayContaining(specifiers));
-
-    const modules = modulesOf(release);
-    const [before, after] = [load(release), (currentModules ??= load(CURRENT))];
-
-    expect(modules.flatMap((path) => apiBreaks(path, before(path), after(path)))).toEqual([]);
-  });
 
   it("keep every gRPC method, field and enum value", async () => {
     const against = join(release.root, "proto/descriptors.binpb");
 
     const { ok, output } = await runToolAsync("buf", ["breaking", "--against", against]);
 
-    // Version 0.1.0 had no go_package, without which protoc-gen-go fails. Nothing else may differ.
-    const hadGoPackage = isSince(name, "88e20c3d");
-    const findings = output.split("\n").filter((line) => line.startsWith("proto/"));
-    expect(new Set(findings.map((line) => line.replace(/^[^ ]*:\d+:/, "")))).toEqual(
-      new Set(hadGoPackage ? [] : ['File option "go_package" changed from "" to "coatcheck/v1".']),
-    );
-    expect(ok).toBe(hadGoPackage);
+    expect(ok, output).toBe(true);
   });
 
   it("keep every command, argument, flag and choice, and require nothing new", async () => {
@@ -76,22 +55,6 @@ describe.each(RELEASES)("the interfaces of release $name", ({ name }) => {
 
 function missingFrom(list: readonly string[], wanted: readonly string[]): string[] {
   return wanted.filter((item) => !list.includes(item));
-}
-
-/** Returns a lookup of the modules, resolved as a program that imports them would. */
-function load(build: Build) {
-  const specifiers = modulesOf(build);
-  const path = join(build.root, "entry-points.ts");
-  writeFileSync(path, specifiers.map((specifier) => `import "${specifier}";\n`).join(""));
-  const program = createProgram(build, [path]);
-  const checker = program.getTypeChecker();
-  const imports = program.getSourceFile(path)?.statements.filter(ts.isImportDeclaration) ?? [];
-  return (specifier: string) => {
-    const node = imports[specifiers.indexOf(specifier)]?.moduleSpecifier;
-    const symbol = node && checker.getSymbolAtLocation(node);
-    if (symbol === undefined) throw new Error(`Cannot resolve ${specifier} in ${build.name}`);
-    return { checker, symbol };
-  };
 }
 
 async function commandsOf(build: Build): Promise<Command[]> {

@@ -15,15 +15,13 @@ import type { RedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { idOf } from "./releases/12c9e9ef/data.js";
 import { Build, CURRENT, outputOf, PATIENT } from "./support/build.js";
-import { fleetsSince, runsPart } from "./support/fleets.js";
-import { isSince } from "./support/releases.js";
+import { isSince, isSupported, releasesSince } from "./support/releases.js";
 
 const OLD_ID = "an-id-from-the-old-store";
 
-describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }) => {
+describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name }) => {
   const suite = suiteDeployment();
   const release = new Build(name);
-  const recordsImports = isSince(name, "e436f6c3");
   const folder = createTemporaryFolder("journals");
   const tokens = new Map<string, string>();
   let server: RedisServer;
@@ -33,8 +31,7 @@ describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }
     server = await suite.startRedis();
     const env = { COATCHECK_REDIS_URL: server.url, COATCHECK_JOURNAL_DIR: join(folder, "written") };
     const { child, address } = await release.serve(suite, env);
-    await using client = suite.sdk(address);
-    await client.ready();
+    await using client = await release.connect(suite, { address });
     for (const subject of ["session", "rotation", "subject", "client", "untouched"]) {
       tokens.set(subject, (await client.create({ subject, clientId: subject })).token.reveal());
     }
@@ -94,8 +91,7 @@ describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }
   async function journalRevokedImport(build: Build) {
     const env = await goBack();
     const { child, address } = await build.serve(deployment, env);
-    await using client = deployment.sdk(address);
-    await client.ready();
+    await using client = await build.connect(deployment, { address });
     await outputOf(build.start(["--target", address, "incident", "end"]));
     // An instance learns of the end from each partition's log, shortly after the command.
     await eventually(() => client.create({ subject: "bob" }));
@@ -108,33 +104,31 @@ describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }
   async function importAgain(build: Build, env: Record<string, string>): Promise<string> {
     const { child, address } = await build.serve(deployment, env);
     try {
-      await using client = deployment.sdk(address);
-      await client.ready();
+      await using client = await build.connect(deployment, { address });
       return await client.importSession(OLD_ID, { subject: "ada" });
     } finally {
       await child.kill("SIGTERM");
     }
   }
 
-  it("may share its directory with the current build's imports", async () => {
-    const env = await journalRevokedImport(CURRENT);
-    await restoreBackup();
+  if (isSupported(name)) {
+    it("may share its directory with the current build's imports", async () => {
+      const env = await journalRevokedImport(CURRENT);
+      await restoreBackup();
 
-    await outputOf(release.start(["restore"], env));
-    // Earlier releases skip the imports.
-    if (!recordsImports) await outputOf(CURRENT.start(["restore"], env));
+      await outputOf(release.start(["restore"], env));
 
-    expect(await importAgain(release, env)).toBe("ended");
-  });
+      expect(await importAgain(release, env)).toBe("ended");
+    });
+  }
 
-  if (recordsImports) {
+  if (isSince(name, "e436f6c3")) {
     const recordsUpdates = isSince(name, "483b531e");
 
     it(`${recordsUpdates ? "revokes" : "does not revoke"} a session whose updateSubject is lost`, async () => {
       const env = await goBack();
       const { child, address } = await release.serve(deployment, env);
-      const writer = deployment.sdk(address);
-      await writer.ready();
+      const writer = await release.connect(deployment, { address });
       const update = await writer.updateSubject("untouched", { set: { role: "guest" } });
       expect(update.updatedCount).toBe(1);
       await child.kill("SIGTERM");
@@ -165,8 +159,7 @@ describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }
     it("revokes a session whose logout found no record", async () => {
       const env = await goBack();
       const { child, address } = await release.serve(deployment, env);
-      const writer = deployment.sdk(address);
-      await writer.ready();
+      const writer = await release.connect(deployment, { address });
       const token = tokens.get("untouched") ?? "";
       await server.admin.del(await server.admin.keys(`*}:s:${idOf(token)}`));
       expect(await writer.revoke({ token })).toMatchObject({ found: false });
@@ -195,15 +188,13 @@ describe.each(fleetsSince("88e20c3d"))("the journal of release $name", ({ name }
 });
 
 it.each([
-  ...(runsPart("ends")
-    ? [{ writer: "current", restorer: "current", count: 200, kind: "valid" }]
-    : []),
-  ...fleetsSince("483b531e").flatMap(({ name }) => {
+  { writer: "current", restorer: "current", count: 200, kind: "valid" },
+  ...releasesSince("483b531e").flatMap(({ name }) => {
     // Only an update's proof shows that the restored session has the role already.
     const kind = isSince(name, "89ad1710") ? "valid" : "invalid";
     return [
-      { writer: "current", restorer: name, count: 2, kind },
       { writer: name, restorer: "current", count: 2, kind },
+      ...(isSupported(name) ? [{ writer: "current", restorer: name, count: 2, kind }] : []),
     ];
   }),
 ])(
@@ -220,8 +211,7 @@ it.each([
       COATCHECK_CONFIG: path,
     };
     const instance = await new Build(writer).serve(deployment, env);
-    const client = deployment.sdk(instance);
-    await client.ready();
+    const client = await new Build(writer).connect(deployment, instance);
     const set = { role: "member" };
     const logins = [];
     for (let user = 0; user < count; user += 1)
@@ -233,8 +223,7 @@ it.each([
 
     await outputOf(new Build(restorer).start(["restore"], env));
 
-    const afterRollback = deployment.sdk(await new Build("483b531e").serve(deployment, env));
-    await afterRollback.ready();
-    for (const { token } of logins) expect((await afterRollback.validate(token)).kind).toBe(kind);
+    const reader = await CURRENT.connect(deployment, await CURRENT.serve(deployment, env));
+    for (const { token } of logins) expect((await reader.validate(token.reveal())).kind).toBe(kind);
   },
 );

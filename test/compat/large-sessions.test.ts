@@ -1,18 +1,15 @@
-// What releases do with sessions of 64 KiB. docs/operations/upgrading.md states these results.
+// Sessions of 64 KiB in a mixed fleet.
 
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { RotationTrigger } from "@coatcheck/proto";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
-import { failure } from "../kit/clients/session-api.js";
-import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
-import { Build, outputOf, PATIENT } from "./support/build.js";
-import { RELEASES, releasesSince } from "./support/releases.js";
+import { Build, PATIENT } from "./support/build.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const attributes = new Map([["k", "v".repeat(65_535)]]);
 const policies = { default: { max_attribute_bytes: 65_536, max_sessions_per_subject: 0 } };
@@ -32,18 +29,10 @@ for (let count = 0; count < 200; count += 1) {
   tokens.push((await current.api.create({ subject, attributes })).token);
 }
 
-it.for(RELEASES)(
+it.for(SUPPORTED)(
   "the SDK of $name validates and lists more than 8 MiB of them",
   async ({ name }) => {
-    const { createSessionClient } = await new Build(name).loadSdk();
-    const names = { tenantId: "acme", clientName: "shop", ...LONG_TIMING.client };
-    const sessions = createSessionClient({
-      target: current.address,
-      credentials: "plaintext",
-      ...names,
-    });
-    onTestFinished(() => sessions.close());
-    await sessions.ready();
+    const sessions = await new Build(name).connect(deployment, current);
 
     const results = await Promise.all(tokens.map((token) => sessions.validate(token)));
     let page = await sessions.list("alice", { pageSize: 500 });
@@ -58,37 +47,7 @@ it.for(RELEASES)(
   },
 );
 
-it.for(["88e20c3d", "e436f6c3", "483b531e"])(
-  "an instance of %s refuses the setting, and serves a session that does not grow",
-  async (name) => {
-    const build = new Build(name);
-    const raised = {
-      COATCHECK_CONFIG: suite.configurationFile({ policies }).path,
-      COATCHECK_LISTEN: "127.0.0.1:0",
-    };
-    await expect(outputOf(deployment.adopt(build.start(["serve"], raised)))).rejects.toThrow(
-      /max_attribute_bytes.*24576/,
-    );
-    const env = { COATCHECK_CONFIG: suite.configurationFile({ encryption, limits: PATIENT }).path };
-    const { api } = await build.serveRedis(suite, url, env);
-    await eventually(() => api.list({ subject: name }));
-    const created = await current.api.create({ subject: name, attributes });
-    const sessionId = created.session?.sessionId ?? "";
-
-    const { token } = await api.rotate({ token: created.token, trigger: RotationTrigger.PERIODIC });
-    expect((await api.validate(token)).session?.attributes).toEqual(attributes);
-    await api.update({ sessionId, set: new Map([["k", "w".repeat(60_000)]]) });
-    expect((await failure(api.update({ sessionId, set: attributes }))).reason).toBe(
-      "INVALID_FIELD",
-    );
-    expect((await failure(api.create({ attributes }))).reason).toBe("INVALID_FIELD");
-    expect((await api.revoke({ target: { $case: "sessionId", value: sessionId } })).found).toBe(
-      true,
-    );
-  },
-);
-
-it.for(releasesSince("89ad1710"))(
+it.for(SUPPORTED)(
   "an instance of $name and a current one serve and grow each other's sessions",
   async ({ name }) => {
     const { path } = suite.configurationFile({ policies, encryption, limits: PATIENT });

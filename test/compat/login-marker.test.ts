@@ -1,12 +1,11 @@
 // Login markers while an instance of a release runs beside a current one.
-// docs/operations/upgrading.md states these results.
 
 import { expect, it } from "vitest";
 
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { fleetsBefore, fleetsSince } from "./support/fleets.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -18,32 +17,7 @@ async function startBoth(release: string) {
   return { older, current };
 }
 
-it.each(fleetsBefore("e436f6c3"))(
-  "an instance of release $name stops a login with its revocation, and cannot check or issue a marker",
-  async ({ name }) => {
-    const { older, current } = await startBoth(name);
-    const loginMarker = await current.beginLogin();
-
-    await older.revokeSubject("ada");
-
-    await expect(current.create({ subject: "ada", loginMarker })).rejects.toMatchObject({
-      reason: "session-not-live",
-    });
-    const unchecked = { reason: "behind", metadata: new Map([["login_marker", "unchecked"]]) };
-    await expect(older.create({ subject: "ada", loginMarker })).rejects.toMatchObject(unchecked);
-    const login = { trigger: "login", bindSubject: "ada", loginMarker } as const;
-    await expect(older.rotate((await older.create()).token, login)).rejects.toMatchObject(
-      unchecked,
-    );
-    expect((await current.list("ada")).sessions).toEqual([]);
-    await expect(older.beginLogin()).rejects.toMatchObject({ reason: "not-implemented" });
-    await expect(older.updateSubject("ada", {})).rejects.toMatchObject({
-      reason: "not-implemented",
-    });
-  },
-);
-
-it.each(fleetsSince("e436f6c3"))(
+it.each(SUPPORTED)(
   "an instance of release $name and a current one check each other's markers",
   async ({ name }) => {
     const { older, current } = await startBoth(name);

@@ -1,7 +1,6 @@
 // Dashboards and alerts name metrics, labels and label values. Every build does the same work, and
 // the current one must expose whatever a release exposed.
 
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 
 import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporter-prometheus";
@@ -15,14 +14,12 @@ import { freePort } from "../kit/process/free-port.js";
 import { declaredMetrics, parseSeries, scrape } from "../kit/telemetry/prometheus.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { RELEASES } from "./support/releases.js";
+import { SUPPORTED } from "./support/releases.js";
 
-/** The modules that list metrics, in any build. A scrape lacks those that have no value yet. */
+/** The modules that list metrics. A scrape lacks those that have no value yet. */
 const LISTS = [
   "server/dist/telemetry/instruments.js",
   "server/dist/cli/probe/probe-metrics.js",
-  "client/dist/instruments.js",
-  "client/dist/reporting/instruments.js",
   "client/dist/telemetry/instruments.js",
 ];
 
@@ -51,7 +48,7 @@ beforeAll(async () => {
   current = await exposedBy(CURRENT);
 }, 600_000);
 
-describe.each(RELEASES)("the metrics of release $name", { timeout: 600_000 }, ({ name }) => {
+describe.each(SUPPORTED)("the metrics of release $name", { timeout: 600_000 }, ({ name }) => {
   const release = new Build(name);
 
   it("keep their names, kinds, units and labels", async () => {
@@ -78,7 +75,7 @@ describe.each(RELEASES)("the metrics of release $name", { timeout: 600_000 }, ({
 
 async function listedBy({ root }: Build): Promise<string[]> {
   const instruments: Instrument[] = [];
-  for (const path of LISTS.map((list) => join(root, list)).filter(existsSync)) {
+  for (const path of LISTS.map((list) => join(root, list))) {
     const module = (await import(path)) as Record<string, Record<string, Instrument> | undefined>;
     instruments.push(...Object.values(module["INSTRUMENTS"] ?? module["PROBE_INSTRUMENTS"] ?? {}));
   }
@@ -97,31 +94,26 @@ async function exposedBy(build: Build): Promise<Map<string, string[]>> {
   const scrapes = new Map([["SDK", await useSdk(build, address)]]);
   scrapes.set("authority", await scrapeWith(metrics, "coatcheck_sessions_active"));
 
-  if (build.name !== "12c9e9ef") {
-    const [http, ofEdge, ofProbe] = [await freeAddress(), await freeAddress(), await freeAddress()];
-    const edge = [
-      "edge",
-      join(build.root, "server/edge/edge.yaml"),
-      "--http",
-      http,
-      "--metrics",
-      ofEdge,
-    ];
-    const probe = ["probe", "--instances", "1", "--interval", "1s", "--keep-going"];
-    const edgeProcess = own.adopt(build.start(["--target", address, ...edge]));
-    const probeProcess = build.start(["--target", address, ...probe, "--metrics", ofProbe]);
-    // SIGTERM lets the probe stop its SDK processes.
-    own.defer(() => probeProcess.kill("SIGTERM"));
-    await edgeProcess.waitForLine(/listens/);
-    for (const rule of ["public", "user"]) {
-      await fetch(`http://${http}/v1/auth/${rule}`, { headers: { "x-forwarded-method": "GET" } });
-    }
-    scrapes.set("edge", await scrapeWith(ofEdge, "coatcheck_edge_decisions_total"));
-    scrapes.set(
-      "probe",
-      await scrapeWith(ofProbe, 'coatcheck_probe_rounds_total.*"within".* [1-9]'),
-    );
+  const [http, ofEdge, ofProbe] = [await freeAddress(), await freeAddress(), await freeAddress()];
+  const edge = [
+    "edge",
+    join(build.root, "server/edge/edge.yaml"),
+    "--http",
+    http,
+    "--metrics",
+    ofEdge,
+  ];
+  const probe = ["probe", "--instances", "1", "--interval", "1s", "--keep-going"];
+  const edgeProcess = own.adopt(build.start(["--target", address, ...edge]));
+  const probeProcess = build.start(["--target", address, ...probe, "--metrics", ofProbe]);
+  // SIGTERM lets the probe stop its SDK processes.
+  own.defer(() => probeProcess.kill("SIGTERM"));
+  await edgeProcess.waitForLine(/listens/);
+  for (const rule of ["public", "user"]) {
+    await fetch(`http://${http}/v1/auth/${rule}`, { headers: { "x-forwarded-method": "GET" } });
   }
+  scrapes.set("edge", await scrapeWith(ofEdge, "coatcheck_edge_decisions_total"));
+  scrapes.set("probe", await scrapeWith(ofProbe, 'coatcheck_probe_rounds_total.*"within".* [1-9]'));
   return new Map([...scrapes].map(([source, text]) => [source, describeScrape(text)]));
 }
 
@@ -137,11 +129,9 @@ async function useSdk(build: Build, target: string): Promise<string> {
     await client.ready();
     const token = (await client.create({ subject: "ada" })).token.reveal();
     await warmCache(client, token);
-    if (build === CURRENT) {
-      // Today's SDK sends only the touches that are due, such as an anonymous session's first.
-      const visitor = await client.create({ policy: "anonymous", anonymous: true });
-      await client.validate(visitor.token, { binding: {} });
-    }
+    // The SDK sends only the touches that are due, such as an anonymous session's first.
+    const visitor = await client.create({ policy: "anonymous", anonymous: true });
+    await client.validate(visitor.token, { binding: {} });
     await client.revoke({ token }, { reason: "user-logout" });
     return new PrometheusSerializer().serialize((await reader.collect()).resourceMetrics);
   } finally {

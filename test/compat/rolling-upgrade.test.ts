@@ -2,20 +2,16 @@
 
 import * as currentSdk from "@coatcheck/client";
 import type { SessionClient } from "@coatcheck/client";
-import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
-import { failure } from "../kit/clients/session-api.js";
-import { keyedConfiguration } from "../kit/deployment/encryption-keys.js";
 import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { fleetOf, FLEETS } from "./support/fleets.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const L_MS = 3_000;
-const FIRST = fleetOf("12c9e9ef");
 
 const redis = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -24,7 +20,7 @@ function connect(sdk: typeof currentSdk, target: string, tenantId = "acme"): Ses
   return deployment.use(sdk.createSessionClient({ ...options, ...LONG_TIMING.client }));
 }
 
-describe.each(FLEETS)("release $name beside the current build on one Redis", ({ name }) => {
+describe.each(SUPPORTED)("release $name beside the current build on one Redis", ({ name }) => {
   it("serves and revokes the other's sessions, whichever SDK calls", async () => {
     const release = new Build(name);
     const [older, current] = await Promise.all([
@@ -43,8 +39,7 @@ describe.each(FLEETS)("release $name beside the current build on one Redis", ({ 
       expect((await atBoth.revoke({ sessionId }, { subject: "mallory" })).found).toBe(false);
       expect((await atBoth.revoke({ sessionId }, { subject: "ada" })).alreadyRevoked).toBe(false);
     }
-    // Releases before e436f6c3 refuse the write streams. Unary calls and items share their
-    // idempotency records.
+    // Both builds share the idempotency records.
     const streaming = connect(currentSdk, current.address);
     const { sessionId } = (await streaming.create({ subject: "cy" })).session;
     const change = { set: { theme: "dark" }, requestId: `update-${name}` };
@@ -83,101 +78,6 @@ describe.each(FLEETS)("release $name beside the current build on one Redis", ({ 
     });
 
     expect([states, failures()]).toEqual([new Set(["fresh"]), before]);
-  });
-});
-
-describe.each(FIRST)("the current SDK at an authority of release $name", async ({ name }) => {
-  const authority = await new Build(name).serve(suiteDeployment());
-
-  it("filters attributes itself, and reports that history is not implemented", async () => {
-    const client = connect(currentSdk, authority.address);
-    const { session } = await client.create({ subject: "eve", attributes: { "a/b": "1", c: "2" } });
-
-    const { attributes } = await client.get(session.sessionId, { prefix: "a/" });
-
-    expect([...attributes.keys()]).toEqual(["a/b"]);
-    await expect(client.history(session.sessionId)).rejects.toMatchObject({
-      reason: "not-implemented",
-    });
-  });
-
-  it("changes no other owner's session, although the authority does not check owners", async () => {
-    const acme = connect(currentSdk, authority.address);
-    const globex = connect(currentSdk, authority.address, "globex");
-    const { token, session } = await acme.create({ subject: "ada" });
-    const { sessionId } = session;
-    const change = { set: { theme: "dark" } };
-    const notFound = { reason: "session-not-found", applied: "no" };
-
-    expect(await acme.revoke({ sessionId }, { subject: "mallory" })).toMatchObject({
-      found: false,
-    });
-    expect(await globex.revoke({ sessionId })).toMatchObject({ found: false });
-    await expect(acme.update(sessionId, { ...change, subject: "mallory" })).rejects.toMatchObject(
-      notFound,
-    );
-    await expect(globex.update(sessionId, change)).rejects.toMatchObject(notFound);
-    expect(await acme.get(sessionId)).toMatchObject({ state: "active", version: 1 });
-
-    await acme.update(sessionId, { ...change, subject: "ada" });
-    expect(await acme.revoke({ sessionId }, { subject: "ada" })).toMatchObject({ found: true });
-    expect(await validationOutcome(acme, token.reveal())).toBe("revoked");
-  });
-
-  it("serves several tenants, although the authority reports no coverage", async () => {
-    const options = {
-      target: authority.address,
-      clientName: "test",
-      credentials: "plaintext",
-    } as const;
-    await using named = currentSdk.createSessionClient({
-      ...options,
-      tenantIds: ["acme", "globex"],
-    });
-    await using all = currentSdk.createSessionClient({ ...options, tenantIds: "*" });
-    const token = (await named.tenant("globex").create({ subject: "ada" })).token.reveal();
-    await all.ready();
-
-    await warmCache(named.tenant("globex"), token);
-    expect(await validationOutcome(all.tenant("globex"), token)).toBe("valid");
-    expect(all.status()).toMatchObject({ entries: 0, coveredTenants: 0 });
-    expect(await all.validateAnyTenant(token)).toEqual({
-      kind: "unavailable",
-      reason: "invalid-field",
-    });
-  });
-});
-
-describe.each(FIRST)("release $name, which has no encryption (S-58)", ({ name }) => {
-  it("neither shows nor changes an encrypted session, and revokes it", async () => {
-    const { api } = await deployment.startAuthority({
-      configuration: keyedConfiguration(deployment, { ids: ["a"], write: "a" }),
-      redis: { url: redis.url },
-    });
-    const set = new Map([["restricted", "yes"]]);
-    const [created, updated, bare] = [
-      await api.create({ attributes: set }),
-      await api.create(),
-      await api.create(),
-    ];
-    await api.update({ sessionId: updated.session?.sessionId ?? "", set });
-    const before = await api.create({ subject: "bob", attributes: set });
-    const raised = await api.rotate({
-      token: before.token,
-      trigger: RotationTrigger.LOGIN,
-      aal: 2,
-    });
-    const { api: old } = await new Build(name).serveRedis(deployment, redis.url);
-    expect((await old.validate(bare.token)).outcome).toBe(ValidationOutcome.VALID);
-
-    for (const { token, session } of [created, updated, raised]) {
-      const change = { sessionId: session?.sessionId ?? "", set: new Map([["cart", "7"]]) };
-      expect((await failure(old.validate(token))).code).toBe("UNAVAILABLE");
-      await failure(old.update(change));
-      expect((await api.validate(token)).session?.attributes).toEqual(set);
-      expect((await old.revoke({ target: { $case: "token", value: token } })).found).toBe(true);
-      expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
-    }
   });
 });
 

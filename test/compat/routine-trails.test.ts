@@ -1,19 +1,17 @@
-// Routine audit entries in a mixed fleet. docs/operations/upgrading.md states the results for
-// e436f6c3, which has no routine trails. expiries.test.ts covers anonymous expiries.
+// Routine audit entries after an upgrade and in a mixed fleet. expiries.test.ts covers anonymous expiries.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { ListAuditEventsRequest, type ListAuditEventsResponse } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { expect, it } from "vitest";
 
 import type { AuthorityProcess } from "../kit/deployment/deployment.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { fleetsSince } from "./support/fleets.js";
-import { isSince } from "./support/releases.js";
+import { releasesSince, SUPPORTED } from "./support/releases.js";
 
 const SECURITY = ["CreateSession", "RevokeSession"];
 const ALL = [...SECURITY, "UpdateSession"];
@@ -21,9 +19,8 @@ const ALL = [...SECURITY, "UpdateSession"];
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
 /** Creates, updates and revokes a session, and returns its id. */
-async function writeEntries(instance: AuthorityProcess): Promise<string> {
-  const client = deployment.sdk(instance);
-  await client.ready();
+async function writeEntries(build: Build, instance: AuthorityProcess): Promise<string> {
+  const client = await build.connect(deployment, instance);
   const { sessionId } = (await client.create({ subject: "ada" })).session;
   await client.update(sessionId, { set: { cart: "7" } });
   await client.revoke({ sessionId });
@@ -42,51 +39,52 @@ async function listed({ api }: AuthorityProcess, sessionId: string, filter = {})
   return methodsIn((await list(request)).events.map(({ method }) => method).join());
 }
 
-describe.each(fleetsSince("e436f6c3"))("release $name beside the current build", ({ name }) => {
-  const release = new Build(name);
-  const hasRoutine = isSince(name, "483b531e");
-  const visible = hasRoutine ? ALL : SECURITY;
+function exported(path: string): string[] {
+  return methodsIn([...new Set(readFileSync(path, "utf8").split("\n"))].join());
+}
 
-  it(`${hasRoutine ? "lists" : "does not list"} routine entries`, async () => {
-    const [older, current] = await Promise.all([
-      release.serveRedis(deployment, url),
-      CURRENT.serveRedis(deployment, url),
-    ]);
-    const [ofOlder, ofCurrent] = [await writeEntries(older), await writeEntries(current)];
+async function expectWholeChain(build: Build): Promise<void> {
+  const env = { COATCHECK_REDIS_URL: url, COATCHECK_NAMESPACE: deployment.namespace };
+  const doctor = build.start(["doctor"], env);
+  await doctor.exited;
+  expect(doctor.stdout, build.name).toMatch(/^ok +audit-chain/m);
+}
 
-    expect(await listed(older, ofCurrent)).toEqual(visible);
-    expect(await listed(current, ofCurrent)).toEqual(ALL);
-    expect(await listed(current, ofOlder)).toEqual(ALL);
-    expect(await listed(current, ofOlder, { excludeRoutine: true })).toEqual(SECURITY);
-    expect(await listed(older, ofOlder, { excludeRoutine: true })).toEqual(
-      hasRoutine ? SECURITY : ALL,
-    );
-    const env = { COATCHECK_REDIS_URL: url, COATCHECK_NAMESPACE: deployment.namespace };
-    for (const build of [release, CURRENT]) {
-      const doctor = build.start(["doctor"], env);
-      await doctor.exited;
-      expect(doctor.stdout, build.name).toMatch(/^ok +audit-chain/m);
-    }
-  });
+// Release e436f6c3 is the last that wrote routine entries to the security trail.
+it.each(releasesSince("e436f6c3"))(
+  "lists the entries of release $name, and continues its chain and its export",
+  async ({ name }) => {
+    const release = new Build(name);
+    const env = { COATCHECK_AUDIT_FILE: join(deployment.folder(), "audit.jsonl") };
+    const older = await release.serveRedis(deployment, url, env);
+    const sessionId = await writeEntries(release, older);
+    await eventually(() => exported(env.COATCHECK_AUDIT_FILE).length >= ALL.length);
+    await older.child.kill("SIGTERM");
 
-  it(
-    hasRoutine ? "exports routine entries" : "leaves routine entries to an upgraded exporter",
-    async () => {
-      const env = { COATCHECK_AUDIT_FILE: join(deployment.folder(), "audit.jsonl") };
-      function exported(): string[] {
-        return [...new Set(methodsIn(readFileSync(env.COATCHECK_AUDIT_FILE, "utf8")))];
-      }
-      const older = await release.serveRedis(deployment, url, env);
-      await writeEntries(await CURRENT.serveRedis(deployment, url));
+    const current = await CURRENT.serveRedis(deployment, url, env);
+    await writeEntries(CURRENT, current);
 
-      await eventually(() => exported().length >= visible.length);
-      await older.child.kill("SIGTERM");
-      expect(exported()).toEqual(visible);
-      if (hasRoutine) return;
+    expect(await listed(current, sessionId)).toEqual(ALL);
+    expect(await listed(current, sessionId, { excludeRoutine: true })).toEqual(SECURITY);
+    await eventually(() => exported(env.COATCHECK_AUDIT_FILE).length >= 2 * ALL.length);
+    expect(exported(env.COATCHECK_AUDIT_FILE)).toEqual([...ALL, ...ALL].sort());
+    await expectWholeChain(CURRENT);
+  },
+);
 
-      await CURRENT.serveRedis(deployment, url, env);
-      await eventually(() => exported().length > visible.length);
-      expect(exported()).toEqual(ALL);
-    },
-  );
-});
+it.each(SUPPORTED)(
+  "an instance of release $name lists and exports the entries of a current one",
+  async ({ name }) => {
+    const release = new Build(name);
+    const env = { COATCHECK_AUDIT_FILE: join(deployment.folder(), "audit.jsonl") };
+    const older = await release.serveRedis(deployment, url, env);
+
+    const sessionId = await writeEntries(CURRENT, await CURRENT.serveRedis(deployment, url));
+
+    expect(await listed(older, sessionId)).toEqual(ALL);
+    expect(await listed(older, sessionId, { excludeRoutine: true })).toEqual(SECURITY);
+    await eventually(() => exported(env.COATCHECK_AUDIT_FILE).length >= ALL.length);
+    expect(exported(env.COATCHECK_AUDIT_FILE)).toEqual(ALL);
+    await expectWholeChain(release);
+  },
+);

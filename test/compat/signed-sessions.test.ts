@@ -1,35 +1,30 @@
-// Signed sessions while SDKs and an instance of the last release without them run beside current ones.
+// Signed sessions while the SDKs, the edge and an instance of a release run beside current ones.
 
 import type * as ForHttp from "@coatcheck/client/http";
 import { expect, it } from "vitest";
 
 import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../kit/deployment/delegation.js";
-import { CHAIN, SIGNED_HEADER, usageOf } from "../kit/deployment/signed-sessions.js";
+import { CHAIN, SIGNED_HEADER } from "../kit/deployment/signed-sessions.js";
 import { LONG_TIMING } from "../kit/deployment/timing.js";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { freePort } from "../kit/process/free-port.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT, PATIENT } from "./support/build.js";
-import { fleetOf, runsPart } from "./support/fleets.js";
+import { SUPPORTED } from "./support/releases.js";
 
-const FLEET = fleetOf("e32ebbd9");
-/** For a test that waits for seconds, which `.ci/run` leaves to `.ci/run integration`. */
-const SLOW_FLEET = runsPart("middle") ? [{ name: "e32ebbd9" }] : [];
 const AGES = ["older", "current"] as const;
-const SIGNING = { signed_sessions: true };
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
 type Age = (typeof AGES)[number];
 type End = Awaited<ReturnType<typeof connect>>;
 
-function configurationWith(delegation: object) {
-  return { ...delegatingConfiguration(undefined, undefined, delegation), limits: PATIENT };
-}
-
-/** Starts two instances on one Redis. Only the current one knows the setting. */
+/** Starts two instances on one Redis, which both sign sessions. */
 async function startBoth(release: string, { maxStalenessMs } = LONG_TIMING.authority) {
+  const configuration = {
+    ...delegatingConfiguration(undefined, undefined, { signed_sessions: true }),
+    limits: PATIENT,
+  };
   const env = {
-    COATCHECK_CONFIG: deployment.configurationFile(configurationWith({})).path,
+    COATCHECK_CONFIG: deployment.configurationFile(configuration).path,
     COATCHECK_MAX_STALENESS: String(maxStalenessMs),
   };
   const instances = {
@@ -37,20 +32,19 @@ async function startBoth(release: string, { maxStalenessMs } = LONG_TIMING.autho
     current: await deployment.startAuthority({
       redis: { url },
       maxStalenessMs,
-      configuration: configurationWith(SIGNING),
+      configuration,
     }),
   };
   return { instances, sdks: { older: new Build(release), current: CURRENT } };
 }
 
 async function connect(sdk: Build, { address }: { address: string }, name: keyof typeof CALLERS) {
-  const { createSessionClient } = await sdk.loadSdk();
   const http = await sdk.loadAdapter<typeof ForHttp>("http");
-  const options = { target: address, tenantId: "acme", clientName: name, ...LONG_TIMING.client };
-  const client = deployment.use(
-    createSessionClient({ ...options, credentials: "plaintext", serviceKey: CALLERS[name].key }),
+  const client = await sdk.connect(
+    deployment,
+    { address },
+    { clientName: name, serviceKey: CALLERS[name].key },
   );
-  await client.ready();
   const admit = gateOf(client, { acceptDelegation: name !== "gateway" }, http.SessionGate);
   return { client, http, admit };
 }
@@ -78,7 +72,7 @@ async function untilRevoked({ admit }: End, headers: Record<string, string>): Pr
   });
 }
 
-it.each(FLEET)(
+it.each(SUPPORTED)(
   "SDKs and instances of release $name and current ones work in every position of a chain",
   async ({ name }) => {
     const { instances, sdks } = await startBoth(name);
@@ -88,8 +82,6 @@ it.each(FLEET)(
         pairs.map(async ({ sdk, instance }) => ({
           ...(await connect(sdks[sdk], instances[instance], caller)),
           name: `${sdk} SDK at ${instance} instance`,
-          forwards: sdk === "current",
-          isCurrent: sdk === "current" && instance === "current",
         })),
       );
     }
@@ -105,16 +97,12 @@ it.each(FLEET)(
       const atFirst = await receive(first, headers);
       const atSecond = await receive(second, atFirst.forwarded);
 
-      const isSigned = [gateway.isCurrent, gateway.isCurrent && first.forwards];
       expect(
         [headers, atFirst.forwarded].map((each) => SIGNED_HEADER in each),
         subject,
-      ).toEqual(isSigned);
-      expect([atFirst.result, atSecond.result]).toEqual(
-        [first, second].map(({ isCurrent }, hop) => {
-          return { subject, role: "admin", calls: isCurrent && isSigned[hop] === true ? 0 : 1 };
-        }),
-      );
+      ).toEqual([true, true]);
+      for (const { result } of [atFirst, atSecond])
+        expect(result).toEqual({ subject, role: "admin", calls: 0 });
       await gateway.client.revoke({ token });
       await untilRevoked(first, headers);
       await untilRevoked(second, atFirst.forwarded);
@@ -122,7 +110,7 @@ it.each(FLEET)(
   },
 );
 
-it.each(SLOW_FLEET)(
+it.each(SUPPORTED)(
   "current SDKs move from a current instance to one of release $name, and back",
   async ({ name }) => {
     // Each move waits for a Sync, which takes up to a third of the bound.
@@ -149,42 +137,54 @@ it.each(SLOW_FLEET)(
     expect(await callsFor(gateway)).toBe(0);
 
     await moveTo("older");
-    // The older instance signs nothing, and its Syncs report no time for another's signed session.
-    expect([await callsFor(gateway), await callsFor(signer)]).toEqual([1, 1]);
+    expect([await callsFor(gateway), await callsFor(signer)]).toEqual([0, 0]);
     for (const { token } of [early, late]) await gateway.client.revoke({ token });
-    expect((await orders.admit(early.headers)).validation).toMatchObject({ outcome: "revoked" });
+    await untilRevoked(orders, early.headers);
 
     await moveTo("current");
     expect(await callsFor(gateway)).toBe(0);
     for (const service of [orders, await connect(CURRENT, balancer, "orders")])
       expect((await service.admit(late.headers)).validation).toMatchObject({ outcome: "revoked" });
-    expect(usageOf(orders.client).used).toBe(2);
   },
 );
 
-it.each(FLEET)(
-  "an instance of release $name refuses to start with signed_sessions, and rejects its reload",
+it.each(SUPPORTED)(
+  "an edge of release $name and a current one accept and end either's sessions at either's instance",
   async ({ name }) => {
-    const older = new Build(name);
-    const file = deployment.configurationFile(configurationWith({}));
-    const running = await older.serve(deployment, { COATCHECK_CONFIG: file.path });
+    const { instances, sdks } = await startBoth(name);
+    const gateways = await Promise.all(
+      AGES.map((age) => connect(sdks[age], instances[age], "gateway")),
+    );
+    const { path } = deployment.configurationFile({
+      tenant: "acme",
+      rules: { user: { accept_delegation: true } },
+    });
 
-    file.write(configurationWith(SIGNING));
+    for (const [build, instance] of [
+      [sdks.older, instances.current],
+      [sdks.current, instances.older],
+    ] as const) {
+      const env = { COATCHECK_TARGET: instance.address, COATCHECK_SERVICE_KEY: CALLERS.orders.key };
+      const edge = deployment.adopt(build.start(["edge", path, "--http", "127.0.0.1:0"], env));
+      const [, address = ""] = await edge.waitForLine(/listens: http ([\d.:]+)/);
+      function ask(sent: Record<string, string>): Promise<Response> {
+        const headers = { "user-agent": "Firefox", "x-forwarded-method": "GET", ...sent };
+        return eventually(async () => {
+          const response = await fetch(`http://${address}/v1/auth/user`, { headers });
+          return response.status !== 503 && response;
+        });
+      }
 
-    const { child } = running;
-    await eventually(() => (child.stdout + child.stderr).includes("file was rejected"));
-    const { headers } = await logIn(await connect(CURRENT, running, "gateway"), "ada");
-    expect(Object.keys(headers)).toEqual(["authorization", "coatcheck-forwarded"]);
-    for (const value of [true, false]) {
-      const env = {
-        COATCHECK_CONFIG: deployment.configurationFile(
-          configurationWith({ signed_sessions: value }),
-        ).path,
-        COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
-      };
-      const refused = deployment.adopt(older.start(["serve"], env));
-      expect(await refused.exited).toMatchObject({ code: 2 });
-      expect(refused.stderr).toContain("unknown key delegation.signed_sessions");
+      for (const gateway of gateways) {
+        const { token, headers } = await logIn(gateway, "ada");
+        const requests = [headers, { cookie: `__Host-session=${token}` }];
+        for (const request of requests)
+          expect((await ask(request)).headers.get("x-session-subject")).toBe("ada");
+
+        await gateway.client.revoke({ token });
+        for (const request of requests)
+          await eventually(async () => (await ask(request)).status === 401);
+      }
     }
   },
 );

@@ -12,7 +12,7 @@ import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
 import { deploy, type Installation, type Instance } from "./support/deployment.js";
 import { loadFixture, type Fixture, type Steps } from "./support/fixture.js";
-import { FLEETS } from "./support/fleets.js";
+import { RELEASES } from "./support/releases.js";
 
 /** The Redis database that holds an untouched copy of the release's data. */
 const COPY = 1;
@@ -21,7 +21,7 @@ const PARTITION_PREFIX = /^shop:\{\w+\}:/;
 /** Fields that background work writes, so that a run may or may not contain them. */
 const INCIDENTAL = /^head (?:asked|witnessed|waited|scan|claim|exported|told)$/;
 
-describe.each(FLEETS)("a deployment of release $name", { timeout: 600_000 }, ({ name }) => {
+describe.each(RELEASES)("a deployment of release $name", { timeout: 600_000 }, ({ name }) => {
   const release = new Build(name);
   const suite = suiteDeployment();
   let fixture: Fixture;
@@ -49,7 +49,7 @@ describe.each(FLEETS)("a deployment of release $name", { timeout: 600_000 }, ({ 
     expect(named.filter((start) => !keys.some((key) => key.startsWith(start)))).toEqual([]);
   });
 
-  it("gives the same results after the upgrade, with the same files, variables and commands", async () => {
+  it("gives the same results after the upgrade, with the same files and variables", async () => {
     const before = await installation.withInstance(release, "before", runSteps);
     await installation.redis.swapdb(0, COPY);
     const after = await installation.withInstance(CURRENT, "after", runSteps);

@@ -1,5 +1,5 @@
 // Base versions and predecessors in a mixed fleet (P-140 to P-143). Each test sends one step to the
-// release. docs/operations/upgrading.md states the results for e436f6c3, which has neither feature.
+// release.
 
 import { randomUUID } from "node:crypto";
 
@@ -12,8 +12,7 @@ import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { backUp } from "../kit/redis/snapshots.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { fleetsSince } from "./support/fleets.js";
-import { isSince } from "./support/releases.js";
+import { SUPPORTED } from "./support/releases.js";
 
 const [ADMIN, GUEST] = [{ role: "admin" }, { role: "guest" }];
 const [SPENT, RENEWED] = [{ refresh_token: "spent" }, { refresh_token: "renewed" }];
@@ -58,10 +57,8 @@ async function resultOf(call: Promise<unknown>): Promise<string> {
   );
 }
 
-describe.each(fleetsSince("e436f6c3"))("release $name beside the current build", ({ name }) => {
+describe.each(SUPPORTED)("release $name beside the current build", ({ name }) => {
   const suite = suiteDeployment();
-  const isComplete = isSince(name, "483b531e");
-  const outdatedResult = isComplete ? "version-conflict" : "applied";
   let url: string;
   let older: SessionClient;
   let current: SessionClient;
@@ -77,7 +74,7 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
   }
 
   it.each(["demotion", "unrelated update", "write-back"])(
-    `gives an outdated update the result ${outdatedResult}, if it handles the %s`,
+    "rejects an outdated update, if it handles the %s",
     async (step) => {
       const at = routing(step);
       const { subject, sessionId, baseVersion } = await logIn(current);
@@ -86,12 +83,12 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
 
       const writeBack = at("write-back").update(sessionId, { set: ADMIN, baseVersion });
 
-      expect(await resultOf(writeBack)).toBe(outdatedResult);
+      expect(await resultOf(writeBack)).toBe("version-conflict");
     },
   );
 
   it.each(["revocation", "demotion", "creation"])(
-    `gives an outdated successor the result ${outdatedResult}, if it handles the %s`,
+    "rejects an outdated successor, if it handles the %s",
     async (step) => {
       const at = routing(step);
       const { subject, token, baseVersion } = await logIn(current);
@@ -104,12 +101,12 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
         predecessor: { token, baseVersion },
       });
 
-      expect(await resultOf(creation)).toBe(outdatedResult);
+      expect(await resultOf(creation)).toBe("version-conflict");
     },
   );
 
   it.each(["first attempt", "retry"])(
-    `${isComplete ? "orders" : "does not order"} updateSubject calls, if it handles the %s`,
+    "orders updateSubject calls, if it handles the %s",
     async (step) => {
       const at = routing(step);
       const { subject } = await logIn(current);
@@ -120,20 +117,18 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
 
       await at("retry").updateSubject(subject, promotion);
 
-      expect(Object.fromEntries((await current.get(sessionId)).attributes)).toEqual(
-        isComplete ? GUEST : ADMIN,
-      );
+      expect(Object.fromEntries((await current.get(sessionId)).attributes)).toEqual(GUEST);
     },
   );
 
   it.each([
-    { step: "renewal", given: SPENT, expected: isComplete ? RENEWED : SPENT },
-    { step: "revocation", given: SPENT, expected: RENEWED },
-    { step: "creation", given: SPENT, expected: isComplete ? RENEWED : SPENT },
-    { step: "creation", given: {}, expected: isComplete ? RENEWED : {} },
+    { step: "renewal", given: SPENT },
+    { step: "revocation", given: SPENT },
+    { step: "creation", given: SPENT },
+    { step: "creation", given: {} },
   ])(
-    "stores $expected at a repeated login with $given, if it handles the $step",
-    async ({ step, given, expected }) => {
+    "stores the renewed secret at a repeated login with $given, if it handles the $step",
+    async ({ step, given }) => {
       const at = routing(step);
       const { subject, token, sessionId } = await logIn(current);
       await at("renewal").update(sessionId, { setPrivate: RENEWED });
@@ -145,7 +140,7 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
         predecessor: { token },
       });
 
-      expect(Object.fromEntries(await current.getPrivate(session.sessionId))).toEqual(expected);
+      expect(Object.fromEntries(await current.getPrivate(session.sessionId))).toEqual(RENEWED);
     },
   );
 
@@ -175,7 +170,7 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
     expect((await current.getPrivate(sessionId)).get("refresh_token")).toBe("spent++");
   });
 
-  it(`${isComplete ? "skips" : "applies"} max_auth_age for a predecessor's authentication`, async () => {
+  it("skips max_auth_age for a predecessor's authentication", async () => {
     const login = { subject: "ada", authenticatedAtMs: Date.now() - 3_600_000 };
     const results = [];
     // Instances with a stricter policy stand in for the passing of time.
@@ -188,10 +183,10 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
       results.push(await resultOf(strict.create({ ...login, predecessor: { token } })));
     }
 
-    expect(results).toEqual([isComplete ? "applied" : "invalid-field", "applied"]);
+    expect(results).toEqual(["applied", "applied"]);
   });
 
-  it(`has its lost updateSubject ${isComplete ? "replayed" : "forgotten"}, while a current one's is replayed`, async () => {
+  it("has its lost updateSubject replayed, like a current one", async () => {
     const server = await deployment.startRedis();
     const clients = await startBoth(deployment, name, server);
     const logins = [];
@@ -205,6 +200,6 @@ describe.each(fleetsSince("e436f6c3"))("release $name beside the current build",
     for (const { client, sessionId } of logins) {
       states.push((await eventually(() => client.get(sessionId))).state);
     }
-    expect(states).toEqual([isComplete ? "revoked" : "active", "revoked"]);
+    expect(states).toEqual(["revoked", "revoked"]);
   });
 });

@@ -6,9 +6,9 @@ import { expect, it } from "vitest";
 import { deployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
-import { fleetsSince } from "./support/fleets.js";
+import { SUPPORTED } from "./support/releases.js";
 
-it.each(fleetsSince("89ad1710"))(
+it.each(SUPPORTED)(
   "an instance of release $name and a current one refuse a successor only on a revoked device",
   async ({ name }) => {
     const { url } = await deployment.startRedis({ config: { appendonly: "yes" } });

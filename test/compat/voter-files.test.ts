@@ -6,12 +6,12 @@ import { expect, it } from "vitest";
 import { failure } from "../kit/clients/session-api.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { fleetsSince } from "./support/fleets.js";
+import { isSupported, releasesSince } from "./support/releases.js";
 import { startVoters } from "./support/voters.js";
 
 const { VALID, REVOKED } = ValidationOutcome;
 
-it.each(fleetsSince("483b531e"))(
+it.each(releasesSince("483b531e"))(
   "the voters' files of release $name keep their identity, and rule out a superseded primary",
   { timeout: 600_000 },
   async ({ name }) => {
@@ -44,6 +44,7 @@ it.each(fleetsSince("483b531e"))(
     expect([await a.untilVoting(next), await b.untilVoting(next)]).toEqual(journals);
     expect(await b.outcomes(live, ended)).toEqual([VALID, REVOKED]);
 
+    if (!isSupported(name)) return;
     // The release reads the file that the current build has written.
     await b.stop();
     await b.start(release);

@@ -5,6 +5,7 @@ import type * as Proto from "@coatcheck/proto";
 import { inject } from "vitest";
 
 import type { AuthorityProcess, Deployment } from "../../kit/deployment/deployment.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.js";
 import { ROOT, startProcess, type Child } from "../../kit/process/child.js";
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -40,6 +41,24 @@ export class Build {
   /** Typed as the current package; a release has only a part of it. */
   async loadProto(): Promise<typeof Proto> {
     return (await import(join(this.root, "proto/dist/index.js"))) as typeof Proto;
+  }
+
+  /** Connects this build's SDK for the tenant `acme`, and waits until it is ready. */
+  async connect(
+    owner: Deployment,
+    { address }: { readonly address: string },
+    options: Partial<Sdk.SessionClientOptions> = {},
+  ): Promise<Sdk.SessionClient> {
+    const client = (await this.loadSdk()).createSessionClient({
+      target: address,
+      credentials: "plaintext",
+      tenantId: "acme",
+      clientName: "shop",
+      ...LONG_TIMING.client,
+      ...options,
+    });
+    await owner.use(client).ready({ signal: AbortSignal.timeout(60_000) });
+    return client;
   }
 
   start(args: readonly string[], env: Environment = {}, input?: string): Child {

@@ -4,9 +4,9 @@ import type { Instance, Phase } from "./deployment.js";
 import { fixtureFolder } from "./releases.js";
 
 /**
- * What releases/<name>/fixture.ts exports as `fixture`. The same folder holds `consumer/main.ts`,
- * a program written against the release, and `files/`, its configuration files, in which
- * `$FOLDER` stands for the deployment's folder and `$KEY_HASH` for the hash of its service key.
+ * What releases/<name>/fixture.ts exports as `fixture`. The same folder holds `files/`, the release's
+ * configuration files, in which `$FOLDER` stands for the deployment's folder and `$KEY_HASH` for the
+ * hash of its service key.
  */
 export interface Fixture {
   /** The variables that the release added to those that deployment.ts sets. */

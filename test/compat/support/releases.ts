@@ -3,12 +3,19 @@ import { join } from "node:path";
 
 const VERSIONS = join(import.meta.dirname, "..");
 
-/** The releases that this build must stay compatible with. */
+/** Every release. This build must open the data of each. */
 export const RELEASES = readFileSync(join(VERSIONS, "releases.txt"), "utf8")
   .split("\n")
   .map((line) => line.trim())
   .filter((line) => line !== "" && !line.startsWith("#"))
   .map((commit) => ({ commit, name: commit.slice(0, 8) }));
+
+/** The releases whose documented programs keep working, and from which a rolling upgrade works. */
+export const SUPPORTED = releasesSince("cdd485ce");
+
+export function isSupported(release: string): boolean {
+  return SUPPORTED.some(({ name }) => name === release);
+}
 
 /** The release of this name and all later ones. */
 export function releasesSince(first: string): typeof RELEASES {

@@ -38,7 +38,7 @@ export function connect(proto: typeof Proto, connection: Connection) {
     ...proto.RevocationServiceService,
   };
   const call: Call = async (name, fields, metadata = connection.metadata) => {
-    const method = methods[name] as MethodDefinition<unknown, ResponseOf<typeof name>>;
+    const method = methods[name] as unknown as MethodDefinition<unknown, ResponseOf<typeof name>>;
     const type = `${method.path.slice(method.path.lastIndexOf("/") + 1)}Request`;
     const codec = Reflect.get(proto, type) as { create(fields: unknown): unknown };
     return await new Promise((resolve, reject) => {

@@ -71,7 +71,7 @@ async function syncAllPartitions(call: Call, request: Partial<SyncRevocationsReq
 export async function writeSessions(
   instance: Instance,
   writeMore?: (instance: Instance) => Promise<{ tokens: Tokens; steps: Steps }>,
-) {
+): Promise<Steps> {
   const { call } = instance;
   const follower = { tenantIds: [tenantId], clientName: "shop", instanceId: "shop-1" };
   const { heads: position, deploymentId } = await syncAllPartitions(call, follower);
@@ -87,11 +87,16 @@ export async function writeSessions(
   await call("setIncidentMode", { maxStaleness: { seconds: 1n }, lasts: { seconds: 3_000n } });
   await writeRefusal(call);
 
-  const steps: Steps = {
+  return {
     "audit trail": async ({ call }) => {
       const events = await readAuditTrail(call);
       expect(events.length).toBeGreaterThan(25);
       return events;
+    },
+    "audit chain": async ({ start }) => {
+      const doctor = start(["doctor"]);
+      await doctor.exited;
+      expect(doctor.stdout).toMatch(/^ok +audit-chain/m);
     },
     "revocation log": async ({ call }) => {
       const log = await syncAllPartitions(call, { ...follower, position, deploymentId });
@@ -114,7 +119,6 @@ export async function writeSessions(
     ...more?.steps,
     ...live.retries,
   };
-  return { steps, sessionId: live.sessionId };
 }
 
 async function writeLive(call: Call) {
@@ -177,7 +181,7 @@ async function writeLive(call: Call) {
       return response;
     },
   };
-  return { tokens, retries, sessionId };
+  return { tokens, retries };
 }
 
 async function writeEnded(call: Call): Promise<Tokens> {

@@ -1,6 +1,4 @@
-import type { Instance } from "../../support/deployment.js";
-import { commandSteps, type Fixture } from "../../support/fixture.js";
-import { commands } from "./commands.js";
+import type { Fixture } from "../../support/fixture.js";
 import { writeSessions } from "./data.js";
 
 export const fixture: Fixture = {
@@ -9,18 +7,5 @@ export const fixture: Fixture = {
   redisCommands: "+@all",
   keyTypes: [/^head$/, /^log$/, /^s:/, /^u:/, /^x$/, /^r:/, /^c$/, /^audit$/, /^denied$/],
   migratedFields: /^(?:audit|denied) |^head (?:audit|denied)$/,
-  write: async (instance) => {
-    const { steps, sessionId } = await writeSessions(instance);
-    return {
-      ...steps,
-      ...commands(sessionId),
-      ...commandSteps({ "audit --since": ["audit", "--since", "Thu, 24 Dec 2020 10:00:00 GMT"] }),
-      "coatcheck --target twice": lastTargetWins,
-    };
-  },
+  write: writeSessions,
 };
-
-async function lastTargetWins({ address, run }: Instance): Promise<boolean> {
-  const output = await run(["--target", "localhost:1", "--target", address, "--json", "stats"]);
-  return output.includes("redis");
-}

@@ -3,21 +3,16 @@
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 
-import { freePort } from "../../../kit/process/free-port.js";
 import type { Instance } from "../../support/deployment.js";
 import type { Fixture, Steps } from "../../support/fixture.js";
 import { fixture as earlier, write } from "../ae8e04c9/fixture.js";
 import { writeCheckpoints } from "./checkpoints.js";
-import { addedCommandSteps, probeHealth } from "./commands.js";
 import { writeAdditions } from "./data.js";
 import { writeExpressSessions } from "./express-session.js";
-
-const health = `127.0.0.1:${await freePort()}`;
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({
     ...earlier.environment(folder, phase),
-    COATCHECK_HEALTH_LISTEN: health,
     ...(phase === "write" && { COATCHECK_JOURNAL_DIR: mkdtempSync(join(folder, "journal-")) }),
     COATCHECK_REDIS_SERVER_NAME: "localhost",
     COATCHECK_REDIS_REPLICAS: "0",
@@ -44,8 +39,6 @@ async function writeMore(instance: Instance, writeLater?: Fixture["write"]): Pro
     ...(await writeCheckpoints(instance)),
     ...(await writeAdditions(instance)),
     ...(await writeExpressSessions(instance)),
-    "health routes": async () => await probeHealth(health),
-    ...addedCommandSteps(instance.folder),
     ...(await writeLater?.(instance)),
   };
   const incident = { maxStaleness: { seconds: 1n }, lasts: { seconds: 3_000n } };

@@ -6,7 +6,6 @@ import type { Instance } from "../../support/deployment.js";
 import type { Fixture, Steps } from "../../support/fixture.js";
 import { fixture as earlier, writeMore as writeEarlier } from "../483b531e/fixture.js";
 import { writeWith } from "../88e20c3d/fixture.js";
-import { ADDED_COMMAND_STEPS } from "./commands.js";
 import { writeAdditions } from "./data.js";
 
 export const fixture: Fixture = {
@@ -25,6 +24,5 @@ export async function writeMore(instance: Instance): Promise<Steps> {
   return {
     ...(await writeEarlier(instance)),
     ...(await writeAdditions(instance)),
-    ...ADDED_COMMAND_STEPS,
   };
 }

@@ -6,11 +6,8 @@ import { expect } from "vitest";
 import { eventually } from "../../../kit/time/eventually.js";
 import type { Instance } from "../../support/deployment.js";
 import type { Fixture, Steps } from "../../support/fixture.js";
-import { commands } from "../12c9e9ef/commands.js";
 import { writeSessions } from "../12c9e9ef/data.js";
-import { addedCommandSteps } from "./commands.js";
 import { writeAdditions } from "./data.js";
-import { visitEdge } from "./edge.js";
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({
@@ -35,14 +32,11 @@ export const fixture: Fixture = {
 
 /** `writeMore` adds the data of a later release. Its steps follow those that only read. */
 export async function write(instance: Instance, writeMore?: Fixture["write"]): Promise<Steps> {
-  const { steps, sessionId } = await writeSessions(instance, writeAdditions);
+  const steps = await writeSessions(instance, writeAdditions);
   return {
     archive: readArchive,
     ...steps,
     ...(await writeMore?.(instance)),
-    edge: visitEdge,
-    ...addedCommandSteps(instance.folder),
-    ...commands(sessionId),
   };
 }
 

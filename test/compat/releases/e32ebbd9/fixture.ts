@@ -6,8 +6,8 @@ import type { Instance } from "../../support/deployment.js";
 import type { Fixture, Steps } from "../../support/fixture.js";
 import { writeWith } from "../88e20c3d/fixture.js";
 import { fixture as earlier, writeMore as writeEarlier } from "../89ad1710/fixture.js";
-import { addedCommandSteps } from "./commands.js";
 import { writeAdditions } from "./data.js";
+import { writeSetup } from "./setup.js";
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({
@@ -25,6 +25,6 @@ async function writeMore(instance: Instance): Promise<Steps> {
   return {
     ...(await writeEarlier(instance)),
     ...(await writeAdditions(instance)),
-    ...(await addedCommandSteps(instance)),
+    ...(await writeSetup(instance)),
   };
 }

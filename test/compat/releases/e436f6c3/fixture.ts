@@ -5,7 +5,6 @@ import type { Instance } from "../../support/deployment.js";
 import type { Fixture, Steps } from "../../support/fixture.js";
 import { fixture as earlier, writeWith } from "../88e20c3d/fixture.js";
 import { writeExpiryCheckpoint } from "./checkpoints.js";
-import { ADDED_COMMAND_STEPS } from "./commands.js";
 import { writeAdditions } from "./data.js";
 import { writeExpressSession } from "./express-session.js";
 
@@ -27,6 +26,5 @@ export async function writeMore(instance: Instance): Promise<Steps> {
     ...(await writeExpiryCheckpoint(instance)),
     ...(await writeAdditions(instance)),
     ...(await writeExpressSession(instance)),
-    ...ADDED_COMMAND_STEPS,
   };
 }

@@ -1,3 +1,0 @@
-# The setting that this release added.
-tenant: acme
-rules: { poll: { passive: true } }

@@ -1,0 +1,2 @@
+tenant: acme
+rules: { poll: { passive: true } }
