@@ -15,10 +15,8 @@ import {
   type status,
 } from "@grpc/grpc-js";
 
-type Call = Pick<
-  ServerWritableStream<unknown, unknown>,
-  "write" | "end" | "emit" | "writableEnded"
-> & {
+type Call = Pick<ServerWritableStream<unknown, unknown>, "write" | "emit" | "writableEnded"> & {
+  end(): unknown;
   on(event: "cancelled", listener: () => void): unknown;
 };
 

@@ -12,14 +12,10 @@ type Methods = typeof Proto.SessionServiceService &
 type RequestOf<Name extends keyof Methods> = ReturnType<Methods[Name]["requestDeserialize"]>;
 type ResponseOf<Name extends keyof Methods> = ReturnType<Methods[Name]["responseDeserialize"]>;
 
-type Partially<T> = T extends Buffer | Map<string, string> | readonly string[] | { $case: string }
-  ? T
-  : { readonly [Key in keyof T]?: Partially<T[Key]> | undefined };
-
 /** Makes a unary call. Fields that are left out take their defaults. */
 export type Call = <Name extends keyof Methods>(
   name: Name,
-  request: Partially<RequestOf<Name>>,
+  request: Proto.PartialMessage<RequestOf<Name>>,
   metadata?: Metadata,
 ) => Promise<ResponseOf<Name>>;
 

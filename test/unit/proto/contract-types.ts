@@ -29,6 +29,7 @@ import { expectTypeOf } from "vitest";
 declare const client: SessionServiceClient;
 declare const server: Server;
 declare const session: Session;
+declare const attributes: ReadonlyMap<string, string>;
 declare const done: () => void;
 
 // A message that is read has every field, also through a mapped type.
@@ -42,7 +43,7 @@ const request: PartialMessage<CreateSessionRequest> = {
   subject: "ada",
   policy: undefined,
   amr: ["pwd"] as const,
-  attributes: new Map([["a", "1"]]) as ReadonlyMap<string, string>,
+  attributes,
   lifetime: { idleTimeout: { seconds: 60n } },
 };
 client.createSession(request, done);
