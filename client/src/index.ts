@@ -38,7 +38,6 @@ export type {
   SessionData,
   UpdateOptions,
   UpdateSubjectOptions,
-  WithMaps,
 } from "./mutations/mutation-options.js";
 export type {
   CreatedSession,
@@ -54,12 +53,7 @@ export type {
   TenantRevocation,
   UpdatedSession,
 } from "./mutations/mutation-results.js";
-export type {
-  OwnerCondition,
-  SessionOwner,
-  SubjectLike,
-  WithSubjectLike,
-} from "./mutations/owner.js";
+export type { OwnerCondition, SessionOwner, SubjectLike } from "./mutations/owner.js";
 export type { SessionClientOptions } from "./options/client-options.js";
 export type { ReadyOptions } from "./options/client-options.js";
 export { createSessionClient, type SessionClient, type TenantSessions } from "./session-client.js";

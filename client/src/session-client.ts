@@ -25,7 +25,6 @@ import type {
   RotateOptions,
   UpdateOptions,
   UpdateSubjectOptions,
-  WithMaps,
 } from "./mutations/mutation-options.js";
 import type {
   CreatedSession,
@@ -42,7 +41,7 @@ import type {
   UpdatedSession,
 } from "./mutations/mutation-results.js";
 import { Mutations } from "./mutations/mutations.js";
-import type { SubjectLike, WithSubjectLike } from "./mutations/owner.js";
+import type { SubjectLike } from "./mutations/owner.js";
 import { type GroupRevocation, MARK_REVOCATIONS } from "./mutations/recent-revocations.js";
 import { Revocations } from "./mutations/revocations.js";
 import type { TenantCalls } from "./mutations/tenant-calls.js";
@@ -120,28 +119,22 @@ export interface SessionClient extends AsyncDisposable {
    * anonymous. The SDK's own retries are idempotent, so they never create a second session.
    * Requires the `issuer` role.
    */
-  create(options?: WithMaps<CreateOptions>): Promise<CreatedSession>;
+  create(options?: CreateOptions): Promise<CreatedSession>;
   /**
    * Reads a live or ended session from the authority, bypassing the cache. Rejects with
    * `session-not-found` if the session does not exist or belongs to another tenant or subject.
    */
-  get(sessionId: string, options?: WithSubjectLike<GetOptions>): Promise<Session>;
+  get(sessionId: string, options?: GetOptions): Promise<Session>;
   /**
    * Reads a session's private attributes from the authority. They are never cached. Requires the
    * `private-reader` role.
    */
-  getPrivate(
-    sessionId: string,
-    options?: WithSubjectLike<GetOptions>,
-  ): Promise<ReadonlyMap<string, string>>;
+  getPrivate(sessionId: string, options?: GetOptions): Promise<ReadonlyMap<string, string>>;
   /**
    * Reads earlier versions of a session's attributes, newest first. The array is empty unless the
    * session's policy sets `history_versions`.
    */
-  history(
-    sessionId: string,
-    options?: WithSubjectLike<GetOptions>,
-  ): Promise<readonly AttributeVersion[]>;
+  history(sessionId: string, options?: GetOptions): Promise<readonly AttributeVersion[]>;
   /** Returns one page of a subject's live sessions, oldest first. It always calls the authority. */
   list(subject: SubjectLike, options?: ListOptions): Promise<SessionPage>;
   /**
@@ -154,10 +147,7 @@ export interface SessionClient extends AsyncDisposable {
    * Sets or removes attributes of a live session, or changes its idle timeout. Other attributes stay
    * unchanged. Rejects with `session-not-live` if the session has ended. Requires the `issuer` role.
    */
-  update(
-    sessionId: string,
-    options: WithSubjectLike<WithMaps<UpdateOptions>>,
-  ): Promise<UpdatedSession>;
+  update(sessionId: string, options: UpdateOptions): Promise<UpdatedSession>;
   /**
    * Sets or removes attributes in all live and recoverable sessions of a subject, as after a role
    * change, and deletes their `history`. Caches drop the old attributes within the staleness bound,
@@ -188,7 +178,7 @@ export interface SessionClient extends AsyncDisposable {
    * Imports one session from another store, where it had the id `foreignId`. The call is
    * idempotent, and `exchange` then returns the session's token. Requires the `issuer` role.
    */
-  importSession(foreignId: string, options?: WithMaps<ImportOptions>): Promise<ImportOutcome>;
+  importSession(foreignId: string, options?: ImportOptions): Promise<ImportOutcome>;
   /**
    * Returns the first Coatcheck token of an imported session. `foreignId` is the id that the
    * session had in the store it was imported from. If the id cannot be exchanged, the promise
@@ -205,7 +195,7 @@ export interface SessionClient extends AsyncDisposable {
    * clients do within the staleness bound. If there is no such session, `found` in the result is
    * `false`. Requires the `revoker` role.
    */
-  revoke(target: RevokeTarget, options?: WithSubjectLike<RevokeOptions>): Promise<Revocation>;
+  revoke(target: RevokeTarget, options?: RevokeOptions): Promise<Revocation>;
   /**
    * Revokes a subject's sessions in the tenant: all of them, all but one (`exceptSessionId`), or
    * those of one device (`deviceId`). The subject can log in again immediately. Requires the
@@ -398,7 +388,7 @@ class AuthorityClient implements SessionClient {
     return await this.#mutations.beginLogin(options);
   }
 
-  async create(options: WithMaps<CreateOptions> = {}): Promise<CreatedSession> {
+  async create(options: CreateOptions = {}): Promise<CreatedSession> {
     return await this.#mutations.create(options);
   }
 
@@ -414,7 +404,7 @@ class AuthorityClient implements SessionClient {
     return await this.#mutations.history(sessionId, options);
   }
 
-  async list(subject: string, options: ListOptions = {}): Promise<SessionPage> {
+  async list(subject: SubjectLike, options: ListOptions = {}): Promise<SessionPage> {
     return await this.#mutations.list(subject, options);
   }
 
@@ -422,11 +412,11 @@ class AuthorityClient implements SessionClient {
     return await this.#mutations.lookup(label, options);
   }
 
-  async update(sessionId: string, options: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
+  async update(sessionId: string, options: UpdateOptions): Promise<UpdatedSession> {
     return await this.#mutations.update(sessionId, options);
   }
 
-  async updateSubject(subject: string, options: UpdateSubjectOptions): Promise<SubjectUpdate> {
+  async updateSubject(subject: SubjectLike, options: UpdateSubjectOptions): Promise<SubjectUpdate> {
     return await this.#revocations.updateSubject(subject, options);
   }
 
@@ -444,10 +434,7 @@ class AuthorityClient implements SessionClient {
     return await this.#mutations.recover(recoveryToken, options);
   }
 
-  async importSession(
-    foreignId: string,
-    options: WithMaps<ImportOptions> = {},
-  ): Promise<ImportOutcome> {
+  async importSession(foreignId: string, options: ImportOptions = {}): Promise<ImportOutcome> {
     return await this.#mutations.importSession(foreignId, options);
   }
 
@@ -464,7 +451,7 @@ class AuthorityClient implements SessionClient {
   }
 
   async revokeSubject(
-    subject: string,
+    subject: SubjectLike,
     options: RevokeSubjectOptions = {},
   ): Promise<SubjectRevocation> {
     return await this.#revocations.revokeSubject(subject, options);

@@ -115,12 +115,7 @@ export interface Predecessor extends Pick<UpdateOptions, "baseVersion"> {
 /** Keys and values, as a plain object or as a map such as `session.attributes`. */
 export type Attributes = Readonly<Record<string, string>> | ReadonlyMap<string, string>;
 
-/** The same options, except that `attributes` or `set` can also be a map. */
-export type WithMaps<Options> = {
-  readonly [Key in keyof Options]: Key extends "attributes" | "set" ? Attributes : Options[Key];
-};
-
-/** The data of a new session. The session gets all of it except `label`, or the call fails. */
+/** The data of a new session. */
 export interface SessionData {
   /** The application's own keys and values. The session's policy limits their number and size. */
   readonly attributes?: Attributes;
@@ -144,7 +139,7 @@ export interface SessionData {
 /** The options of `importSession`. */
 export type ImportOptions = Omit<
   CreateOptions,
-  "privateAttributes" | "provider" | "label" | "loginMarker"
+  "privateAttributes" | "provider" | "label" | "loginMarker" | "predecessor"
 >;
 
 /** The properties of a new session, apart from its subject. */
@@ -165,7 +160,7 @@ export interface CreateDetails
    */
   readonly origin?: string;
   /** The application's own keys and values. The session's policy limits their number and size. */
-  readonly attributes?: Readonly<Record<string, string>>;
+  readonly attributes?: Attributes;
   /** The party acting on the subject's behalf, such as a support agent, at most 256 bytes. */
   readonly actor?: string;
 }
@@ -246,7 +241,7 @@ export interface RecoverOptions extends RequestOptions {
 /** The options of `update`. */
 export interface UpdateOptions extends RequestOptions, OwnerCondition {
   /** The attributes to add or overwrite. The session's policy limits their number and size. */
-  readonly set?: Readonly<Record<string, string>>;
+  readonly set?: Attributes;
   /** The keys of the attributes to remove. A key must not also be in `set`. */
   readonly remove?: readonly string[];
   /** The private attributes to add or overwrite. */

@@ -25,11 +25,11 @@ import { ENTITIES, PROPAGATIONS, REASONS, TRIGGERS } from "../transport/wire-enu
 import type {
   AuthenticationFacts,
   BeginLoginOptions,
-  CreateDetails,
   CreateOptions,
   DeviceOptions,
   ExchangeOptions,
   GetOptions,
+  ImportOptions,
   LifetimeOptions,
   ListOptions,
   LookupOptions,
@@ -123,9 +123,7 @@ const REVOCATION: Schema<RevocationOptions> = {
   propagation: oneOf(PROPAGATIONS),
 };
 
-export const IMPORT: Schema<
-  OwnerCondition & Omit<CreateDetails, "privateAttributes" | "provider" | "label">
-> = {
+export const IMPORT: Schema<ImportOptions> = {
   ...REQUEST,
   ...AUTHENTICATION,
   ...LIFETIME,
@@ -151,7 +149,7 @@ const revision = withRequired<Revision>(["partition", "generation", "sequence"],
 });
 const version = integer(0, Number.MAX_SAFE_INTEGER);
 
-export const CREATE: Schema<OwnerCondition & Omit<CreateOptions, keyof OwnerCondition>> = {
+export const CREATE: Schema<CreateOptions> = {
   ...SESSION_DATA,
   ...IMPORT,
   loginMarker,

@@ -36,7 +36,6 @@ import type {
   RequestOptions,
   RotateOptions,
   UpdateOptions,
-  WithMaps,
 } from "./mutation-options.js";
 import type {
   CreatedSession,
@@ -90,7 +89,7 @@ export class Mutations {
     );
   }
 
-  async create(rawOptions: WithMaps<CreateOptions>): Promise<CreatedSession> {
+  async create(rawOptions: CreateOptions): Promise<CreatedSession> {
     const options = readOptions(rawOptions, CREATE);
     const call = this.#buildCreateCall(options);
     const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
@@ -98,10 +97,7 @@ export class Mutations {
     return toCreatedSession(reply);
   }
 
-  async importSession(
-    rawForeignId: string,
-    rawOptions: WithMaps<ImportOptions>,
-  ): Promise<ImportOutcome> {
+  async importSession(rawForeignId: string, rawOptions: ImportOptions): Promise<ImportOutcome> {
     const foreignId = readForeignId(rawForeignId);
     const options = readOptions(rawOptions, IMPORT);
     const call = { ...this.#buildCreateCall(options), foreignId };
@@ -120,7 +116,7 @@ export class Mutations {
     return await this.#calls.transport.getPrivate(...this.#buildGetCall(id, rawOptions));
   }
 
-  async list(rawSubject: string, rawOptions: ListOptions): Promise<SessionPage> {
+  async list(rawSubject: unknown, rawOptions: ListOptions): Promise<SessionPage> {
     const subject = readSubject(rawSubject);
     const options = readOptions(rawOptions, LIST);
     const { sessions, nextPageToken } = await this.#calls.transport.list(
@@ -149,7 +145,7 @@ export class Mutations {
     );
   }
 
-  async update(id: string, rawOptions: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
+  async update(id: string, rawOptions: UpdateOptions): Promise<UpdatedSession> {
     const options = readOptions(rawOptions, UPDATE);
     const sessionId = readSessionId(id);
     this.#calls.warnIfUndefined(options, "expectedVersion");
@@ -302,7 +298,7 @@ export class Mutations {
     return { found: reply?.found ?? false };
   }
 
-  #buildCreateCall(options: WithMaps<CreateOptions>): CreateCall {
+  #buildCreateCall(options: CreateOptions): CreateCall {
     const { tenantId, clientName, instanceId, randomness } = this.#calls.options;
     const { predecessor } = options;
     return {

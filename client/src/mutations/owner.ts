@@ -6,11 +6,6 @@ import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js
  */
 export type SubjectLike = string | number | bigint;
 
-/** The same options, except that `subject` can also be an integer. */
-export type WithSubjectLike<Options> = {
-  readonly [Key in keyof Options]: Key extends "subject" ? SubjectLike : Options[Key];
-};
-
 /** The owner of a new session: either a subject, or `anonymous: true`. */
 export type SessionOwner =
   | {
@@ -32,10 +27,10 @@ export type SessionOwner =
  */
 export interface OwnerCondition {
   /**
-   * The subject that the session must belong to, 1 to 256 bytes. The client's methods also accept
-   * an integer. By default, any session of the tenant matches. An explicit `undefined` is an error.
+   * The subject that the session must belong to, 1 to 256 bytes. By default, any session of the
+   * tenant matches. An explicit `undefined` is an error.
    */
-  readonly subject?: string;
+  readonly subject?: SubjectLike;
   /** If `true`, the session must be anonymous. It cannot be combined with `subject`. */
   readonly anonymous?: boolean;
 }
@@ -74,12 +69,12 @@ export function expectedOwner(options: OwnerCondition): string | undefined {
  * Rejects `subject: undefined`. It is probably a mistake, such as a login form without a name, and
  * must neither create a session nor turn off an owner check.
  */
-function namedOwner({ subject, anonymous }: GivenOwner): string {
+function namedOwner({ subject, anonymous }: GivenOwner | OwnerCondition): string {
   if (anonymous === true) {
     if (subject !== undefined) throw conflictingOwners();
     return "";
   }
-  if (subject !== undefined) return subject;
+  if (subject !== undefined) return String(subject);
   throw new InvalidArgumentError(
     "subject",
     "a non-empty string, or `anonymous: true` instead; received undefined",

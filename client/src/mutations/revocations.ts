@@ -93,7 +93,7 @@ export class Revocations {
   }
 
   async revokeSubject(
-    subjectInput: string,
+    subjectInput: unknown,
     input: RevokeSubjectOptions,
   ): Promise<SubjectRevocation> {
     const subject = readSubject(subjectInput);
@@ -120,7 +120,7 @@ export class Revocations {
     return reply;
   }
 
-  async updateSubject(subjectInput: string, input: UpdateSubjectOptions): Promise<SubjectUpdate> {
+  async updateSubject(subjectInput: unknown, input: UpdateSubjectOptions): Promise<SubjectUpdate> {
     const owner = { tenantId: this.#calls.options.tenantId, subject: readSubject(subjectInput) };
     const options = readOptions(input, UPDATE_SUBJECT);
     const { propagation, requestId } = this.#commonFields(options);

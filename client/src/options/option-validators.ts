@@ -92,13 +92,10 @@ export const flag: OptionValidator<boolean> = fromPredicate(
 );
 
 /** Accepts a time in ms since the Unix epoch. */
-export const instant: OptionValidator<number> = (input, option) => {
-  if (isWithin(input, 0, 8_640_000_000_000_000)) return input;
-  throw new InvalidArgumentError(
-    option,
-    `a time in milliseconds since the Unix epoch; received ${describeNumber(input)}`,
-  );
-};
+export const instant: OptionValidator<number> = fromNumberPredicate(
+  "a time in milliseconds since the Unix epoch",
+  (input): input is number => isWithin(input, 0, 8_640_000_000_000_000),
+);
 
 export const callable: OptionValidator<(...input: never[]) => unknown> = fromPredicate(
   "a function",

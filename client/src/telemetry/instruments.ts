@@ -77,7 +77,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     unit: "s",
     meaning: "Age of the oldest event that a `watch()` loop has not handled, or 0 if there is none",
     combine: "max",
-    read: ({ watchLagMs = 0 }) => [[watchLagMs / 1000]],
+    read: ({ watchLagMs }) => [[watchLagMs / 1000]],
   },
   {
     name: "coatcheck_client_staleness_bound_seconds",

@@ -75,7 +75,7 @@ export class SyncItems {
     const { deploymentId, coverage } = previous ?? reply;
     this.#previous = { call, deploymentId, coverage };
     if (previous === undefined) return reply;
-    const bits = response.unchangedPartitions ?? 0;
+    const bits = response.unchangedPartitions;
     const unchanged = call.position.filter(({ partition }) => (bits & (1 << partition)) !== 0);
     return { ...reply, heads: reply.heads.concat(unchanged), deploymentId, coverage };
   }

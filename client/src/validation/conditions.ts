@@ -103,6 +103,6 @@ function isSameClientAddress(
   input: string,
   { bindingPolicy, device }: SessionSnapshot["session"],
 ): boolean {
-  const prefixes = { v4: bindingPolicy.ipPrefixV4 ?? 0, v6: bindingPolicy.ipPrefixV6 ?? 0 };
+  const prefixes = { v4: bindingPolicy.ipPrefixV4, v6: bindingPolicy.ipPrefixV6 };
   return input !== "" && isSameAddress(input, device.ipAddress, prefixes);
 }

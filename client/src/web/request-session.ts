@@ -9,7 +9,6 @@ import type {
   RotateOptions,
   SessionData,
   UpdateOptions,
-  WithMaps,
 } from "../mutations/mutation-options.js";
 import type { CreatedSession } from "../mutations/mutation-results.js";
 import type { Validation } from "../validation/validation.js";
@@ -77,7 +76,7 @@ export interface RequestSession {
    * Returns the request's session, and creates an anonymous one if it has none. The adapter creates
    * a session only when a handler asks for one. Requires the `issuer` role.
    */
-  ensure(options?: WithMaps<StartOptions>): Promise<Session>;
+  ensure(options?: StartOptions): Promise<Session>;
   /**
    * Starts a session for an authenticated user and sets the cookie. If the request has an anonymous
    * session with the adapter's `clientId`, the new session inherits its attributes. If the request
@@ -100,7 +99,7 @@ export interface RequestSession {
    * `invalidateCaches` defaults to `true`, so that other processes see the change. A short-lived
    * cookie makes sure that the same browser's next request sees it. Requires the `issuer` role.
    */
-  update(options: WithMaps<UpdateOptions>): Promise<Session>;
+  update(options: UpdateOptions): Promise<Session>;
   /**
    * Uses the recovery cookie to continue a session that expired through inactivity. Call it on the
    * route given in `cookie.recoveryPath`. Requires the `issuer` role.

@@ -10,7 +10,6 @@ import type {
   GuardedLogin,
   RevocationOptions,
   UpdateOptions,
-  WithMaps,
 } from "../mutations/mutation-options.js";
 import type { UpdatedSession } from "../mutations/mutation-results.js";
 import { ROTATE, SESSION_DATA } from "../mutations/mutation-schemas.js";
@@ -109,7 +108,7 @@ export class SessionActions<Native> implements RequestSession {
     return this.#revalidate(Object.fromEntries(requirements), false);
   }
 
-  async ensure(options: WithMaps<StartOptions> = {}): Promise<Session> {
+  async ensure(options: StartOptions = {}): Promise<Session> {
     if (this.validation.kind === "stale" || this.#state.isDelegated) return this.#validSession();
     return await this.#change(async ({ validation }) => {
       if (validation.kind === "valid") return validation.session;
@@ -216,11 +215,11 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
-  async update(options: WithMaps<UpdateOptions>): Promise<Session> {
+  async update(options: UpdateOptions): Promise<Session> {
     return (await this.updateWithResult(options)).session;
   }
 
-  updateWithResult(options: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
+  updateWithResult(options: UpdateOptions): Promise<UpdatedSession> {
     return this.#change(async (state) => {
       this.#validSession();
       // The update names only the session id, so first check that a rotation has not invalidated
@@ -338,7 +337,7 @@ export class SessionActions<Native> implements RequestSession {
     return { id, ...presented, ...device };
   }
 
-  async #create(options: WithMaps<CreateOptions>): Promise<Issued> {
+  async #create(options: CreateOptions): Promise<Issued> {
     const { sessions, context } = this.#state;
     const { clientId = "" } = context.options;
     return this.#adopt(await sessions.create({ clientId, ...options }));

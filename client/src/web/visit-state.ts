@@ -197,7 +197,7 @@ export class VisitState<Native> {
     const { validation } = this;
     if (this.#reusable?.validation !== validation || validation.kind !== "valid") return undefined;
     const elapsedMs = ageMs(this.#reusable.calledAt, instantOf(this.context.clock));
-    return elapsedMs < (validation.holdsForMs ?? 0) ? validation.session : undefined;
+    return elapsedMs < validation.holdsForMs ? validation.session : undefined;
   }
 
   /** Validates the token with the request's binding. This is activity, unless the request is passive. */

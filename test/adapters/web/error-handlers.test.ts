@@ -61,9 +61,8 @@ describe.for<[string, (error: unknown) => unknown]>([
         throw error;
       });
     });
-    const callback = app.callback();
 
-    const response = await responseOf((...exchange) => void callback(...exchange));
+    const response = await responseOf(app.callback());
 
     expect([response.status, await response.text()]).toEqual([401, LOG_IN]);
     expect(response.headers.get("www-authenticate")).toBe("Bearer");

@@ -148,7 +148,7 @@ describe("the items of a write stream", () => {
     const { issuer } = await start();
     const frame = { timeoutMs: 0, traceparent: "", field: ITEM_FIELDS.createSession };
     const { requestSerialize } = SessionServiceService.createSession;
-    const bytes = requestSerialize({ tenantId: "acme", subject: "ada" } as never);
+    const bytes = requestSerialize({ tenantId: "acme", subject: "ada" });
 
     issuer.call.write(
       encodeRequestFrames([

@@ -2,13 +2,7 @@
 
 import { systemClock } from "#server/base/clock.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
-import type {
-  CreateOptions,
-  Exchange,
-  SessionClient,
-  SessionLookup,
-  TokenLike,
-} from "@coatcheck/client";
+import type { CreateOptions, Exchange, SessionLookup, TokenLike } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
