@@ -1,3 +1,4 @@
+// eslint-disable-next-line no-restricted-imports -- only the types; the package is loaded on demand
 import type * as Encoding from "@exodus/bytes/encoding-lite.js";
 
 import { readSmallFile, UnreadableFileError } from "./files.js";

@@ -72,7 +72,6 @@ const TEXT_SECRET = /^[ -~\u00a0-\u052f]+$/;
  * The bytes of such a line in UTF-16LE or UTF-16BE without a mark. The whole file must match,
  * because a binary secret can have zero bytes anywhere.
  */
-// eslint-disable-next-line no-control-regex -- these are the high bytes of UTF-16 code units
 const UNMARKED_SECRET = /^(?:[^\0]\0){2}(?:.[\0-\x05])*$|^(?:\0[^\0]){2}(?:[\0-\x05].)*$/s;
 
 /**

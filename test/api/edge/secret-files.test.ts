@@ -52,7 +52,7 @@ describe("the secret files of an edge", () => {
     [
       "assertions.key_files",
       ASSERTIONS,
-      Buffer.from(privateKey.export({ type: "pkcs8", format: "pem" }).toString(), "utf16le"),
+      Buffer.from(privateKey.export({ type: "pkcs8", format: "pem" }), "utf16le"),
     ],
   ])("are refused in UTF-16 without a byte-order mark (%s)", (key, section, bytes) => {
     expect(() => read(section, bytes)).toThrow(
