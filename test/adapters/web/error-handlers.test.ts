@@ -1,7 +1,7 @@
 // Error handlers assign to the errors that they receive. A refusal must keep its status then.
 
 import { once } from "node:events";
-import { createServer, type RequestListener } from "node:http";
+import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
 
 import { InvalidArgumentError, SessionAuthorityError } from "@coatcheck/client";
@@ -18,8 +18,8 @@ import { openSite } from "./site.js";
 
 const LOG_IN = "Please log in.";
 
-async function responseOf(listener: RequestListener): Promise<Response> {
-  const server = createServer(listener).listen(0, "127.0.0.1");
+async function responseOf(app: { listen(port: number, host: string): Server }): Promise<Response> {
+  const server = app.listen(0, "127.0.0.1");
   onTestFinished(() => {
     server.close().closeAllConnections();
   });
@@ -62,7 +62,7 @@ describe.for<[string, (error: unknown) => unknown]>([
       });
     });
 
-    const response = await responseOf(app.callback());
+    const response = await responseOf(app);
 
     expect([response.status, await response.text()]).toEqual([401, LOG_IN]);
     expect(response.headers.get("www-authenticate")).toBe("Bearer");
