@@ -88,7 +88,7 @@ const HEAVY = [
   ...within("repo/", "readme guide interrupted-run"),
   "kit/redis/acquire",
   ...within("compat/", "eviction idle-eviction failback enterprise journal voter-files history"),
-  ...within("compat/", "large-sessions guide"),
+  ...within("compat/", "large-sessions routine-trails guide"),
 ];
 
 /**

@@ -27,7 +27,7 @@ async function start(build: Build, authority: { readonly address: string }) {
     const session = await sessions.get(sessionIdOf(token) ?? "");
     return (session.idleExpiresAtMs ?? 0) - session.lastSeenAtMs;
   }
-  return { server, idleMsOf, store: new adapter.SessionStore(sessions) };
+  return { server, idleMsOf, openStore: () => new adapter.SessionStore(sessions) };
 }
 
 it.each(SUPPORTED)("shares sessions with an application of release $name", async ({ name }) => {
@@ -50,8 +50,8 @@ it.each(SUPPORTED)("shares sessions with an application of release $name", async
       user: { id: 7 },
     });
     expect(await current.idleMsOf(visitor)).toBe(2 * HOUR_MS);
-    await other.store.destroy(id);
-    expect(await first.store.get(id)).toBeNull();
+    await other.openStore().destroy(id);
+    expect(await first.openStore().get(id)).toBeNull();
   }
 });
 
@@ -71,5 +71,5 @@ it("continues a session of release 88e20c3d, which has no label and no ceiling f
 
   expect(await visitor.open("/set?cart=coat")).toMatchObject({ id, cart: "coat", user: { id: 7 } });
   expect(await current.idleMsOf(visitor)).toBe(2 * HOUR_MS);
-  await expect(current.store.destroy(absent.id)).rejects.toThrow("Cannot be sure");
+  await expect(current.openStore().destroy(absent.id)).rejects.toThrow("Cannot be sure");
 });

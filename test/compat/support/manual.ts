@@ -7,6 +7,7 @@ import { createTemporaryFolder } from "../../kit/process/compile.js";
 const PATHS = [
   "docs",
   "examples",
+  "tsconfig.json",
   "README.md",
   "client/README.md",
   "server/README.md",
