@@ -21,7 +21,7 @@ const PACKAGE_DIRS = {
   // scripts/embed.mjs bundles these with their libraries.
   "server/src/telemetry/{exporters,exposition,otlp-export}.ts": [".", "server"],
   // They see everything, nothing sees them.
-  "{demo,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
+  "{demo,test,bench,scripts}/**/*.{ts,mjs}": [".", "tools", "proto", "client", "server"],
 };
 
 const GRPC = "^@grpc/|^grpc-health-check$";

@@ -7,13 +7,19 @@
 //   node scripts/launch.mjs --prepare                             npm's `prepare` script
 //
 //   --only=tsx,ora   installs only these development dependencies, instead of all
+//   --only=build     installs only those of the build
 //   --redis          puts a redis-server on the PATH, and downloads it if necessary
 
 import { spawn } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
 import { constants } from "node:os";
 
-import { hasStamp, installDependencies, writeStamp } from "./launch/dependencies.mjs";
+import {
+  hasStamp,
+  installDependencies,
+  linkWorkspaces,
+  writeStamp,
+} from "./launch/dependencies.mjs";
 import { provideRedis } from "./launch/redis.mjs";
 import { messageOf, report, ROOT, runStep } from "./launch/staging.mjs";
 import { SUITE_USAGE, suiteArguments } from "./launch/suites.mjs";
@@ -23,8 +29,7 @@ const FORWARDED = /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]);
 try {
   const args = process.argv.slice(2);
   const script = process.env["npm_lifecycle_script"];
-  // Process 1 receives only the signals that it handles, and no listener runs during an install.
-  if (process.pid === 1) runChild([...process.execArgv, "--", ...process.argv.slice(1)]);
+  if (process.pid === 1) leaveProcessOne();
   else if (args[0] === "--suite") runSuite(args.slice(1));
   else main(args, script !== undefined && !script.endsWith(args.join(" ")));
 } catch (error) {
@@ -62,7 +67,7 @@ function main(args, hasSelection) {
   // Redis comes first, so that a machine that cannot get it fails before the long install.
   if (option === "--redis") requireRedis(hasSelection);
   installDependencies(only?.split(","));
-  runChild([
+  becomeNode([
     "--conditions=@coatcheck/source",
     ...(first === "--bin" ? toolArgs(rest) : [tsxHook(), `${ROOT}${first}`, ...rest]),
   ]);
@@ -93,16 +98,13 @@ function prepare() {
   const { npm_config_local_prefix: project, npm_command: command } = process.env;
   const isOwnProject = project !== undefined && realpathSync(project) === realpathSync(ROOT);
   if (isOwnProject && command !== "pack" && existsSync(`${ROOT}node_modules`)) {
+    linkWorkspaces();
     writeStamp();
     return;
   }
-  const compiler = `${ROOT}node_modules/.bin/tsc`;
   // `npm start` installs no compiler.
-  if (hasStamp() && !existsSync(compiler)) installDependencies();
-  if (existsSync(compiler)) {
-    runStep(process.execPath, toolArgs(["tsc", "--build", "--noCheck", `${ROOT}server`]));
-    runChild([`${ROOT}scripts/embed.mjs`]);
-  } else {
+  if (hasStamp()) installDependencies(["build"]);
+  if (!existsSync(`${ROOT}node_modules/.bin/tsc`)) {
     // A global install from git gets here. It would otherwise succeed and leave a dead link.
     fail(
       "Cannot build Coatcheck: its development dependencies are not installed. npm cannot install " +
@@ -110,6 +112,9 @@ function prepare() {
         "`npm install --global ./release/coatcheck-*.tgz`.",
     );
   }
+  linkWorkspaces();
+  runStep(process.execPath, toolArgs(["tsc", "--build", "--noCheck", `${ROOT}server`]));
+  becomeNode([`${ROOT}scripts/embed.mjs`]);
 }
 
 // Use the absolute URL. Node resolves `--import=tsx` from the working directory, which can be
@@ -125,8 +130,19 @@ function toolArgs([tool = "", ...args]) {
   return [realpathSync(`${ROOT}node_modules/.bin/${tool}`), ...args];
 }
 
-/** @param {string[]} nodeArgs */
-function runChild(nodeArgs) {
+/**
+ * Replaces this process, so that signals and the exit status need no forwarding.
+ *
+ * @param {string[]} nodeArgs
+ */
+function becomeNode(nodeArgs) {
+  const node = process.execPath;
+  if (process.execve === undefined) fail("The npm scripts need a POSIX system, such as WSL");
+  process.execve(node, [node, ...nodeArgs]);
+}
+
+/** Process 1 receives only the signals that it handles, and no listener runs during an install. */
+function leaveProcessOne() {
   for (const signal of FORWARDED) {
     process.on(signal, () => {
       // A terminal sends Ctrl-C to the whole foreground group, so forwarding it would make the
@@ -135,14 +151,11 @@ function runChild(nodeArgs) {
       child.kill(signal);
     });
   }
+  const nodeArgs = [...process.execArgv, "--", ...process.argv.slice(1)];
   const child = spawn(process.execPath, nodeArgs, { stdio: "inherit" });
   child.on("error", (error) => fail(`Cannot start ${process.execPath}: ${error.message}`));
   child.on("exit", (code, signal) => {
-    if (signal === null) process.exit(code ?? 1);
-    // Exit with the child's signal, so that the caller sees it too. Process 1 survives that.
-    for (const forwarded of FORWARDED) process.removeAllListeners(forwarded);
-    process.kill(process.pid, signal);
-    process.exitCode = 128 + constants.signals[signal];
+    process.exit(signal === null ? (code ?? 1) : 128 + constants.signals[signal]);
   });
 }
 

@@ -14,13 +14,8 @@ COPY server/package.json server/
 RUN chmod -R go=rX .
 
 FROM base AS build
-# Of the development dependencies, install only those of the build. The lock file decides versions.
-RUN node -e 'const manifest = require("./package.json"); \
-  const { typescript, esbuild, "@types/node": types } = manifest.devDependencies; \
-  const { embeddedDependencies } = require("./server/package.json"); \
-  manifest.devDependencies = { typescript, esbuild, "@types/node": types, ...embeddedDependencies }; \
-  fs.writeFileSync("package.json", JSON.stringify(manifest));' \
-  && npm ci --ignore-scripts --no-audit --no-fund
+# Without tools/package.json, the development dependencies are only those of the build.
+RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json ./
 COPY proto proto
 COPY client client

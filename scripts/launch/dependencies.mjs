@@ -8,13 +8,15 @@ import { createHash } from "node:crypto";
 import {
   cpSync,
   existsSync,
+  mkdirSync,
   readdirSync,
   readFileSync,
   renameSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, relative } from "node:path";
 
 import { moveUnlessPresent, report, ROOT, runStep, withStagingFolder } from "./staging.mjs";
 
@@ -24,14 +26,15 @@ import { moveUnlessPresent, report, ROOT, runStep, withStagingFolder } from "./s
  * @property {string} version
  * @property {string[]} workspaces
  * @property {Record<string, string>} dependencies
- * @property {Record<string, string>} devDependencies
+ * @property {Record<string, string>} [devDependencies]
  * @property {Record<string, string>} [embeddedDependencies]
  */
 
 const STAMP = "node_modules/.coatcheck-lock";
-// These override NODE_ENV and the options that an outer npm command passes on. No dependency needs
-// its install script, as `allowScripts` in package.json records.
+// These override .npmrc, NODE_ENV and the options that an outer npm command passes on. No dependency
+// needs its install script, as `allowScripts` in package.json records.
 const CI_OPTIONS = [
+  ...["--workspaces", "--include-workspace-root"],
   ...["--include=dev", "--include=optional", "--no-global", "--no-dry-run"],
   ...["--ignore-scripts", "--no-audit", "--no-fund"],
 ];
@@ -39,15 +42,20 @@ const CI_OPTIONS = [
 /**
  * Installs the runtime dependencies and some development dependencies, unless they are present.
  *
- * @param {string[]} [only] The development dependencies to install. The default is all of them.
+ * @param {string[]} [only] The development dependencies to install, by default all of them. `build`
+ *   stands for those of the root manifest.
  */
 export function installDependencies(only) {
   const manifest = readManifest();
+  const build = Object.keys(manifest.devDependencies ?? {});
   const wanted = [
     ...Object.keys(manifest.dependencies),
     // The source imports these directly.
     ...Object.keys(readManifest("server").embeddedDependencies ?? {}),
-    ...(only ?? Object.keys(manifest.devDependencies)),
+    ...(only?.flatMap((name) => (name === "build" ? build : name)) ?? [
+      ...build,
+      ...Object.keys(readManifest("tools").devDependencies ?? {}),
+    ]),
   ];
   if (isCurrent() && wanted.every(isInstalled)) return;
 
@@ -60,7 +68,7 @@ export function installDependencies(only) {
       installIn(ROOT);
       return;
     }
-    report(`Installing the locked ${only === undefined ? "" : "runtime "}dependencies (npm ci)`);
+    report("Installing the locked dependencies that this command needs (npm ci)");
     copyManifests(staging, manifest, wanted);
     installIn(staging);
 
@@ -82,6 +90,15 @@ function installIn(root) {
   const [npm, ...prefix] = npmCli === undefined ? ["npm"] : [process.execPath, npmCli];
   runStep(npm, [...prefix, "ci", ...CI_OPTIONS], { cwd: root });
   writeStamp(root);
+}
+
+/** Links the workspaces into node_modules, which npm omits because of .npmrc. */
+export function linkWorkspaces() {
+  for (const folder of readManifest().workspaces) {
+    const link = join(ROOT, "node_modules", readManifest(folder).name);
+    mkdirSync(dirname(link), { recursive: true });
+    if (!existsSync(link)) symlinkSync(relative(dirname(link), join(ROOT, folder)), link);
+  }
 }
 
 /** Returns true if the launcher, or npm with the `prepare` script, has installed in this clone. */
@@ -126,16 +143,20 @@ export function readManifest(folder = ".") {
  * @param {string[]} wanted
  */
 function copyManifests(staging, manifest, wanted) {
-  const workspaces = manifest.workspaces.map((folder) => `${folder}/package.json`);
-  for (const path of ["package-lock.json", ".npmrc", ...workspaces]) {
+  for (const path of ["package-lock.json", ".npmrc"]) {
     if (existsSync(join(ROOT, path))) cpSync(join(ROOT, path), join(staging, path));
   }
-  const devDependencies = Object.fromEntries(
-    Object.entries(manifest.devDependencies).filter(
-      ([name]) => wanted.includes(name) || isInstalled(name),
-    ),
-  );
-  writeFileSync(join(staging, "package.json"), JSON.stringify({ ...manifest, devDependencies }));
+  for (const folder of [".", ...manifest.workspaces]) {
+    const original = readManifest(folder);
+    const devDependencies = Object.fromEntries(
+      Object.entries(original.devDependencies ?? {}).filter(
+        ([name]) => wanted.includes(name) || isInstalled(name),
+      ),
+    );
+    const copy = JSON.stringify({ ...original, devDependencies });
+    mkdirSync(join(staging, folder), { recursive: true });
+    writeFileSync(join(staging, folder, "package.json"), copy);
+  }
 }
 
 /**

@@ -25,6 +25,11 @@ export function readManifest(...folder: readonly string[]): Manifest {
   return JSON.parse(readFileSync(join(...folder, "package.json"), "utf8")) as Manifest;
 }
 
+/** The version of each development dependency: those of the build, and the tools. */
+export function developmentVersions(root: string): Record<string, string> {
+  return { ...readManifest(root).devDependencies, ...readManifest(root, "tools").devDependencies };
+}
+
 /** Writes JSON in npm's format. */
 export function writeJson(path: string, value: unknown): void {
   writeFileSync(path, `${JSON.stringify(value, undefined, 2)}\n`);

@@ -22,6 +22,7 @@ const COPIED = [
   "scripts/embed.mjs",
   "scripts/launch.mjs",
   "scripts/launch",
+  "tools/package.json",
   "package.json",
   "package-lock.json",
   "tsconfig.json",
@@ -54,8 +55,9 @@ export async function pack(destination: string, repository?: string): Promise<vo
     linkDependencies(tree);
     mkdirSync(destination, { recursive: true });
     // A user's own `ignore-scripts` would turn `prepack` off, and npm would pack no code.
-    const npmPack = 'npm pack --workspaces --ignore-scripts=false --pack-destination "$0"';
-    await run(["sh", "-c", `umask 022 && exec ${npmPack}`, destination], tree);
+    const npmPack = 'npm pack --ignore-scripts=false --pack-destination "$0" "$@"';
+    const packages = WORKSPACES.map((workspace) => `--workspace=${workspace}`);
+    await run(["sh", "-c", `umask 022 && exec ${npmPack}`, destination, ...packages], tree);
   } finally {
     rmSync(tree, { recursive: true });
   }

@@ -60,6 +60,11 @@ describe("the root package, which an install from git uses", () => {
   });
 });
 
+// The tests and scripts resolve packages from the root's node_modules.
+it("locks every tool in the root's node_modules", () => {
+  expect(readFileSync(join(ROOT, "package-lock.json"), "utf8")).not.toContain("tools/node_modules");
+});
+
 function specifiers(dependencies: Readonly<Record<string, string>> = {}): string[] {
   return Object.entries(dependencies).map(([name, range]) => `${name}@${range}`);
 }

@@ -42,6 +42,21 @@ describe("the dependencies of a fresh clone", { timeout: INSTALL_MS }, () => {
     }
   });
 
+  it.each([
+    ["npm run release", "npm run release"],
+    // npm runs this in its clone of a git dependency.
+    ["an install from git", "npm install --force --no-save --no-audit --include=dev"],
+  ])("are only those of the build for %s", async (_name, command) => {
+    const clone = new Clone();
+
+    await clone.run(command);
+
+    expect(installed(clone, "@coatcheck/client", "typescript", "vitest", "eslint")).toEqual([
+      "@coatcheck/client",
+      "typescript",
+    ]);
+  });
+
   it("are completed after npm ci --omit=dev, and replaced if the lock file changes", async () => {
     const clone = new Clone();
     await clone.run("npm ci --omit=dev");

@@ -88,7 +88,7 @@ describe.each([
 
   it("ends the launcher while it installs dependencies", async () => {
     const clone = deployment.folder();
-    const manifests = [".", ...WORKSPACES].map((folder) => `${folder}/package.json`);
+    const manifests = [".", "tools", ...WORKSPACES].map((folder) => `${folder}/package.json`);
     for (const path of ["scripts", ...manifests]) {
       cpSync(ROOT + path, `${clone}/${path}`, { recursive: true });
     }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 
-import { readManifest } from "../../../scripts/release/manifests.js";
+import { developmentVersions } from "../../../scripts/release/manifests.js";
 import { ROOT } from "../../kit/process/child.js";
 import type { Cell } from "./cell.js";
 import { documentedLines } from "./documents.js";
@@ -53,7 +53,7 @@ function inRunner(runner: Runner): Cell {
 }
 
 async function install(sandbox: Sandbox, runner: Runner): Promise<string> {
-  const { devDependencies: versions = {} } = readManifest(ROOT);
+  const versions = developmentVersions(ROOT);
   const supertest = `supertest@${versions["supertest"]}`;
   // Jest is not in the lock file, so a date fixes the versions of its dependencies.
   if (runner === "Jest") return await sandbox.tool(`--before 2026-12-28 ${JEST} ${supertest}`);

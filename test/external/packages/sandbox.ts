@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { run } from "../../../scripts/release/command.js";
-import { readManifest } from "../../../scripts/release/manifests.js";
+import { developmentVersions, readManifest } from "../../../scripts/release/manifests.js";
 import { ROOT, startProcess } from "../../kit/process/child.js";
 import { RuntimeMissing } from "./cell.js";
 import { documentedLines } from "./documents.js";
@@ -144,9 +144,8 @@ export class Sandbox {
 }
 
 function installPeers(): string {
-  const { devDependencies = {} } = readManifest(ROOT);
   const peers = ["node", ...Object.keys(readManifest(ROOT, "client").peerDependencies ?? {})];
-  const wanted = Object.entries(devDependencies)
+  const wanted = Object.entries(developmentVersions(ROOT))
     .filter(([name]) => peers.includes(name.replace("@types/", "")))
     .map(([name, version]) => `${name}@${version}`);
   return `npm install ${wanted.join(" ")}`;

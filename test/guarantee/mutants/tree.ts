@@ -23,6 +23,7 @@ const COPIED = [
   "examples",
   "scripts",
   "test",
+  "tools",
   "docker-compose.yml",
   "package.json",
   "tsconfig.json",
