@@ -3,15 +3,7 @@
 import { rmSync } from "node:fs";
 import { basename, join } from "node:path";
 
-import {
-  Application,
-  Converter,
-  type DeclarationReflection,
-  type ParameterReflection,
-  ReferenceType,
-  type Reflection,
-  ReflectionKind,
-} from "typedoc";
+import { Application, Converter, type Reflection, ReflectionKind } from "typedoc";
 import { MarkdownPageEvent, type PluginOptions } from "typedoc-plugin-markdown";
 
 import { ROOT } from "./run-tool.js";
@@ -70,7 +62,6 @@ export async function writeSdkReference(root: string): Promise<string | undefine
   });
   app.converter.on(Converter.EVENT_RESOLVE, (_context, reflection) => {
     rename(reflection);
-    if (reflection.isDeclaration() || reflection.isParameter()) simplify(reflection);
   });
   app.renderer.on(MarkdownPageEvent.END, (page) => {
     page.contents = tidy(page.contents ?? "");
@@ -89,18 +80,6 @@ function rename(reflection: Reflection): void {
   if (reflection.name === "__namedParameters") reflection.name = "options";
   if (!reflection.kindOf(ReflectionKind.Module)) return;
   reflection.name = reflection.name === "index" ? "client" : basename(reflection.name);
-}
-
-/** Shows `ClientLike` as the client that it stands for. */
-function simplify(reflection: DeclarationReflection | ParameterReflection): void {
-  const { type, project } = reflection;
-  if (type?.type === "reference" && type.name === "ClientLike") {
-    const interfaces = project.getReflectionsByKind(ReflectionKind.Interface);
-    const client = interfaces.find(({ name }) => name === "SessionClient") ?? reflection;
-    reflection.type =
-      type.typeArguments?.[0] ??
-      ReferenceType.createResolvedReference(client.name, client, project);
-  }
 }
 
 function tidy(page: string): string {
