@@ -9,11 +9,7 @@
 export class InvalidArgumentError extends TypeError {
   /** Always `"InvalidArgumentError"`. */
   override readonly name = "InvalidArgumentError";
-  /**
-   * A constant code that callers can check if `instanceof` is not reliable.
-   *
-   * @public
-   */
+  /** A constant code that callers can check if `instanceof` is not reliable. */
   readonly code = "COATCHECK_INVALID_ARGUMENT";
   /** The name of the invalid argument or option, such as `device.userAgent`. */
   readonly option: string;

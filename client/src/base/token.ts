@@ -51,27 +51,17 @@ export class Token {
 
   /**
    * Returns the secret token string. Give it only to the session's user, for example in a cookie.
-   *
-   * @public
    */
   reveal(): string {
     return this.#secret;
   }
 
-  /**
-   * Returns a redacted placeholder, so that string conversion never exposes the secret.
-   *
-   * @public
-   */
+  /** Returns a redacted placeholder, so that string conversion never exposes the secret. */
   toString(): string {
     return REDACTED;
   }
 
-  /**
-   * Returns a redacted placeholder, so that `JSON.stringify` never exposes the secret.
-   *
-   * @public
-   */
+  /** Returns a redacted placeholder, so that `JSON.stringify` never exposes the secret. */
   toJSON(): string {
     return REDACTED;
   }

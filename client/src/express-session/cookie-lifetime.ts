@@ -71,7 +71,7 @@ export class CookieLifetime {
     if (#isRestarted in this) this.#isRestarted = true;
   }
 
-  /** @public `JSON.stringify` calls it. */
+  /** `JSON.stringify` calls it. */
   toJSON(): object {
     const { _expires: expires, ...attributes } = Object.fromEntries<unknown>(Object.entries(this));
     return { ...attributes, expires };

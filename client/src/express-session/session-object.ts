@@ -97,25 +97,25 @@ export class SessionObject {
     return #id in this ? this.#id : (undefined as never);
   }
 
-  /** @public The application calls it. */
+  /** The application calls it. */
   save(done?: Done): this {
     this.#operations.save(this, done);
     return this;
   }
 
-  /** @public The application calls it. */
+  /** The application calls it. */
   reload(done?: Done): this {
     this.#operations.reload(done);
     return this;
   }
 
-  /** @public The application calls it. */
+  /** The application calls it. */
   regenerate(done?: Done): this {
     this.#operations.regenerate(done);
     return this;
   }
 
-  /** @public The application calls it. */
+  /** The application calls it. */
   destroy(done?: Done): this {
     this.#operations.destroy(done);
     return this;

@@ -137,7 +137,7 @@ export class SessionTracker implements Operations {
   /**
    * Throws if a call with this session would act for the user whom an unsaved login replaces.
    *
-   * @public Called through `VisitState.sessionData`.
+   * Called through `VisitState.sessionData`.
    */
   expectSameUser(): void {
     const subject = this.#state.session?.subject ?? "";

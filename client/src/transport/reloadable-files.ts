@@ -128,7 +128,7 @@ export class ReloadableFiles<Value> {
     });
   }
 
-  /** @public `Routes` calls it through a union of types. */
+  /** `Routes` calls it through a union of types. */
   close(): void {
     this.#timer?.cancel();
   }

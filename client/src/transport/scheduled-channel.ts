@@ -118,7 +118,7 @@ export class ScheduledChannel extends Channel {
     while (!this.isHolding && this.#held.length > 0) this.#held.shift()?.();
   }
 
-  /** @public Called by grpc-js, which waits for a call's credentials before it writes anything. */
+  /** Called by grpc-js, which waits for a call's credentials before it writes anything. */
   override createCall(
     ...args: Parameters<Channel["createCall"]>
   ): ReturnType<Channel["createCall"]> {

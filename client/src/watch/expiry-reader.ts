@@ -51,11 +51,7 @@ export class ExpiryReader {
     });
   }
 
-  /**
-   * Reads on. Call it whenever the consumer starts to wait, also after an empty delivery.
-   *
-   * @public
-   */
+  /** Reads on. Call it whenever the consumer starts to wait, also after an empty delivery. */
   start(): void {
     if (!this.#isStarting) this.#log.start();
     if (this.#isBusy || !(this.#isStarting || this.#logState === "connected")) return;
@@ -63,16 +59,11 @@ export class ExpiryReader {
     inBackground(() => this.#poll()).then(this.#onPages, this.#onFailure);
   }
 
-  /**
-   * Closes the log's stream until the next `start`. A poll in flight still delivers its events.
-   *
-   * @public
-   */
+  /** Closes the log's stream until the next `start`. A poll in flight still delivers its events. */
   stop(): void {
     this.#log.stop();
   }
 
-  /** @public */
   close(): void {
     this.#closing.abort();
     this.#timer?.cancel();

@@ -72,17 +72,11 @@ export class SessionRefusal extends Error {
   readonly headers: Readonly<Record<string, string>>;
   /** When and why the session ended, if that is the reason for the refusal. */
   readonly ended: SessionEnd | undefined;
-  /**
-   * The same as `status`, under the name that NestJS's default exception filter reads.
-   *
-   * @public
-   */
+  /** The same as `status`, under the name that NestJS's default exception filter reads. */
   statusCode: 401 | 403 | 503;
   /**
    * Whether `message` may be sent to the client: true below status 500, as in the `http-errors`
    * package. Koa sends the message only with it, and NestJS 12 ignores `statusCode` without it.
-   *
-   * @public
    */
   expose: boolean;
 

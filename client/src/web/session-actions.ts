@@ -123,12 +123,10 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
-  /** @public */
   async beginLogin(): Promise<string> {
     return await this.#state.beginLogin({ isExplicit: true });
   }
 
-  /** @public */
   continueLogin(loginMarker: string): void {
     this.#state.login = { marker: Promise.resolve(readArgument(loginMarker, "loginMarker", name)) };
   }

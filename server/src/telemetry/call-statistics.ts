@@ -34,7 +34,7 @@ export class CallStatistics {
   /**
    * Counts one call.
    *
-   * @public Called through the `CallMeter` interface.
+   * Called through the `CallMeter` interface.
    */
   finished({ method, durationMs, code, reason }: FinishedCall): void {
     this.durations.add(method, status[code], durationMs);

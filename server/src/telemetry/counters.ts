@@ -22,7 +22,7 @@ export class Counters<Outcome extends string> {
   /**
    * Counts one validation result.
    *
-   * @public Called through the `SessionCounters` interface.
+   * Called through the `SessionCounters` interface.
    */
   countOutcome(outcome: Outcome): void {
     this.outcomes.set(outcome, (this.outcomes.get(outcome) ?? 0) + 1);
@@ -31,7 +31,7 @@ export class Counters<Outcome extends string> {
   /**
    * Counts validations that an SDK rejected from its cache.
    *
-   * @public Called through the `SessionCounters` interface.
+   * Called through the `SessionCounters` interface.
    */
   countCacheRefusals(outcome: Outcome, refusals: number): void {
     this.cacheRefusals.set(outcome, (this.cacheRefusals.get(outcome) ?? 0) + refusals);
@@ -40,7 +40,7 @@ export class Counters<Outcome extends string> {
   /**
    * Counts one created session.
    *
-   * @public Called through the `SessionCounters` interface.
+   * Called through the `SessionCounters` interface.
    */
   countCreated(): void {
     this.sessionsCreated += 1;
@@ -49,7 +49,7 @@ export class Counters<Outcome extends string> {
   /**
    * Counts the sessions that a call ended, under their revocation reason, and its log events.
    *
-   * @public Called through the `SessionCounters` interface.
+   * Called through the `SessionCounters` interface.
    */
   countRevoked(reason: string, sessions: number, events = sessions): void {
     this.countEvents(events);
@@ -61,7 +61,7 @@ export class Counters<Outcome extends string> {
   /**
    * Counts one result of RecoverSession.
    *
-   * @public Called through the `SessionCounters` interface.
+   * Called through the `SessionCounters` interface.
    */
   countRecovery(outcome: Outcome): void {
     this.recoveries.set(outcome, (this.recoveries.get(outcome) ?? 0) + 1);
@@ -70,7 +70,7 @@ export class Counters<Outcome extends string> {
   /**
    * Counts events that were appended to the revocation log.
    *
-   * @public Called through the `SessionCounters` interface.
+   * Called through the `SessionCounters` interface.
    */
   countEvents(events: number): void {
     this.eventsAppended += events;

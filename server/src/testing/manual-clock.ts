@@ -49,8 +49,6 @@ export class ManualClock implements Clock {
   /**
    * Moves the clock forward. It runs the timers that become due, and waits for the SDK calls that
    * they cause. Repeating timers run at doubling intervals and at the end, so days pass quickly.
-   *
-   * @public
    */
   async advance(ms: number): Promise<void> {
     if (this.#advancing !== undefined) {

@@ -103,7 +103,7 @@ export class SigningTransport extends FakeTransport {
     return this.#signed.get(name) ?? name;
   }
 
-  /** @public Called by the client. */
+  /** Called by the client. */
   override async delegate({ forHeader }: DelegateCall): Promise<DelegateReply> {
     const exchange = Promise.withResolvers<DelegateReply>();
     this.#exchanges.push(exchange);

@@ -34,7 +34,7 @@ class ManualRegistry extends ItemStreamRegistry {
 /** The authority's end of a Sync stream. It emits `response` for each message, and then `status`. */
 export class ServedCall extends EventEmitter {
   cancelled = false;
-  /** @public Read by the authority. */
+  /** Read by the authority. */
   readonly metadata = new Metadata();
 
   constructor() {
@@ -42,23 +42,23 @@ export class ServedCall extends EventEmitter {
     this.on("error", () => this.emit("status"));
   }
 
-  /** @public Called by the authority. */
+  /** Called by the authority. */
   getPath(): string {
     return RevocationServiceService.streamSyncs.path;
   }
 
-  /** @public Called by the authority. */
+  /** Called by the authority. */
   getPeer(): string {
     return "10.0.0.2:50000";
   }
 
-  /** @public Called by the authority. */
+  /** Called by the authority. */
   write(message: Buffer, onWritten: () => void): void {
     this.emit("response", message);
     onWritten();
   }
 
-  /** @public Called by the authority. */
+  /** Called by the authority. */
   end(): void {
     this.emit("status");
   }

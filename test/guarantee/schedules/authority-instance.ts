@@ -131,7 +131,7 @@ export class AuthorityInstance {
   /**
    * No Sync waits for a poll, because this instance has no timer.
    *
-   * @public Called by `buildSyncResult`.
+   * Called by `buildSyncResult`.
    */
   pollHeads(): undefined {
     return undefined;

@@ -6,9 +6,9 @@ import { requestSize } from "../../calls/request-size.js";
  * validation. The in-flight limits count weight, so a batch of 256 tokens takes the capacity of 256
  * validations.
  *
- * The fractions in method-table.ts are based on the Redis script times from `npm run
- * bench:scripts`. A batch item, a touch and a page entry each take a third to a half of the time of
- * a single validation. A batch item still weighs 1, because its response carries the whole session.
+ * The fractions in method-table.ts are based on the Redis script times from the benchmark
+ * `store/blocking`. A batch item, a touch and a page entry each take a third to a half of the time
+ * of a single validation. A batch item still weighs 1, because its response carries the whole session.
  * A page entry weighs 0.5, because most pages are shorter than the requested size.
  *
  * A large request also has a minimum weight that is proportional to its size.

@@ -123,7 +123,7 @@ export class PartitionTail {
   /**
    * Returns the next message for a cursor, from memory.
    *
-   * @public Called as a `TailView`.
+   * Called as a `TailView`.
    */
   frame(request: FrameRequest): FrameResult {
     const ring = this.#ring;

@@ -49,7 +49,7 @@ export class ItemStreamRegistry {
   /**
    * Flushes a stream at the end of this turn of the event loop.
    *
-   * @public Called through the `StreamOwner` interface.
+   * Called through the `StreamOwner` interface.
    */
   scheduleFlush(stream: ItemStream): void {
     if (this.#unflushed.push(stream) === 1) setImmediate(this.#flush);
@@ -58,7 +58,7 @@ export class ItemStreamRegistry {
   /**
    * Stops counting a stream that has ended.
    *
-   * @public Called through the `StreamOwner` interface.
+   * Called through the `StreamOwner` interface.
    */
   remove(stream: ItemStream): void {
     this.#open.delete(stream);

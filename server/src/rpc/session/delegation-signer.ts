@@ -177,7 +177,7 @@ export class DelegationSigner {
   /**
    * Lists the keys for a Sync response.
    *
-   * @public Called through `RevocationContext`.
+   * Called through `RevocationContext`.
    */
   keysFor(caller: Caller): string[] {
     return Array.from(this.keyring.keys.values(), (key) => keyNameOf(key, caller));

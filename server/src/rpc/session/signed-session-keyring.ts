@@ -48,7 +48,7 @@ export class SignedSessionKeyring {
    * Returns the store's time, and the caller's keys unless it already has them. Call it after the
    * Sync's pulls. Only a caller with the `validator` role can Sync.
    *
-   * @public Called through `RevocationContext`.
+   * Called through `RevocationContext`.
    */
   grant(caller: Caller, deploymentId: string, heldKeysId: string): SignedSessionGrant {
     const { delegationSigner, store } = this.#context;

@@ -18,7 +18,7 @@ export class UndecodableRequest {
   /**
    * Makes this type structurally distinct from all others.
    *
-   * @public Only the compiler reads it.
+   * Only the compiler reads it.
    */
   readonly isUnreadable = true;
 }

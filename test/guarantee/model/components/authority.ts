@@ -116,7 +116,7 @@ export class AuthorityComponent {
     return component;
   }
 
-  /** @public Called as a `Component`. */
+  /** Called as a `Component`. */
   async handle(input: AuthorityInput): Promise<readonly AuthorityOutput[]> {
     this.#outputs = [];
     this.#begin(input);
@@ -124,7 +124,7 @@ export class AuthorityComponent {
     return this.#outputs;
   }
 
-  /** @public Called as a `Component`. */
+  /** Called as a `Component`. */
   fingerprint(): string {
     const followed = this.#hub.tails.slice(0, this.#store.writes.length);
     const stream = this.#stream;
@@ -141,7 +141,7 @@ export class AuthorityComponent {
     );
   }
 
-  /** @public Called as a `Component`. */
+  /** Called as a `Component`. */
   view(): AuthorityView {
     return {
       committed: [...this.#store.committed],

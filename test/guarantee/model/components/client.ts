@@ -79,7 +79,7 @@ export class ClientComponent {
     this.#cache = new ValidationCache(options.limits);
   }
 
-  /** @public Called as a `Component`. */
+  /** Called as a `Component`. */
   handle(input: ClientInput): ClientOutput {
     switch (input.kind) {
       case "tick":
@@ -122,7 +122,7 @@ export class ClientComponent {
     }
   }
 
-  /** @public Called as a `Component`. */
+  /** Called as a `Component`. */
   fingerprint(): string {
     const { monotonicMs: nowMs } = this.#now();
     return fingerprintState(
@@ -139,7 +139,7 @@ export class ClientComponent {
     );
   }
 
-  /** @public Called as a `Component`. */
+  /** Called as a `Component`. */
   view(): ClientView {
     const now = this.#now();
     const hits: AcceptedSession[] = [];

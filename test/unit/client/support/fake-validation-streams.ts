@@ -26,7 +26,7 @@ export class FakeValidationCall extends EventEmitter {
     return this.messages.flat();
   }
 
-  /** @public Called by the SDK. */
+  /** Called by the SDK. */
   write(message: Buffer): void {
     if (this.state !== "open") throw new Error(`A message was written to a ${this.state} stream`);
     const { items } = StreamValidationsRequest.decode(message);
@@ -36,17 +36,17 @@ export class FakeValidationCall extends EventEmitter {
     this.emit("written", items);
   }
 
-  /** @public Called by the SDK. */
+  /** Called by the SDK. */
   end(): void {
     this.state = "half-closed";
   }
 
-  /** @public Called by the SDK. */
+  /** Called by the SDK. */
   cancel(): void {
     this.state = "cancelled";
   }
 
-  /** @public Called by the SDK. */
+  /** Called by the SDK. */
   getPeer(): string {
     return this.peer;
   }
@@ -98,7 +98,7 @@ export class FakeValidationChannel {
     this.client = this.#newClient();
   }
 
-  /** @public Called by the SDK. */
+  /** Called by the SDK. */
   call(): object {
     return {
       client: this.client,

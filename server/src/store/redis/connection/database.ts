@@ -5,7 +5,7 @@ import { DATABASE_ADVICE, failureReason } from "./failure-reason.js";
 /** Redis cannot serve the database that the URL names: a configuration error, so a `RangeError`. */
 export class DatabaseError extends RangeError {
   override readonly name = "DatabaseError";
-  /** @public `failureReason` reads it by name for the log, like the code of a Redis error. */
+  /** `failureReason` reads it by name for the log, like the code of a Redis error. */
   readonly code = "SELECT_REFUSED";
 
   constructor(cause: string) {
