@@ -14,12 +14,7 @@ import { spawn } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
 import { constants } from "node:os";
 
-import {
-  hasStamp,
-  installDependencies,
-  linkWorkspaces,
-  writeStamp,
-} from "./launch/dependencies.mjs";
+import { hasStamp, installDependencies, writeStamp } from "./launch/dependencies.mjs";
 import { provideRedis } from "./launch/redis.mjs";
 import { messageOf, report, ROOT, runStep } from "./launch/staging.mjs";
 import { SUITE_USAGE, suiteArguments } from "./launch/suites.mjs";
@@ -98,7 +93,6 @@ function prepare() {
   const { npm_config_local_prefix: project, npm_command: command } = process.env;
   const isOwnProject = project !== undefined && realpathSync(project) === realpathSync(ROOT);
   if (isOwnProject && command !== "pack" && existsSync(`${ROOT}node_modules`)) {
-    linkWorkspaces();
     writeStamp();
     return;
   }
@@ -112,7 +106,6 @@ function prepare() {
         "`npm install --global ./release/coatcheck-*.tgz`.",
     );
   }
-  linkWorkspaces();
   runStep(process.execPath, toolArgs(["tsc", "--build", "--noCheck", `${ROOT}server`]));
   becomeNode([`${ROOT}scripts/embed.mjs`]);
 }

@@ -27,7 +27,7 @@ RUN node_modules/.bin/tsc --build --noCheck server && node scripts/embed.mjs \
 FROM base AS runtime-modules
 # Express and Fastify are optional peers of the SDK as well as development dependencies, so npm
 # leaves them out only if both kinds are omitted.
-RUN npm ci --ignore-scripts --no-audit --no-fund --omit=dev --omit=optional --workspace=server
+RUN npm ci --ignore-scripts --no-audit --no-fund --omit=dev --omit=optional
 
 FROM ${BASE_IMAGE}
 LABEL org.opencontainers.image.title=coatcheck org.opencontainers.image.licenses=Apache-2.0

@@ -13,10 +13,9 @@ import {
   readFileSync,
   renameSync,
   statSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { join } from "node:path";
 
 import { moveUnlessPresent, report, ROOT, runStep, withStagingFolder } from "./staging.mjs";
 
@@ -24,12 +23,13 @@ import { moveUnlessPresent, report, ROOT, runStep, withStagingFolder } from "./s
  * @typedef {object} Manifest
  * @property {string} name
  * @property {string} version
- * @property {string[]} workspaces
  * @property {Record<string, string>} dependencies
  * @property {Record<string, string>} [devDependencies]
  * @property {Record<string, string>} [embeddedDependencies]
  */
 
+/** Each has a manifest. The root comes last, because its stamp declares the others current too. */
+const FOLDERS = ["proto", "client", "server", "tools", "."];
 const STAMP = "node_modules/.coatcheck-lock";
 // These override .npmrc, NODE_ENV and the options that an outer npm command passes on. No dependency
 // needs its install script, as `allowScripts` in package.json records.
@@ -69,12 +69,11 @@ export function installDependencies(only) {
       return;
     }
     report("Installing the locked dependencies that this command needs (npm ci)");
-    copyManifests(staging, manifest, wanted);
+    copyManifests(staging, wanted);
     installIn(staging);
 
     const isOutdated = !isCurrent();
-    // The root comes last, because its stamp declares the workspaces' packages current too.
-    for (const folder of [...manifest.workspaces, "."]) {
+    for (const folder of FOLDERS) {
       const from = join(staging, folder, "node_modules");
       const to = join(ROOT, folder, "node_modules");
       if (isOutdated && existsSync(to)) renameSync(to, join(staging, folder, "outdated"));
@@ -90,15 +89,6 @@ function installIn(root) {
   const [npm, ...prefix] = npmCli === undefined ? ["npm"] : [process.execPath, npmCli];
   runStep(npm, [...prefix, "ci", ...CI_OPTIONS], { cwd: root });
   writeStamp(root);
-}
-
-/** Links the workspaces into node_modules, which npm omits because of .npmrc. */
-export function linkWorkspaces() {
-  for (const folder of readManifest().workspaces) {
-    const link = join(ROOT, "node_modules", readManifest(folder).name);
-    mkdirSync(dirname(link), { recursive: true });
-    if (!existsSync(link)) symlinkSync(relative(dirname(link), join(ROOT, folder)), link);
-  }
 }
 
 /** Returns true if the launcher, or npm with the `prepare` script, has installed in this clone. */
@@ -139,14 +129,13 @@ export function readManifest(folder = ".") {
  * file still decides every version and location.
  *
  * @param {string} staging
- * @param {Manifest} manifest
  * @param {string[]} wanted
  */
-function copyManifests(staging, manifest, wanted) {
+function copyManifests(staging, wanted) {
   for (const path of ["package-lock.json", ".npmrc"]) {
     if (existsSync(join(ROOT, path))) cpSync(join(ROOT, path), join(staging, path));
   }
-  for (const folder of [".", ...manifest.workspaces]) {
+  for (const folder of FOLDERS) {
     const original = readManifest(folder);
     const devDependencies = Object.fromEntries(
       Object.entries(original.devDependencies ?? {}).filter(

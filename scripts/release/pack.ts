@@ -56,7 +56,7 @@ export async function pack(destination: string, repository?: string): Promise<vo
     mkdirSync(destination, { recursive: true });
     // A user's own `ignore-scripts` would turn `prepack` off, and npm would pack no code.
     const npmPack = 'npm pack --ignore-scripts=false --pack-destination "$0" "$@"';
-    const packages = WORKSPACES.map((workspace) => `--workspace=${workspace}`);
+    const packages = WORKSPACES.map((workspace) => `./${workspace}`);
     await run(["sh", "-c", `umask 022 && exec ${npmPack}`, destination, ...packages], tree);
   } finally {
     rmSync(tree, { recursive: true });
