@@ -40,6 +40,7 @@ describe.for<[string, (error: unknown) => unknown]>([
   it("in Express", async () => {
     const { sessions } = await openSite(onNode);
     const auth = forExpress(sessions);
+    // eslint-disable-next-line max-params -- Express knows an error middleware by its four parameters
     const onError: ErrorRequestHandler = (error, _request, _response, next) => {
       handle(error);
       next(error);

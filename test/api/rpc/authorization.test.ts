@@ -595,7 +595,7 @@ async function send(
   metadata: ReturnType<typeof bearer>,
 ): Promise<CallResult> {
   const { path, requestStream, responseStream, requestSerialize } = METHODS[method];
-  const serialize = requestSerialize as (value: object) => Buffer;
+  const serialize: (value: object) => Buffer = requestSerialize;
   const options = { deadline: Date.now() + 20_000 };
   return await new Promise<CallResult>((resolve) => {
     function onResponse(error: ServiceError | null, bytes: Buffer = Buffer.alloc(0)): void {

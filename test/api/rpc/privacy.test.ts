@@ -209,7 +209,7 @@ describe("an interrupted EraseSubject", () => {
     const sessions = [await create(), await create()];
     const request = { subject, requestId: randomUUID(), pageSize: 1 };
     const first = await erase(api, request);
-    const pageToken = first.nextPageToken ?? "";
+    const pageToken = first.nextPageToken;
     const newer = await create();
 
     expect(first).toMatchObject({ sessionsErased: 2n, completeAt: undefined });

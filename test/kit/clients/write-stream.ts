@@ -58,7 +58,7 @@ export class TestWriteStream {
 
   constructor(api: SessionApi, method: (typeof STREAM_OF)[keyof typeof STREAM_OF]) {
     const { path, requestSerialize, responseDeserialize } = SessionServiceService[method];
-    const encode = requestSerialize as (message: object) => Buffer;
+    const encode: (message: object) => Buffer = requestSerialize;
     this.call = api.client.makeBidiStreamRequest<object, Response>(
       path,
       (message) => (Buffer.isBuffer(message) ? message : encode(message)),

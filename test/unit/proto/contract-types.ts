@@ -89,6 +89,7 @@ expectTypeOf(typesOf(SessionServiceService.validateSession)).toEqualTypeOf<
   [ValidateSessionRequest, ValidateSessionResponse]
 >();
 declare function call<Request, Response>(
+  // eslint-disable-next-line max-params -- the signature of a grpc-js method
   method: (
     request: Request,
     metadata: Metadata,

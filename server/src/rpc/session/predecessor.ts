@@ -46,7 +46,7 @@ export async function inheritance(
     createdAtMs: record?.createdAtMs ?? 0,
     deviceId: request.device?.id ?? "",
     replacedAt: predecessor.replacedAt && fromWireRevision(predecessor.replacedAt),
-    own: (predecessor.ownRevocations ?? []).map(fromWireRevision),
+    own: predecessor.ownRevocations.map(fromWireRevision),
   };
   const hasMarker = request.loginMarker !== "";
   // Revocations still apply after a logout, and after an erasure, which deletes the record.

@@ -141,6 +141,7 @@ export class FakeTransport implements Transport {
     return Promise.reject(authorityError("not-implemented"));
   }
 
+  // eslint-disable-next-line @typescript-eslint/no-unused-vars -- a subclass reads the call
   delegate(_call: DelegateCall): ReturnType<Transport["delegate"]> {
     return Promise.reject(authorityError("not-implemented"));
   }

@@ -2,9 +2,9 @@ import type { SessionClientOptions } from "#client/options/client-options.js";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
 import { allPartitionsAt, emptySync } from "../support/fake-transport.js";
 import { range } from "../support/fixtures.js";
+import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
 import { createStreamHarness, failureOf, resultOf } from "../support/stream-harness.js";
 
 const VALID = { kind: "valid" };

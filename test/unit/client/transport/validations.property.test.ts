@@ -12,11 +12,11 @@ import { describe, expect, it } from "vitest";
 import { SEED } from "../../../kit/random/seed.js";
 import { pick, seededRandom } from "../../../kit/random/seeded-random.js";
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
 import { createHarness } from "../support/client-harness.js";
 import { authorityError, FakeTransport } from "../support/fake-transport.js";
 import type { FakeValidationCall, WrittenItem } from "../support/fake-validation-streams.js";
 import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
+import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
 import {
   createStreamHarness,
   failureOf,
