@@ -194,6 +194,7 @@ export default defineConfig(
         createNodeResolver({
           conditionNames: ["@coatcheck/source", "types", "import", "default"],
           extensions: [".ts", ".tsx", ".js", ".mjs", ".json"],
+          // For the imports of the console's page.
           extensionAlias: { ".js": [".ts", ".tsx", ".js"] },
         }),
       ],

@@ -5,22 +5,22 @@ import { resolve } from "node:path";
 
 import ora from "ora";
 
-import { formatSelection, helpText, parseArguments, selectionFor } from "./runner/arguments.js";
-import { runCommand } from "./runner/command.js";
-import { CAPACITY_PAGE, PAGES, writePage } from "./runner/manual/pages.js";
-import { compare } from "./runner/report/compare.js";
-import { formatFigure, formatVerdict } from "./runner/report/format.js";
-import { summarizeProfiles } from "./runner/report/profile.js";
+import { formatSelection, helpText, parseArguments, selectionFor } from "./runner/arguments.ts";
+import { runCommand } from "./runner/command.ts";
+import { CAPACITY_PAGE, PAGES, writePage } from "./runner/manual/pages.ts";
+import { compare } from "./runner/report/compare.ts";
+import { formatFigure, formatVerdict } from "./runner/report/format.ts";
+import { summarizeProfiles } from "./runner/report/profile.ts";
 import {
   readResults,
   recordResult,
   type Result,
   runMetadata,
   withoutRounds,
-} from "./runner/report/results.js";
-import { RECORDED, reportPath, writeReport } from "./runner/report/write-report.js";
-import { findScenarios } from "./runner/run-scenario.js";
-import type { RunRequest, RunUpdate } from "./runner/scenario-process.js";
+} from "./runner/report/results.ts";
+import { RECORDED, reportPath, writeReport } from "./runner/report/write-report.ts";
+import { findScenarios } from "./runner/run-scenario.ts";
+import type { RunRequest, RunUpdate } from "./runner/scenario-process.ts";
 
 await runCommand(async () => {
   const { values, positionals, selection } = await parseArguments(process.argv.slice(2));

@@ -1,16 +1,16 @@
-import { machineNowMs } from "#server/base/clock.js";
-import { readEnvironment } from "#server/configuration/environment/read-environment.js";
+import { machineNowMs } from "#server/base/clock.ts";
+import { readEnvironment } from "#server/configuration/environment/read-environment.ts";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
-import { startTcpProxy, type TcpProxy } from "../test/kit/network/tcp-proxy.js";
-import { freePort } from "../test/kit/process/free-port.js";
+import { startTcpProxy, type TcpProxy } from "../test/kit/network/tcp-proxy.ts";
+import { freePort } from "../test/kit/process/free-port.ts";
 import {
   type ForkedProcess,
   forkEntry,
   type ServiceProcess,
   startServiceProcess,
-} from "../test/kit/services/service-process.js";
-import { createNarrator, type Narrator } from "./narrator.js";
+} from "../test/kit/services/service-process.ts";
+import { createNarrator, type Narrator } from "./narrator.ts";
 
 /*
  * Runs an authority and two services as separate processes on one machine, with proxies between

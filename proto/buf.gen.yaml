@@ -11,8 +11,8 @@ plugins:
     opt:
       - env=node
       - esModuleInterop=true
-      # nodenext resolves nothing without it.
-      - importSuffix=.js
+      # Node resolves no import without an extension.
+      - importSuffix=.ts
       - outputServices=grpc-js
       - oneof=unions-value
       - forceLong=bigint

@@ -6,8 +6,8 @@ import { join } from "node:path";
 
 import { Extractor, ExtractorConfig, ExtractorLogLevel } from "@microsoft/api-extractor";
 
-import { WORKSPACES } from "./release/manifests.js";
-import { ROOT, runTool } from "./run-tool.js";
+import { WORKSPACES } from "./release/manifests.ts";
+import { ROOT, runTool } from "./run-tool.ts";
 
 /** Relative to the output root. */
 export const API_REPORTS = "api";

@@ -7,10 +7,10 @@ import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { API_REPORTS, writeApiReports } from "./api-report.js";
-import { BASELINE, GENERATED, generateInto } from "./contract.js";
-import { ROOT, runTool, runToolAsync, type ToolResult } from "./run-tool.js";
-import { SDK_REFERENCE, writeSdkReference } from "./sdk-reference.js";
+import { API_REPORTS, writeApiReports } from "./api-report.ts";
+import { BASELINE, GENERATED, generateInto } from "./contract.ts";
+import { ROOT, runTool, runToolAsync, type ToolResult } from "./run-tool.ts";
+import { SDK_REFERENCE, writeSdkReference } from "./sdk-reference.ts";
 
 interface Step {
   readonly name: string;

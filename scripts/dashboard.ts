@@ -12,9 +12,9 @@ import {
 import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
 import { PanelBuilder } from "@grafana/grafana-foundation-sdk/timeseries";
 
-import { type Panel, ROWS } from "./dashboard-panels.js";
-import { formatText } from "./format-text.js";
-import { ROOT } from "./run-tool.js";
+import { type Panel, ROWS } from "./dashboard-panels.ts";
+import { formatText } from "./format-text.ts";
+import { ROOT } from "./run-tool.ts";
 
 /** The file that `npm run generate` writes. */
 export const DASHBOARD_PATH = join(ROOT, "server/observability/dashboard.json");

@@ -1,28 +1,28 @@
-import { PERSISTENT_CAUSES } from "#client/sync/failure-tracker.js";
-import { INSTRUMENTS as SDK_INSTRUMENTS } from "#client/telemetry/instruments.js";
-import { formatDuration } from "#server/base/duration.js";
-import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/calls/method-table.js";
-import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/common/deadlines.js";
-import { PROBE_DEADLINE_MS } from "#server/cli/probe/issuer.js";
-import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
-import { createProgram } from "#server/cli/program.js";
-import { VARIABLES, type VariableDefinition } from "#server/configuration/environment/variables.js";
-import { fileKeyOf, formatLimit, LIMIT_NAMES, LIMITS } from "#server/configuration/limits.js";
-import { policySchema } from "#server/configuration/policy-schema.js";
-import { callerSchema, tenantSchema } from "#server/configuration/schema.js";
+import { PERSISTENT_CAUSES } from "#client/sync/failure-tracker.ts";
+import { INSTRUMENTS as SDK_INSTRUMENTS } from "#client/telemetry/instruments.ts";
+import { formatDuration } from "#server/base/duration.ts";
+import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/calls/method-table.ts";
+import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/common/deadlines.ts";
+import { PROBE_DEADLINE_MS } from "#server/cli/probe/issuer.ts";
+import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.ts";
+import { createProgram } from "#server/cli/program.ts";
+import { VARIABLES, type VariableDefinition } from "#server/configuration/environment/variables.ts";
+import { fileKeyOf, formatLimit, LIMIT_NAMES, LIMITS } from "#server/configuration/limits.ts";
+import { policySchema } from "#server/configuration/policy-schema.ts";
+import { callerSchema, tenantSchema } from "#server/configuration/schema.ts";
 import {
   CALLER_LIMIT_FACTORS,
   SHEDDING_CLASSES,
   SHEDDING_THRESHOLDS,
-} from "#server/overload/shedding/shedding-order.js";
-import { DENIED_NAMES } from "#server/session/denied-names.js";
-import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
-import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";
-import { RECONNECT_DELAY_MAX_MS } from "#server/store/redis/connection/create-client.js";
-import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
-import { INSPECTION_TIMEOUT_MS } from "#server/store/redis/connection/with-client.js";
-import { COMMAND_TIMEOUT_MS } from "#server/store/redis/redis-store.js";
-import { type Instrument, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.js";
+} from "#server/overload/shedding/shedding-order.ts";
+import { DENIED_NAMES } from "#server/session/denied-names.ts";
+import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.ts";
+import { SHIPPED_POLICIES } from "#server/session/shipped-policies.ts";
+import { RECONNECT_DELAY_MAX_MS } from "#server/store/redis/connection/create-client.ts";
+import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.ts";
+import { INSPECTION_TIMEOUT_MS } from "#server/store/redis/connection/with-client.ts";
+import { COMMAND_TIMEOUT_MS } from "#server/store/redis/redis-store.ts";
+import { type Instrument, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.ts";
 import {
   CONNECTION_FAILURES,
   type ConnectionFailure,
@@ -30,9 +30,9 @@ import {
 import { WHOLE_ADDRESS } from "@coatcheck/proto/internal/ip-address";
 import { z } from "zod";
 
-import { FIXED_LIMITS } from "./fixed-limits.js";
-import { grpcReference } from "./grpc-reference.js";
-import { code, prose, table } from "./markdown.js";
+import { FIXED_LIMITS } from "./fixed-limits.ts";
+import { grpcReference } from "./grpc-reference.ts";
+import { code, prose, table } from "./markdown.ts";
 
 /** The unit of a call's weight, by request field, if that unit is not an item of a batch. */
 const WEIGHED: Readonly<Record<string, string>> = {

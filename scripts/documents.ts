@@ -1,9 +1,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { TABLES } from "./document-tables.js";
-import { formatText } from "./format-text.js";
-import { ROOT } from "./run-tool.js";
+import { TABLES } from "./document-tables.ts";
+import { formatText } from "./format-text.ts";
+import { ROOT } from "./run-tool.ts";
 
 /** The documents with tables that the code gives. `npm run generate` writes them. */
 export const DOCUMENTS = [

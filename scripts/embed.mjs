@@ -37,8 +37,10 @@ const { metafile } = await build({
     {
       name: "keep-own-modules",
       setup(bundler) {
-        bundler.onResolve({ filter: /^\./ }, ({ importer }) =>
-          importer.endsWith(".ts") ? { external: true } : undefined,
+        bundler.onResolve({ filter: /^\./ }, ({ importer, path }) =>
+          importer.endsWith(".ts")
+            ? { path: path.replace(/\.ts$/, ".js"), external: true }
+            : undefined,
         );
       },
     },

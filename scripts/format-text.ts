@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import { format, type FormatConfig } from "oxfmt";
 
-import { ROOT } from "./run-tool.js";
+import { ROOT } from "./run-tool.ts";
 
 /** Formats generated text as `npm run format` would format a file of this name. */
 export async function formatText(name: string, text: string): Promise<string> {

@@ -2,7 +2,7 @@
 
 import { parseArgs } from "node:util";
 
-import { runTool } from "./run-tool.js";
+import { runTool } from "./run-tool.ts";
 
 const { positionals } = parseArgs({ allowPositionals: true });
 const paths = positionals.length === 0 ? ["."] : positionals;

@@ -7,10 +7,10 @@
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 
-import { writeApiReports } from "./api-report.js";
-import { generateInto, writeBaseline } from "./contract.js";
-import { DASHBOARD_PATH, renderDashboard } from "./dashboard.js";
-import { writeSdkReference } from "./sdk-reference.js";
+import { writeApiReports } from "./api-report.ts";
+import { generateInto, writeBaseline } from "./contract.ts";
+import { DASHBOARD_PATH, renderDashboard } from "./dashboard.ts";
+import { writeSdkReference } from "./sdk-reference.ts";
 
 const { values } = parseArgs({ options: { baseline: { type: "boolean" } } });
 
@@ -24,7 +24,7 @@ process.exitCode = failures.length === 0 ? 0 : 1;
 
 if (failures.length === 0) {
   // Imported late, because the tables load sources that depend on the code just generated.
-  const { writeDocuments } = await import("./documents.js");
+  const { writeDocuments } = await import("./documents.ts");
   await writeDocuments();
   writeFileSync(DASHBOARD_PATH, await renderDashboard());
 }

@@ -13,10 +13,10 @@ import {
 import { nestedTypes } from "@bufbuild/protobuf/reflect";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 
-import { leadingComment } from "./contract-types.js";
-import { DESCRIPTORS } from "./contract.js";
-import { code, prose, table } from "./markdown.js";
-import { ROOT } from "./run-tool.js";
+import { leadingComment } from "./contract-types.ts";
+import { DESCRIPTORS } from "./contract.ts";
+import { code, prose, table } from "./markdown.ts";
+import { ROOT } from "./run-tool.ts";
 
 type Declaration = DescService | DescMessage | DescEnum;
 

@@ -6,9 +6,9 @@
 //   node scripts/launch.mjs --suite slow [args]                   a suite of scripts/launch/suites.mjs
 //   node scripts/launch.mjs --prepare                             npm's `prepare` script
 //
-//   --only=tsx,ora   installs only these development dependencies, instead of all
-//   --only=build     installs only those of the build
-//   --redis          puts a redis-server on the PATH, and downloads it if necessary
+//   --only=express,otpauth   installs only these development dependencies, instead of all
+//   --only=build             installs only those of the build, and --only= installs none
+//   --redis                  puts a redis-server on the PATH, and downloads it if necessary
 
 import { spawn } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
@@ -46,7 +46,7 @@ function runSuite([name = "--help", ...args]) {
  * @param {boolean} hasSelection True if the user added arguments to an npm script.
  */
 function main(args, hasSelection) {
-  const [option, only] = /^--(?:redis|only=(.+))$/.exec(args[0] ?? "") ?? [];
+  const [option, only] = /^--(?:redis|only=(.*))$/.exec(args[0] ?? "") ?? [];
   const [first, ...rest] = args.slice(option === undefined ? 0 : 1);
   if (first === undefined) {
     fail(
@@ -61,10 +61,10 @@ function main(args, hasSelection) {
   }
   // Redis comes first, so that a machine that cannot get it fails before the long install.
   if (option === "--redis") requireRedis(hasSelection);
-  installDependencies(only?.split(","));
+  installDependencies(only?.split(",").filter(Boolean));
   becomeNode([
     "--conditions=@coatcheck/source",
-    ...(first === "--bin" ? toolArgs(rest) : [tsxHook(), `${ROOT}${first}`, ...rest]),
+    ...(first === "--bin" ? toolArgs(rest) : [`${ROOT}${first}`, ...rest]),
   ]);
 }
 
@@ -108,12 +108,6 @@ function prepare() {
   }
   runStep(process.execPath, toolArgs(["tsc", "--build", "--noCheck", `${ROOT}server`]));
   becomeNode([`${ROOT}scripts/embed.mjs`]);
-}
-
-// Use the absolute URL. Node resolves `--import=tsx` from the working directory, which can be
-// anywhere, also for a child process that inherits `process.execArgv`.
-function tsxHook() {
-  return `--import=${import.meta.resolve("tsx")}`;
 }
 
 /** @param {string[]} args */

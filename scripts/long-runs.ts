@@ -8,8 +8,8 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { RECORDS_FILE, saveRecord, summarize } from "./run-records.js";
-import { ROOT } from "./run-tool.js";
+import { RECORDS_FILE, saveRecord, summarize } from "./run-records.ts";
+import { ROOT } from "./run-tool.ts";
 
 const RELEASES = readFileSync(join(ROOT, "test/compat/releases.txt"), "utf8");
 const LATEST_RELEASE = RELEASES.match(/^\w+/gm)?.at(-1) ?? "HEAD";

@@ -9,13 +9,13 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { attempt, run } from "./release/command.js";
-import { inspectDependencies } from "./release/dependencies.js";
-import { tarballName, WORKSPACES } from "./release/manifests.js";
-import { pack } from "./release/pack.js";
-import { publishBlockers, readRecord, writeRecord } from "./release/record.js";
-import { isInChangelog, readVersion, requireRaisedVersion, setVersion } from "./release/version.js";
-import { ROOT } from "./run-tool.js";
+import { attempt, run } from "./release/command.ts";
+import { inspectDependencies } from "./release/dependencies.ts";
+import { tarballName, WORKSPACES } from "./release/manifests.ts";
+import { pack } from "./release/pack.ts";
+import { publishBlockers, readRecord, writeRecord } from "./release/record.ts";
+import { isInChangelog, readVersion, requireRaisedVersion, setVersion } from "./release/version.ts";
+import { ROOT } from "./run-tool.ts";
 
 const FOLDER = join(ROOT, "release");
 

@@ -4,8 +4,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 
-import { formatText } from "./format-text.js";
-import { ROOT } from "./run-tool.js";
+import { formatText } from "./format-text.ts";
+import { ROOT } from "./run-tool.ts";
 
 /** The file of the records, from the repository's root. */
 export const RECORDS_FILE = "test/long-runs.json";

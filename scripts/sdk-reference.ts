@@ -6,7 +6,7 @@ import { basename, join } from "node:path";
 import { Application, Converter, type Reflection, ReflectionKind } from "typedoc";
 import { MarkdownPageEvent, type PluginOptions } from "typedoc-plugin-markdown";
 
-import { ROOT } from "./run-tool.js";
+import { ROOT } from "./run-tool.ts";
 
 /** The folder of the generated pages, relative to the root that they are written under. */
 export const SDK_REFERENCE = "docs/sdk/api";

@@ -5,10 +5,10 @@ import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 // These reject an invalid seed or scale before anything else is printed.
-import "./kit/random/scale.js";
-import "./kit/random/seed.js";
-import { exposeInternals } from "./guarantee/model/expose-internals.js";
-import { isModel, rankOf, testFiles } from "./suites.js";
+import "./kit/random/scale.ts";
+import "./kit/random/seed.ts";
+import { exposeInternals } from "./guarantee/model/expose-internals.ts";
+import { isModel, rankOf, testFiles } from "./suites.ts";
 
 /** The set-up that a suite needs before its tests. */
 const MODE_SETUP: Readonly<Record<string, string>> = {

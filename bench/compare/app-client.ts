@@ -1,7 +1,7 @@
-import { eventually } from "../../test/kit/time/eventually.js";
-import type { Bench } from "../runner/scenario.js";
-import { type App, startApp } from "./apps.js";
-import type { Library } from "./libraries.js";
+import { eventually } from "../../test/kit/time/eventually.ts";
+import type { Bench } from "../runner/scenario.ts";
+import { type App, startApp } from "./apps.ts";
+import type { Library } from "./libraries.ts";
 
 export const REQUEST_TIMEOUT_MS = 10_000;
 /** A request that fails on a busy machine is retried, as a user would retry it. */

@@ -3,10 +3,10 @@ import { spawnSync } from "node:child_process";
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-import type { Child, ChildOptions } from "../../test/kit/process/child.js";
-import { startBuilt } from "../runner/builds.js";
-import type { Bench } from "../runner/scenario.js";
-import { profileFlags } from "../runner/servers.js";
+import type { Child, ChildOptions } from "../../test/kit/process/child.ts";
+import { startBuilt } from "../runner/builds.ts";
+import type { Bench } from "../runner/scenario.ts";
+import { profileFlags } from "../runner/servers.ts";
 
 const FOLDER = fileURLToPath(new URL(".", import.meta.url));
 const LOCK = `${FOLDER}package-lock.json`;

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 
-import { eventually } from "../../test/kit/time/eventually.js";
-import { hasDefaultTimeouts, type Setup, startSetup } from "../load/setup.js";
-import { runWrk, type WrkResult } from "../load/wrk.js";
-import { runConcurrently } from "../runner/concurrency.js";
-import type { Processes } from "../runner/cpu.js";
-import { measure, type Throughput } from "../runner/rounds.js";
-import type { Bench } from "../runner/scenario.js";
-import { APPEND_ONLY, type BenchRedis, startRedis } from "../runner/servers.js";
-import { type App, logIn, startApp, visit } from "./apps.js";
+import { eventually } from "../../test/kit/time/eventually.ts";
+import { hasDefaultTimeouts, type Setup, startSetup } from "../load/setup.ts";
+import { runWrk, type WrkResult } from "../load/wrk.ts";
+import { runConcurrently } from "../runner/concurrency.ts";
+import type { Processes } from "../runner/cpu.ts";
+import { measure, type Throughput } from "../runner/rounds.ts";
+import type { Bench } from "../runner/scenario.ts";
+import { APPEND_ONLY, type BenchRedis, startRedis } from "../runner/servers.ts";
+import { type App, logIn, startApp, visit } from "./apps.ts";
 
 /** The applications whose store is an authority. */
 const COATCHECK_APPS = ["express-adapter", "replacement", "sdk-calls"];

@@ -11,15 +11,15 @@ import {
   overGrpc,
   overHttp,
   type RequestHeaders,
-} from "../load/bursts.js";
-import { type Setup, startSetup } from "../load/setup.js";
-import { runConcurrently } from "../runner/concurrency.js";
-import { pinToCores } from "../runner/cores.js";
-import { startCpuCount } from "../runner/cpu.js";
-import type { Bench, Figure, Findings, Table } from "../runner/scenario.js";
-import { cost, ratio } from "../runner/statistics.js";
-import { type App, startApp } from "./apps.js";
-import { sdkEnvironment, userCount } from "./express-rounds.js";
+} from "../load/bursts.ts";
+import { type Setup, startSetup } from "../load/setup.ts";
+import { runConcurrently } from "../runner/concurrency.ts";
+import { pinToCores } from "../runner/cores.ts";
+import { startCpuCount } from "../runner/cpu.ts";
+import type { Bench, Figure, Findings, Table } from "../runner/scenario.ts";
+import { cost, ratio } from "../runner/statistics.ts";
+import { type App, startApp } from "./apps.ts";
+import { sdkEnvironment, userCount } from "./express-rounds.ts";
 
 /* Measures a service's CPU time for a cache hit behind each adapter. */
 

@@ -1,6 +1,6 @@
-import type { Bench } from "../runner/scenario.js";
-import { startAuthority, startRedis } from "../runner/servers.js";
-import { installLibraries } from "./apps.js";
+import type { Bench } from "../runner/scenario.ts";
+import { startAuthority, startRedis } from "../runner/servers.ts";
+import { installLibraries } from "./apps.ts";
 
 /** A session library in one configuration. */
 export interface Library {

@@ -4,18 +4,18 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { printable } from "#server/base/sanitize.js";
-import { connect } from "#server/cli/common/connection.js";
-import type { GhzReport } from "#server/cli/load/ghz.js";
-import { bySecond, latencyOf } from "#server/cli/load/latencies.js";
-import { warnOfOverload } from "#server/cli/load/report.js";
-import { runLoad } from "#server/cli/load/run-load.js";
-import { addressesOf, jobsOf, seedLoad } from "#server/cli/load/seed-load.js";
-import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "#server/cli/load/workloads.js";
+import { printable } from "#server/base/sanitize.ts";
+import { connect } from "#server/cli/common/connection.ts";
+import type { GhzReport } from "#server/cli/load/ghz.ts";
+import { bySecond, latencyOf } from "#server/cli/load/latencies.ts";
+import { warnOfOverload } from "#server/cli/load/report.ts";
+import { runLoad } from "#server/cli/load/run-load.ts";
+import { addressesOf, jobsOf, seedLoad } from "#server/cli/load/seed-load.ts";
+import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "#server/cli/load/workloads.ts";
 
-import { installedGhz, pathWithGhz } from "../../test/kit/process/ghz.js";
-import { runCommand } from "../runner/command.js";
-import { formatNumber } from "../runner/report/format.js";
+import { installedGhz, pathWithGhz } from "../../test/kit/process/ghz.ts";
+import { runCommand } from "../runner/command.ts";
+import { formatNumber } from "../runner/report/format.ts";
 
 const USAGE = `Usage: npm run bench:ghz -- seed|run <workload> [options] [-- flags for ghz]
 

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
 
-import type { Bench } from "../runner/scenario.js";
+import type { Bench } from "../runner/scenario.ts";
 
 /*
  * Sends requests in bursts, and starts a burst when all responses to the last one have arrived. A

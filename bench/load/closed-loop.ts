@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { LeanConnection } from "./lean-connection.js";
-import type { Requests } from "./requests.js";
+import { LeanConnection } from "./lean-connection.ts";
+import type { Requests } from "./requests.ts";
 
 /** The number of connections and the deadline are the same as in the ghz runs. */
 const CONNECTIONS = 4;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import type { Redis } from "ioredis";
 
 /** The paragraph for a report whose scenario uses `CompressedTime`. */

@@ -1,10 +1,10 @@
-import { partitionOf } from "#server/session/partition.js";
-import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { partitionOf } from "#server/session/partition.ts";
+import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 
-import type { Bench } from "../runner/scenario.js";
-import type { SeededSession } from "../runner/seed.js";
-import { seedHotSet, type BenchInstance } from "./instance.js";
+import type { Bench } from "../runner/scenario.ts";
+import type { SeededSession } from "../runner/seed.ts";
+import { seedHotSet, type BenchInstance } from "./instance.ts";
 
 /** KEYS: the original, then the key prefixes of records and indexes. ARGV: id, digest, … */
 const COPY = `

@@ -1,9 +1,9 @@
 import { SessionServiceService } from "@coatcheck/proto";
 
-import { runConcurrently } from "../runner/concurrency.js";
-import type { SeededSession } from "../runner/seed.js";
-import { connect, passThrough } from "./bare-service.js";
-import { validateRequestFor } from "./requests.js";
+import { runConcurrently } from "../runner/concurrency.ts";
+import type { SeededSession } from "../runner/seed.ts";
+import { connect, passThrough } from "./bare-service.ts";
+import { validateRequestFor } from "./requests.ts";
 
 /** Returns a function that sends one prepared request to the echo server `count` times. */
 export function echoClient(

@@ -1,20 +1,20 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { systemClock } from "#server/base/clock.js";
-import { randomBase62 } from "#server/base/random.js";
-import { partitionOf } from "#server/session/partition.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import type { Store } from "#server/store/store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { randomBase62 } from "#server/base/random.ts";
+import { partitionOf } from "#server/session/partition.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
+import type { Store } from "#server/store/store.ts";
 import { Redis } from "ioredis";
 
-import { Deployment } from "../../test/kit/deployment/deployment.js";
-import { startProcess } from "../../test/kit/process/child.js";
-import type { RedisServer } from "../../test/kit/redis/start-redis.js";
-import { eventually } from "../../test/kit/time/eventually.js";
-import type { Bench } from "../runner/scenario.js";
-import { createCommand, makeSession, revokeCommand } from "./store-commands.js";
+import { Deployment } from "../../test/kit/deployment/deployment.ts";
+import { startProcess } from "../../test/kit/process/child.ts";
+import type { RedisServer } from "../../test/kit/redis/start-redis.ts";
+import { eventually } from "../../test/kit/time/eventually.ts";
+import type { Bench } from "../runner/scenario.ts";
+import { createCommand, makeSession, revokeCommand } from "./store-commands.ts";
 
 /** `everysec` first flushes after a second, so each kill is slow, and servers run in parallel. */
 const SERVERS = 20;

@@ -1,14 +1,14 @@
-import type { GhzReport } from "#server/cli/load/ghz.js";
-import { latencyOf } from "#server/cli/load/latencies.js";
-import { runLoad } from "#server/cli/load/run-load.js";
-import type { LoadTarget } from "#server/cli/load/seed-load.js";
+import type { GhzReport } from "#server/cli/load/ghz.ts";
+import { latencyOf } from "#server/cli/load/latencies.ts";
+import { runLoad } from "#server/cli/load/run-load.ts";
+import type { LoadTarget } from "#server/cli/load/seed-load.ts";
 
-import { pathWithGhz } from "../../test/kit/process/ghz.js";
-import { endedChildrenUs, type Processes } from "../runner/cpu.js";
-import { measure, type Throughput, throughputFigures } from "../runner/rounds.js";
-import type { Bench, Figure } from "../runner/scenario.js";
-import { cost } from "../runner/statistics.js";
-import { roundSeconds } from "./instance.js";
+import { pathWithGhz } from "../../test/kit/process/ghz.ts";
+import { endedChildrenUs, type Processes } from "../runner/cpu.ts";
+import { measure, type Throughput, throughputFigures } from "../runner/rounds.ts";
+import type { Bench, Figure } from "../runner/scenario.ts";
+import { cost } from "../runner/statistics.ts";
+import { roundSeconds } from "./instance.ts";
 
 interface GhzRound extends Throughput {
   readonly p50: number;

@@ -1,17 +1,17 @@
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 
-import { connect } from "#server/cli/common/connection.js";
-import type { LoadTarget } from "#server/cli/load/seed-load.js";
+import { connect } from "#server/cli/common/connection.ts";
+import type { LoadTarget } from "#server/cli/load/seed-load.ts";
 
-import type { Bench } from "../runner/scenario.js";
-import { type SeededSession, seedSessions, TENANT } from "../runner/seed.js";
+import type { Bench } from "../runner/scenario.ts";
+import { type SeededSession, seedSessions, TENANT } from "../runner/seed.ts";
 import {
   type AuthorityOptions,
   type BenchRedis,
   startAuthority,
   startRedis,
-} from "../runner/servers.js";
+} from "../runner/servers.ts";
 
 /** An authority instance and its Redis, ready for either load generator. */
 export interface BenchInstance extends LoadTarget, Awaited<ReturnType<typeof startAuthority>> {

@@ -1,6 +1,6 @@
 import { connect, type Socket } from "node:net";
 
-import { PREFACE } from "../../test/kit/clients/http2-frames.js";
+import { PREFACE } from "../../test/kit/clients/http2-frames.ts";
 
 // A minimal HTTP/2 (RFC 9113) client for unary calls to one method. ghz, grpc-js and node:http2
 // spend about as much CPU on a call as the server, so on the same machine they cannot saturate it,

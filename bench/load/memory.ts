@@ -1,4 +1,4 @@
-import type { Child } from "../../test/kit/process/child.js";
+import type { Child } from "../../test/kit/process/child.ts";
 
 /** The memory use of a process after garbage collection, in bytes. */
 export interface Memory {

@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { connect } from "node:net";
 
-import { eventually } from "../../test/kit/time/eventually.js";
-import type { BenchRedis } from "../runner/servers.js";
+import { eventually } from "../../test/kit/time/eventually.ts";
+import type { BenchRedis } from "../runner/servers.ts";
 
 /** A command as a client sent it. Each character of a word is one byte. */
 export interface RedisCommand {

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { LeanConnection } from "./lean-connection.js";
-import type { Requests } from "./requests.js";
+import type { LeanConnection } from "./lean-connection.ts";
+import type { Requests } from "./requests.ts";
 
 interface OpenLoopOptions {
   readonly requests: Requests;

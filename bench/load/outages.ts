@@ -4,14 +4,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { credentials } from "@grpc/grpc-js";
 
-import { SessionApi } from "../../test/kit/clients/session-api.js";
-import { runConcurrently } from "../runner/concurrency.js";
-import { pinToCores } from "../runner/cores.js";
-import { startCpuCount } from "../runner/cpu.js";
-import type { Bench } from "../runner/scenario.js";
-import type { CallingFleet } from "./processes/calling-fleet.js";
-import { startRemote } from "./remote.js";
-import { type Setup, startSetup } from "./setup.js";
+import { SessionApi } from "../../test/kit/clients/session-api.ts";
+import { runConcurrently } from "../runner/concurrency.ts";
+import { pinToCores } from "../runner/cores.ts";
+import { startCpuCount } from "../runner/cpu.ts";
+import type { Bench } from "../runner/scenario.ts";
+import type { CallingFleet } from "./processes/calling-fleet.ts";
+import { startRemote } from "./remote.ts";
+import { type Setup, startSetup } from "./setup.ts";
 
 /** The clients of one process. */
 export interface Fleet {

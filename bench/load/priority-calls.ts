@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 
-import { eventually } from "../../test/kit/time/eventually.js";
-import { seedSessions } from "../runner/seed.js";
-import { percentile } from "../runner/statistics.js";
-import type { BenchInstance } from "./instance.js";
-import { LeanConnection } from "./lean-connection.js";
-import { type CallRecord, openLoop } from "./open-loop.js";
-import { type Requests, revokeRequests, syncRequests } from "./requests.js";
+import { eventually } from "../../test/kit/time/eventually.ts";
+import { seedSessions } from "../runner/seed.ts";
+import { percentile } from "../runner/statistics.ts";
+import type { BenchInstance } from "./instance.ts";
+import { LeanConnection } from "./lean-connection.ts";
+import { type CallRecord, openLoop } from "./open-loop.ts";
+import { type Requests, revokeRequests, syncRequests } from "./requests.ts";
 
 /** The SDK's deadline. A later response does not count as answered. */
 export const DEADLINE_MS = 1_000;

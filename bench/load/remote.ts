@@ -1,7 +1,7 @@
-import type { Child } from "../../test/kit/process/child.js";
-import { startBuilt } from "../runner/builds.js";
-import type { Bench } from "../runner/scenario.js";
-import type { CallResult, Calls } from "./processes/serve-calls.js";
+import type { Child } from "../../test/kit/process/child.ts";
+import { startBuilt } from "../runner/builds.ts";
+import type { Bench } from "../runner/scenario.ts";
+import type { CallResult, Calls } from "./processes/serve-calls.ts";
 
 /** Makes a hung process fail the run. */
 const CALL_TIMEOUT_MS = 300_000;

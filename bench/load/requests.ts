@@ -7,8 +7,8 @@ import {
   ValidateSessionRequest,
 } from "@coatcheck/proto";
 
-import { grpcMessage } from "../../test/kit/clients/http2-frames.js";
-import { type SeededSession, TENANT } from "../runner/seed.js";
+import { grpcMessage } from "../../test/kit/clients/http2-frames.ts";
+import { type SeededSession, TENANT } from "../runner/seed.ts";
 
 /** Encoded requests of one method, for the lean generator. */
 export interface Requests {

@@ -3,9 +3,9 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import type { SessionClient, SessionClientOptions, Validation } from "@coatcheck/client";
 
-import { createTestClient } from "../../test/kit/clients/sdk.js";
-import { runConcurrently } from "../runner/concurrency.js";
-import { type SeededSession, TENANT } from "../runner/seed.js";
+import { createTestClient } from "../../test/kit/clients/sdk.ts";
+import { runConcurrently } from "../runner/concurrency.ts";
+import { type SeededSession, TENANT } from "../runner/seed.ts";
 
 /**
  * The largest allowed L, so that a stall cannot end a lease in scenarios that do not measure Syncs.

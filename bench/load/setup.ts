@@ -5,18 +5,18 @@ import { parseEnv } from "node:util";
 
 import { Redis } from "ioredis";
 
-import { type Child, startProcess } from "../../test/kit/process/child.js";
-import { freePort } from "../../test/kit/process/free-port.js";
-import { REDIS_PROGRAM } from "../../test/kit/redis/program.js";
-import { eventually } from "../../test/kit/time/eventually.js";
-import { startBuilt } from "../runner/builds.js";
-import type { Bench } from "../runner/scenario.js";
+import { type Child, startProcess } from "../../test/kit/process/child.ts";
+import { freePort } from "../../test/kit/process/free-port.ts";
+import { REDIS_PROGRAM } from "../../test/kit/redis/program.ts";
+import { eventually } from "../../test/kit/time/eventually.ts";
+import { startBuilt } from "../runner/builds.ts";
+import type { Bench } from "../runner/scenario.ts";
 import {
   type BenchRedis,
   cleanEnvironment,
   profileFlags,
   RELAXED_LIMITS,
-} from "../runner/servers.js";
+} from "../runner/servers.ts";
 
 type Variables = Readonly<Record<string, string | undefined>>;
 

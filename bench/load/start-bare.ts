@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 
-import type { AuthorityProcess } from "../../test/kit/deployment/deployment.js";
-import { eventually } from "../../test/kit/time/eventually.js";
-import type { Bench } from "../runner/scenario.js";
-import { type SeededSession, seedSessions } from "../runner/seed.js";
-import { deploymentOf } from "../runner/servers.js";
-import type { BareServer } from "./processes/bare-server.js";
-import { startRemote } from "./remote.js";
-import { openStream, revoke } from "./streams.js";
+import type { AuthorityProcess } from "../../test/kit/deployment/deployment.ts";
+import { eventually } from "../../test/kit/time/eventually.ts";
+import type { Bench } from "../runner/scenario.ts";
+import { type SeededSession, seedSessions } from "../runner/seed.ts";
+import { deploymentOf } from "../runner/servers.ts";
+import type { BareServer } from "./processes/bare-server.ts";
+import { startRemote } from "./remote.ts";
+import { openStream, revoke } from "./streams.ts";
 
 /** A baseline server, and the recorded revocation event that it sends for every call. */
 interface RunningBareServer extends Omit<AuthorityProcess, "port"> {

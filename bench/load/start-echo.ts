@@ -1,14 +1,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { createSessions, type TestTenant } from "#server/cli/load/sessions.js";
+import { createSessions, type TestTenant } from "#server/cli/load/sessions.ts";
 import { SessionServiceService } from "@coatcheck/proto";
 
-import { startBuilt } from "../runner/builds.js";
-import type { Bench } from "../runner/scenario.js";
-import { newSubjects, type SeededSession } from "../runner/seed.js";
-import { validateRequestFor } from "./requests.js";
-import type { Setup } from "./setup.js";
+import { startBuilt } from "../runner/builds.ts";
+import type { Bench } from "../runner/scenario.ts";
+import { newSubjects, type SeededSession } from "../runner/seed.ts";
+import { validateRequestFor } from "./requests.ts";
+import type { Setup } from "./setup.ts";
 
 interface EchoServer {
   readonly address: string;

@@ -1,9 +1,9 @@
 import { createHash, randomBytes } from "node:crypto";
 
-import { subjectPartition } from "#server/session/partition.js";
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-import { mintSessionId } from "#server/session/token.js";
-import type { SessionStore } from "#server/store/session-store.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import { DEFAULT_POLICY } from "#server/session/policy.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import type { SessionStore } from "#server/store/session-store.ts";
 
 const TENANT = "bench";
 

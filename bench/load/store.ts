@@ -1,20 +1,20 @@
 import { randomBytes } from "node:crypto";
 
-import { systemClock } from "#server/base/clock.js";
-import { subjectPartition } from "#server/session/partition.js";
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-import { mintSessionId } from "#server/session/token.js";
-import type { ListCursor } from "#server/store/commands/read-sessions.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import type { Store } from "#server/store/store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { subjectPartition } from "#server/session/partition.ts";
+import { DEFAULT_POLICY } from "#server/session/policy.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import type { ListCursor } from "#server/store/commands/read-sessions.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
+import type { Store } from "#server/store/store.ts";
 
-import type { SessionApi } from "../../test/kit/clients/session-api.js";
-import { Deployment } from "../../test/kit/deployment/deployment.js";
-import { keyedConfiguration } from "../../test/kit/deployment/encryption-keys.js";
-import type { Bench } from "../runner/scenario.js";
-import { TENANT } from "../runner/seed.js";
-import { type BenchRedis, startRedis } from "../runner/servers.js";
-import { createTokenDigest, createCommand, type SessionRef } from "./store-commands.js";
+import type { SessionApi } from "../../test/kit/clients/session-api.ts";
+import { Deployment } from "../../test/kit/deployment/deployment.ts";
+import { keyedConfiguration } from "../../test/kit/deployment/encryption-keys.ts";
+import type { Bench } from "../runner/scenario.ts";
+import { TENANT } from "../runner/seed.ts";
+import { type BenchRedis, startRedis } from "../runner/servers.ts";
+import { createTokenDigest, createCommand, type SessionRef } from "./store-commands.ts";
 
 /** The reaper is off, so that its scripts are not measured. */
 const STORE_OPTIONS = { namespace: "cc:", reapIntervalMs: 0, commandTimeoutMs: 10_000 };

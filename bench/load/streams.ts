@@ -3,9 +3,9 @@ import { once } from "node:events";
 
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import type { SessionApi } from "../../test/kit/clients/session-api.js";
-import { type SeededSession, TENANT } from "../runner/seed.js";
-import { connect, passThrough, PATHS } from "./bare-service.js";
+import type { SessionApi } from "../../test/kit/clients/session-api.ts";
+import { type SeededSession, TENANT } from "../runner/seed.ts";
+import { connect, passThrough, PATHS } from "./bare-service.ts";
 
 /** The first byte of a WatchRevocationsResponse with events: field 2, length-delimited. */
 const BATCH_TAG = 0x12;

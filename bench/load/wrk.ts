@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { startProcess } from "../../test/kit/process/child.js";
-import type { Bench } from "../runner/scenario.js";
+import { startProcess } from "../../test/kit/process/child.ts";
+import type { Bench } from "../runner/scenario.ts";
 
 interface WrkOptions {
   readonly method: "GET" | "POST";

@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 
-import { findScenarios, loadScenario } from "./run-scenario.js";
-import type { Bench } from "./scenario.js";
+import { findScenarios, loadScenario } from "./run-scenario.ts";
+import type { Bench } from "./scenario.ts";
 
 const FLAG = { type: "boolean", default: false } as const;
 const RUNNER_OPTIONS = {

@@ -1,13 +1,13 @@
 import { cpSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
-import { type Child, ROOT, type startChild, startProcess } from "../../test/kit/process/child.js";
-import { compile, compiledEntry, compileTree } from "../../test/kit/process/compile.js";
-import type { Bench } from "./scenario.js";
+import { type Child, ROOT, type startChild, startProcess } from "../../test/kit/process/child.ts";
+import { compile, compiledEntry, compileTree } from "../../test/kit/process/compile.ts";
+import type { Bench } from "./scenario.ts";
 
 /*
- * Measured processes run plain JavaScript, as a deployment does. Under tsx, creating a closure
- * costs an extra call that sets its name, and the loader's thread uses memory.
+ * Measured processes run plain JavaScript, as a deployment does. Stripping types costs time and
+ * memory at the start.
  */
 
 let root: string | undefined;

@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from "node:child_process";
 
-import type { Processes } from "./cpu.js";
+import type { Processes } from "./cpu.ts";
 
 /** Read at import, because pinning this process would shorten the list. */
 const CORES = allowedCores();

@@ -1,5 +1,5 @@
-import { type Processes, startCpuCount } from "./cpu.js";
-import type { Bench, Figure } from "./scenario.js";
+import { type Processes, startCpuCount } from "./cpu.ts";
+import type { Bench, Figure } from "./scenario.ts";
 
 /**
  * A side is one of the configurations that a scenario compares.

@@ -2,8 +2,8 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../../test/kit/process/child.js";
-import type { Bench, Findings, Scenario } from "./scenario.js";
+import { ROOT } from "../../test/kit/process/child.ts";
+import type { Bench, Findings, Scenario } from "./scenario.ts";
 
 const FOLDER = `${ROOT}bench/scenarios`;
 

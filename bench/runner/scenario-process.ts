@@ -1,7 +1,7 @@
-import type { Selection } from "./arguments.js";
-import { messageOf, runCommand } from "./command.js";
-import { loadScenario, runScenario } from "./run-scenario.js";
-import type { Bench, Findings } from "./scenario.js";
+import type { Selection } from "./arguments.ts";
+import { messageOf, runCommand } from "./command.ts";
+import { loadScenario, runScenario } from "./run-scenario.ts";
+import type { Bench, Findings } from "./scenario.ts";
 
 /** The argument of this process, as JSON. */
 export interface RunRequest extends Selection, Pick<Bench, "quick" | "profileFolder"> {

@@ -1,6 +1,6 @@
-import { connect } from "#server/cli/common/connection.js";
-import { createSessions, newSubjects } from "#server/cli/load/sessions.js";
-import { type SeededSession, SESSION_DATA, TENANT } from "#server/cli/load/workloads.js";
+import { connect } from "#server/cli/common/connection.ts";
+import { createSessions, newSubjects } from "#server/cli/load/sessions.ts";
+import { type SeededSession, SESSION_DATA, TENANT } from "#server/cli/load/workloads.ts";
 
 export { newSubjects, type SeededSession, SESSION_DATA, TENANT };
 

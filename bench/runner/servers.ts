@@ -1,9 +1,9 @@
 import { Redis } from "ioredis";
 
-import { type AuthorityProcess, Deployment } from "../../test/kit/deployment/deployment.js";
-import { freePort } from "../../test/kit/process/free-port.js";
-import { startBuilt } from "./builds.js";
-import type { Bench } from "./scenario.js";
+import { type AuthorityProcess, Deployment } from "../../test/kit/deployment/deployment.ts";
+import { freePort } from "../../test/kit/process/free-port.ts";
+import { startBuilt } from "./builds.ts";
+import type { Bench } from "./scenario.ts";
 
 /** Returns a deployment that stops with the scenario, in order with its other clean-up steps. */
 export function deploymentOf({ defer }: Bench): Deployment {

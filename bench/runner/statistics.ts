@@ -1,6 +1,6 @@
-import { percentile } from "#server/cli/load/latencies.js";
+import { percentile } from "#server/cli/load/latencies.ts";
 
-import type { Figure, Target } from "./scenario.js";
+import type { Figure, Target } from "./scenario.ts";
 
 export { percentile };
 

@@ -1,5 +1,5 @@
-import type { Bench, Figure } from "./scenario.js";
-import { count } from "./statistics.js";
+import type { Bench, Figure } from "./scenario.ts";
+import { count } from "./statistics.ts";
 
 /** Reads the number of trials from a flag. Throws unless it is a positive integer. */
 export function trialCount(bench: Bench, flag: string, fallback: number): number {

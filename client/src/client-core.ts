@@ -1,40 +1,40 @@
-import { instantOf } from "./base/instant.js";
-import type { LogChanges } from "./cache/log-follower.js";
-import { ValidationCache } from "./cache/validation-cache.js";
-import { AttributeListener, type FollowOptions } from "./follow/attribute-listener.js";
-import { ExpiryTracker, type EndedSession } from "./follow/expiry-tracker.js";
-import { Followers } from "./follow/followers.js";
-import type { FollowerState } from "./follow/session-check.js";
-import { Mutations } from "./mutations/mutations.js";
-import { RecentRevocations } from "./mutations/recent-revocations.js";
-import type { ObservedDelay } from "./mutations/revocations.js";
-import { TenantCalls } from "./mutations/tenant-calls.js";
+import { instantOf } from "./base/instant.ts";
+import type { LogChanges } from "./cache/log-follower.ts";
+import { ValidationCache } from "./cache/validation-cache.ts";
+import { AttributeListener, type FollowOptions } from "./follow/attribute-listener.ts";
+import { ExpiryTracker, type EndedSession } from "./follow/expiry-tracker.ts";
+import { Followers } from "./follow/followers.ts";
+import type { FollowerState } from "./follow/session-check.ts";
+import { Mutations } from "./mutations/mutations.ts";
+import { RecentRevocations } from "./mutations/recent-revocations.ts";
+import type { ObservedDelay } from "./mutations/revocations.ts";
+import { TenantCalls } from "./mutations/tenant-calls.ts";
 import {
   INITIAL_STALENESS_MS,
   SDK_VERSION,
   type ResolvedOptions,
   STALENESS_MIN_MS,
-} from "./options/client-options.js";
-import type { CacheSynchronizer } from "./sync/cache-synchronizer.js";
-import { readStatus, type ClientStatus } from "./telemetry/client-status.js";
-import { guardListener, Listeners } from "./telemetry/listeners.js";
-import { registerMetrics } from "./telemetry/register-metrics.js";
-import { RevocationListeners } from "./telemetry/revocation-listeners.js";
-import { GuardedSynchronizer } from "./test-time/fake-timers.js";
-import type { Network } from "./test-time/network.js";
-import type { Transport } from "./transport/transport.js";
-import { Delegator } from "./validation/delegator.js";
-import { TenantRefusals } from "./validation/tenant-refusals.js";
-import { TouchReporter } from "./validation/touch-reporter.js";
-import type { ValidateOptions } from "./validation/validate-options.js";
+} from "./options/client-options.ts";
+import type { CacheSynchronizer } from "./sync/cache-synchronizer.ts";
+import { readStatus, type ClientStatus } from "./telemetry/client-status.ts";
+import { guardListener, Listeners } from "./telemetry/listeners.ts";
+import { registerMetrics } from "./telemetry/register-metrics.ts";
+import { RevocationListeners } from "./telemetry/revocation-listeners.ts";
+import { GuardedSynchronizer } from "./test-time/fake-timers.ts";
+import type { Network } from "./test-time/network.ts";
+import type { Transport } from "./transport/transport.ts";
+import { Delegator } from "./validation/delegator.ts";
+import { TenantRefusals } from "./validation/tenant-refusals.ts";
+import { TouchReporter } from "./validation/touch-reporter.ts";
+import type { ValidateOptions } from "./validation/validate-options.ts";
 import {
   type AdapterCounter,
   createValidationCounters,
   TARGET,
-} from "./validation/validation-counters.js";
-import { Validator } from "./validation/validator.js";
-import { WatchLag } from "./watch/watch-lag.js";
-import { Watchers } from "./watch/watchers.js";
+} from "./validation/validation-counters.ts";
+import { Validator } from "./validation/validator.ts";
+import { WatchLag } from "./watch/watch-lag.ts";
+import { Watchers } from "./watch/watchers.ts";
 
 /**
  * The state that all of a client's tenants share: connections, watch stream, Sync loop and cache.

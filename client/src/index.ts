@@ -3,15 +3,15 @@ export {
   SessionAuthorityError,
   type ConnectionFailure,
   type FailureReason,
-} from "./base/errors.js";
-export { InvalidArgumentError } from "./base/invalid-argument.js";
-export { Token, type TokenLike } from "./base/token.js";
-export type { EndedSession } from "./follow/expiry-tracker.js";
-export type { FollowOptions } from "./follow/attribute-listener.js";
-export type { Follow } from "./follow/followers.js";
-export type { FailureCause } from "./sync/failure-tracker.js";
-export type { Freshness } from "./sync/cache-synchronizer.js";
-export type { Logger } from "./base/logger.js";
+} from "./base/errors.ts";
+export { InvalidArgumentError } from "./base/invalid-argument.ts";
+export { Token, type TokenLike } from "./base/token.ts";
+export type { EndedSession } from "./follow/expiry-tracker.ts";
+export type { FollowOptions } from "./follow/attribute-listener.ts";
+export type { Follow } from "./follow/followers.ts";
+export type { FailureCause } from "./sync/failure-tracker.ts";
+export type { Freshness } from "./sync/cache-synchronizer.ts";
+export type { Logger } from "./base/logger.ts";
 export type {
   Attributes,
   AuthenticationFacts,
@@ -38,7 +38,7 @@ export type {
   SessionData,
   UpdateOptions,
   UpdateSubjectOptions,
-} from "./mutations/mutation-options.js";
+} from "./mutations/mutation-options.ts";
 export type {
   CreatedSession,
   Exchange,
@@ -52,32 +52,32 @@ export type {
   SubjectUpdate,
   TenantRevocation,
   UpdatedSession,
-} from "./mutations/mutation-results.js";
-export type { OwnerCondition, SessionOwner, SubjectLike } from "./mutations/owner.js";
-export type { SessionClientOptions } from "./options/client-options.js";
-export type { ReadyOptions } from "./options/client-options.js";
-export { createSessionClient, type SessionClient, type TenantSessions } from "./session-client.js";
+} from "./mutations/mutation-results.ts";
+export type { OwnerCondition, SessionOwner, SubjectLike } from "./mutations/owner.ts";
+export type { SessionClientOptions } from "./options/client-options.ts";
+export type { ReadyOptions } from "./options/client-options.ts";
+export { createSessionClient, type SessionClient, type TenantSessions } from "./session-client.ts";
 export type {
   ClientStatus,
   LastFailure,
   PartitionStatus,
   StatusCounters,
-} from "./telemetry/client-status.js";
-export type { ClientCredentials, ServiceKey, TlsCredentials } from "./transport/channel-options.js";
-export type { DelegateOptions, Delegation, DelegationTerms } from "./validation/delegator.js";
+} from "./telemetry/client-status.ts";
+export type { ClientCredentials, ServiceKey, TlsCredentials } from "./transport/channel-options.ts";
+export type { DelegateOptions, Delegation, DelegationTerms } from "./validation/delegator.ts";
 export type {
   Conditions,
   PresentedBinding,
   Requirements,
   ValidateOptions,
-} from "./validation/validate-options.js";
-export type { Validation, ValidResult } from "./validation/validation.js";
-export { checkpointRevision } from "./watch/checkpoint.js";
+} from "./validation/validate-options.ts";
+export type { Validation, ValidResult } from "./validation/validation.ts";
+export { checkpointRevision } from "./watch/checkpoint.ts";
 export {
   effectOnSession,
   type SessionEffect,
   type WatchedSession,
-} from "./watch/session-effect.js";
+} from "./watch/session-effect.ts";
 export type {
   Checkpointed,
   DisconnectedEvent,
@@ -86,20 +86,20 @@ export type {
   LogEvent,
   ProgressEvent,
   WatchEvent,
-} from "./watch/watch-event.js";
-export type { OnRevokedOptions, WatchExpiriesOptions, WatchOptions } from "./watch/watchers.js";
+} from "./watch/watch-event.ts";
+export type { OnRevokedOptions, WatchExpiriesOptions, WatchOptions } from "./watch/watchers.ts";
 
 // For libraries
-export { systemClock, type Clock, type Timer } from "./base/clock.js";
+export { systemClock, type Clock, type Timer } from "./base/clock.ts";
 export type {
   EventTarget,
   GapReason,
   RevocationEvent,
   RevocationGap,
   Tenants,
-} from "./base/event.js";
-export type { Randomness } from "./base/random.js";
-export type { Revision } from "./base/revision.js";
+} from "./base/event.ts";
+export type { Randomness } from "./base/random.ts";
+export type { Revision } from "./base/revision.ts";
 export type {
   AttributeVersion,
   BindingField,
@@ -115,5 +115,5 @@ export type {
   Session,
   SessionEnd,
   ValidationOutcome,
-} from "./base/session.js";
-export { sessionIdOf, tokenDigest } from "./base/token.js";
+} from "./base/session.ts";
+export { sessionIdOf, tokenDigest } from "./base/token.ts";

@@ -1,6 +1,6 @@
-import { sleep, systemClock } from "./base/clock.js";
-import type { Session } from "./base/session.js";
-import type { SessionPage } from "./mutations/mutation-results.js";
+import { sleep, systemClock } from "./base/clock.ts";
+import type { Session } from "./base/session.ts";
+import type { SessionPage } from "./mutations/mutation-results.ts";
 
 const PAGES_MAX = 10;
 

@@ -1,12 +1,12 @@
-import { type Awaitable, isPending } from "./base/awaitable.js";
-import { SessionAuthorityError } from "./base/errors.js";
-import type { RevocationEvent } from "./base/event.js";
-import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
-import { Token, type TokenLike } from "./base/token.js";
-import { ClientCore } from "./client-core.js";
-import type { FollowOptions } from "./follow/attribute-listener.js";
-import type { EndedSession } from "./follow/expiry-tracker.js";
-import type { Follow } from "./follow/followers.js";
+import { type Awaitable, isPending } from "./base/awaitable.ts";
+import { SessionAuthorityError } from "./base/errors.ts";
+import type { RevocationEvent } from "./base/event.ts";
+import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.ts";
+import { Token, type TokenLike } from "./base/token.ts";
+import { ClientCore } from "./client-core.ts";
+import type { FollowOptions } from "./follow/attribute-listener.ts";
+import type { EndedSession } from "./follow/expiry-tracker.ts";
+import type { Follow } from "./follow/followers.ts";
 import type {
   BeginLoginOptions,
   CreateOptions,
@@ -25,7 +25,7 @@ import type {
   RotateOptions,
   UpdateOptions,
   UpdateSubjectOptions,
-} from "./mutations/mutation-options.js";
+} from "./mutations/mutation-options.ts";
 import type {
   CreatedSession,
   Exchange,
@@ -39,36 +39,36 @@ import type {
   SubjectUpdate,
   TenantRevocation,
   UpdatedSession,
-} from "./mutations/mutation-results.js";
-import { Mutations } from "./mutations/mutations.js";
-import type { SubjectLike } from "./mutations/owner.js";
-import { type GroupRevocation, MARK_REVOCATIONS } from "./mutations/recent-revocations.js";
-import { Revocations } from "./mutations/revocations.js";
-import type { TenantCalls } from "./mutations/tenant-calls.js";
+} from "./mutations/mutation-results.ts";
+import { Mutations } from "./mutations/mutations.ts";
+import type { SubjectLike } from "./mutations/owner.ts";
+import { type GroupRevocation, MARK_REVOCATIONS } from "./mutations/recent-revocations.ts";
+import { Revocations } from "./mutations/revocations.ts";
+import type { TenantCalls } from "./mutations/tenant-calls.ts";
 import {
   READY,
   type ReadyOptions,
   type ResolvedOptions,
   resolveOptions,
   type SessionClientOptions,
-} from "./options/client-options.js";
-import { callable, callback, name } from "./options/option-validators.js";
-import { readArgument, readOptions } from "./options/read-options.js";
-import { chooseTenant, isServed } from "./options/tenant-choice.js";
-import type { ClientStatus } from "./telemetry/client-status.js";
-import { type Network, openNetwork } from "./test-time/network.js";
-import type { DelegateOptions, Delegation } from "./validation/delegator.js";
-import { VALIDATE_BODIES, type ValidateOptions } from "./validation/validate-options.js";
-import { type AdapterCounter, COUNT } from "./validation/validation-counters.js";
-import type { TenantScope } from "./validation/validation-input.js";
-import type { Validation } from "./validation/validation.js";
-import type { ExpiredEvent, WatchEvent } from "./watch/watch-event.js";
+} from "./options/client-options.ts";
+import { callable, callback, name } from "./options/option-validators.ts";
+import { readArgument, readOptions } from "./options/read-options.ts";
+import { chooseTenant, isServed } from "./options/tenant-choice.ts";
+import type { ClientStatus } from "./telemetry/client-status.ts";
+import { type Network, openNetwork } from "./test-time/network.ts";
+import type { DelegateOptions, Delegation } from "./validation/delegator.ts";
+import { VALIDATE_BODIES, type ValidateOptions } from "./validation/validate-options.ts";
+import { type AdapterCounter, COUNT } from "./validation/validation-counters.ts";
+import type { TenantScope } from "./validation/validation-input.ts";
+import type { Validation } from "./validation/validation.ts";
+import type { ExpiredEvent, WatchEvent } from "./watch/watch-event.ts";
 import {
   ON_REVOKED,
   type OnRevokedOptions,
   type WatchExpiriesOptions,
   type WatchOptions,
-} from "./watch/watchers.js";
+} from "./watch/watchers.ts";
 
 /**
  * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and

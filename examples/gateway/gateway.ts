@@ -11,7 +11,7 @@ import {
 } from "@coatcheck/client";
 import type { WebSocket } from "ws";
 
-import type { State } from "./state.js";
+import type { State } from "./state.ts";
 
 export interface Connection {
   readonly socket: WebSocket;

@@ -7,9 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createSessionClient } from "@coatcheck/client";
 import { WebSocketServer } from "ws";
 
-import { Gateway } from "./gateway.js";
-import { State } from "./state.js";
-import { serveTopics } from "./topics.js";
+import { Gateway } from "./gateway.ts";
+import { State } from "./state.ts";
+import { serveTopics } from "./topics.ts";
 
 const keyFile = process.env["COATCHECK_SERVICE_KEY_FILE"] ?? "";
 const key = keyFile === "" ? process.env["COATCHECK_SERVICE_KEY"] : readFileSync(keyFile, "utf8");

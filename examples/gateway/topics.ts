@@ -2,8 +2,8 @@
 
 import type { WebSocket } from "ws";
 
-import type { Connection, Gateway } from "./gateway.js";
-import type { State } from "./state.js";
+import type { Connection, Gateway } from "./gateway.ts";
+import type { State } from "./state.ts";
 
 const TOPICS_MAX = 32;
 const UNSENT_BYTES_MAX = 1 << 20;

@@ -1,10 +1,10 @@
 import type { SessionClient } from "@coatcheck/client";
 import { type Request, Router } from "express";
 
-import { html } from "./html.js";
-import { field, Problem } from "./http.js";
-import { form, page, warning } from "./layout.js";
-import type { Users } from "./users.js";
+import { html } from "./html.ts";
+import { field, Problem } from "./http.ts";
+import { form, page, warning } from "./layout.ts";
+import type { Users } from "./users.ts";
 
 /** The minimum length that NIST SP 800-63B-4 allows if a password is the only factor. */
 const LENGTH_MIN = 15;

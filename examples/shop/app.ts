@@ -4,16 +4,16 @@ import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { coatcheck, type SessionRefusal } from "@coatcheck/client/express";
 import express, { type Express, type NextFunction, type Request, type Response } from "express";
 
-import { accountRoutes } from "./account.js";
-import { cartRoutes } from "./cart.js";
-import { deviceRoutes } from "./devices.js";
-import { feed } from "./feed.js";
-import { ownPage, Problem } from "./http.js";
-import { problemPage } from "./layout.js";
-import { loginPage, loginRoutes } from "./login.js";
-import { confirmPage, paymentRoutes } from "./payment.js";
-import { type QueueReminder, reminderRoutes } from "./reminder.js";
-import type { Users } from "./users.js";
+import { accountRoutes } from "./account.ts";
+import { cartRoutes } from "./cart.ts";
+import { deviceRoutes } from "./devices.ts";
+import { feed } from "./feed.ts";
+import { ownPage, Problem } from "./http.ts";
+import { problemPage } from "./layout.ts";
+import { loginPage, loginRoutes } from "./login.ts";
+import { confirmPage, paymentRoutes } from "./payment.ts";
+import { type QueueReminder, reminderRoutes } from "./reminder.ts";
+import type { Users } from "./users.ts";
 
 const HEADERS = {
   "content-security-policy":

@@ -1,9 +1,9 @@
 import { type Session, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { type Request, Router } from "express";
 
-import { type Html, html } from "./html.js";
-import { field, Problem } from "./http.js";
-import { form, page } from "./layout.js";
+import { type Html, html } from "./html.ts";
+import { field, Problem } from "./http.ts";
+import { form, page } from "./layout.ts";
 
 const COATS = [
   { id: "trench", name: "Trench coat", euros: 180 },

@@ -1,9 +1,9 @@
 import type { Session, SessionClient } from "@coatcheck/client";
 import { type Request, Router } from "express";
 
-import { type Html, html } from "./html.js";
-import { Problem } from "./http.js";
-import { form, page } from "./layout.js";
+import { type Html, html } from "./html.ts";
+import { Problem } from "./http.ts";
+import { form, page } from "./layout.ts";
 
 const WHY = {
   reason: "user-logout",

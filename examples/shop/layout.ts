@@ -1,6 +1,6 @@
 import type { Request } from "express";
 
-import { type Html, html } from "./html.js";
+import { type Html, html } from "./html.ts";
 
 /** The notices that `?done=` can select. A fixed list stops a link from injecting its own text. */
 const NOTICES = new Map<unknown, string>([

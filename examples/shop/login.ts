@@ -1,10 +1,10 @@
 import Bowser from "bowser";
 import { type Request, Router } from "express";
 
-import { html } from "./html.js";
-import { field, ownPage } from "./http.js";
-import { form, page, warning } from "./layout.js";
-import type { Users } from "./users.js";
+import { html } from "./html.ts";
+import { field, ownPage } from "./http.ts";
+import { form, page, warning } from "./layout.ts";
+import type { Users } from "./users.ts";
 
 /** Creates the login and logout routes. */
 export function loginRoutes(users: Users): Router {

@@ -8,9 +8,9 @@ import type { AddressInfo } from "node:net";
 import { createSessionClient } from "@coatcheck/client";
 import { startTestAuthority } from "@coatcheck/server/testing";
 
-import { createShop } from "./app.js";
-import { createReminderQueue } from "./reminder.js";
-import { Users } from "./users.js";
+import { createShop } from "./app.ts";
+import { createReminderQueue } from "./reminder.ts";
+import { Users } from "./users.ts";
 
 const authority = await startTestAuthority();
 const sessions = createSessionClient({

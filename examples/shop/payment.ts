@@ -1,11 +1,11 @@
 import type { SessionClient } from "@coatcheck/client";
 import { type Request, Router } from "express";
 
-import { cartOf, cartView, saveCart, totalOf } from "./cart.js";
-import { html } from "./html.js";
-import { field, Problem } from "./http.js";
-import { form, page, warning } from "./layout.js";
-import type { Users } from "./users.js";
+import { cartOf, cartView, saveCart, totalOf } from "./cart.ts";
+import { html } from "./html.ts";
+import { field, Problem } from "./http.ts";
+import { form, page, warning } from "./layout.ts";
+import type { Users } from "./users.ts";
 
 /** A payment requires authentication with a second factor within the last five minutes. */
 const PAYMENT = { minAal: 2, maxAuthAgeMs: 5 * 60_000 };

@@ -4,8 +4,8 @@ import type { SessionClient } from "@coatcheck/client";
 import { delegationToken } from "@coatcheck/client/express";
 import { Router } from "express";
 
-import { cartOf, totalOf } from "./cart.js";
-import { Problem } from "./http.js";
+import { cartOf, totalOf } from "./cart.ts";
+import { Problem } from "./http.ts";
 
 const DELAY_MS = 30_000;
 const ATTEMPTS_MAX = 10;

@@ -3,7 +3,7 @@ import { randomBytes, scrypt, timingSafeEqual } from "node:crypto";
 import { TOTP } from "otpauth";
 import { RateLimiterMemory } from "rate-limiter-flexible";
 
-import { Problem } from "./http.js";
+import { Problem } from "./http.ts";
 
 /**
  * One of the scrypt settings that OWASP's password storage cheat sheet recommends. It uses 16 MiB.

@@ -1,3 +1,3 @@
-export type { ClientClass, MessageFns, PartialMessage, ServiceMethod } from "./contract-support.js";
-export * from "./gen/contract.js";
-export { omitIpServerName } from "./server-name.js";
+export type { ClientClass, MessageFns, PartialMessage, ServiceMethod } from "./contract-support.ts";
+export * from "./gen/contract.ts";
+export { omitIpServerName } from "./server-name.ts";

@@ -2,7 +2,7 @@ import { isIP } from "node:net";
 
 import type { ChannelCredentials } from "@grpc/grpc-js";
 
-import { checkGrpcInternals, type Connector } from "./internal/grpc-internals.js";
+import { checkGrpcInternals, type Connector } from "./internal/grpc-internals.ts";
 
 /**
  * Changes TLS credentials so that they send no server name (SNI) to an IP address, and returns them.

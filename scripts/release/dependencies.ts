@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, cpSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { attempt, run } from "./command.js";
-import { tarballName, WORKSPACES, writeJson } from "./manifests.js";
+import { attempt, run } from "./command.ts";
+import { tarballName, WORKSPACES, writeJson } from "./manifests.ts";
 
 /** The outcome of `npm audit`. Only findings that are high or critical count (B-21). */
 export type Audit = "passed" | "failed" | "unavailable";

@@ -12,10 +12,10 @@ import {
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 
-import { ROOT } from "../run-tool.js";
-import { run } from "./command.js";
-import { MANUAL, relink } from "./links.js";
-import { readManifest, type Workspace, WORKSPACES, writeJson } from "./manifests.js";
+import { ROOT } from "../run-tool.ts";
+import { run } from "./command.ts";
+import { MANUAL, relink } from "./links.ts";
+import { readManifest, type Workspace, WORKSPACES, writeJson } from "./manifests.ts";
 
 const COPIED = [
   ...WORKSPACES,

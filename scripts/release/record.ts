@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Audit } from "./dependencies.js";
-import { writeJson } from "./manifests.js";
+import type { Audit } from "./dependencies.ts";
+import { writeJson } from "./manifests.ts";
 
 const RECORD = "release.json";
 const CHECKSUMS = "SHA256SUMS";

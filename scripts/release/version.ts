@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { run } from "./command.js";
-import { type Manifest, readManifest, WORKSPACES, writeJson } from "./manifests.js";
+import { run } from "./command.ts";
+import { type Manifest, readManifest, WORKSPACES, writeJson } from "./manifests.ts";
 
 const SEMANTIC_VERSION = /^(?:(?:0|[1-9]\d*)\.){2}(?:0|[1-9]\d*)(?:-[a-z]+\.(?:0|[1-9]\d*))?$/;
 /** The files that repeat the version. The SDK has a constant, because a bundle has no manifest. */

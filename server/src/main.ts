@@ -1,6 +1,6 @@
 // The entry point of the authority process.
 
-import { exitOnUnhandledSignals } from "./base/process-one.js";
+import { exitOnUnhandledSignals } from "./base/process-one.ts";
 
 exitOnUnhandledSignals();
-await import("./serve.js");
+await import("./serve.ts");

@@ -1,32 +1,32 @@
 import { setFlagsFromString } from "node:v8";
 
-import type { Authority, InternalOptions } from "./authority/authority.js";
-import { formatBanner, logStartWarnings } from "./authority/banner.js";
-import { createAuthority } from "./authority/create-authority.js";
-import type { RunningAuthority } from "./authority/running-authority.js";
-import { isLoopback } from "./base/address.js";
-import { systemClock } from "./base/clock.js";
-import { ExpiryMonitor } from "./base/expiry-monitor.js";
-import type { Log } from "./base/log.js";
-import { SERVER_VERSION } from "./base/version.js";
-import { flattenQuotedValues } from "./configuration/environment/command-variables.js";
+import type { Authority, InternalOptions } from "./authority/authority.ts";
+import { formatBanner, logStartWarnings } from "./authority/banner.ts";
+import { createAuthority } from "./authority/create-authority.ts";
+import type { RunningAuthority } from "./authority/running-authority.ts";
+import { isLoopback } from "./base/address.ts";
+import { systemClock } from "./base/clock.ts";
+import { ExpiryMonitor } from "./base/expiry-monitor.ts";
+import type { Log } from "./base/log.ts";
+import { SERVER_VERSION } from "./base/version.ts";
+import { flattenQuotedValues } from "./configuration/environment/command-variables.ts";
 import {
   type EnvironmentSettings,
   EnvironmentError,
   readEnvironment,
   readEnvironmentWarnings,
-} from "./configuration/environment/read-environment.js";
-import { ConfigurationFileError } from "./configuration/read-file.js";
+} from "./configuration/environment/read-environment.ts";
+import { ConfigurationFileError } from "./configuration/read-file.ts";
 import {
   type LiveRedisCredentials,
   PasswordFileError,
   redisCredentials,
-} from "./configuration/redis-credentials.js";
-import { UnsafeRedisError } from "./store/redis/doctor/preflight.js";
-import { createRedisStore } from "./store/redis/redis-store.js";
-import { createProcessLog, stopOnUncaught } from "./telemetry/logging.js";
-import { exitImmediately, queueConsole, stdout, writeFatal } from "./telemetry/output.js";
-import { CertificateError } from "./transport/certificate-files.js";
+} from "./configuration/redis-credentials.ts";
+import { UnsafeRedisError } from "./store/redis/doctor/preflight.ts";
+import { createRedisStore } from "./store/redis/redis-store.ts";
+import { createProcessLog, stopOnUncaught } from "./telemetry/logging.ts";
+import { exitImmediately, queueConsole, stdout, writeFatal } from "./telemetry/output.ts";
+import { CertificateError } from "./transport/certificate-files.ts";
 
 /*
  * The program of the authority process. It reads the configuration, starts the authority,

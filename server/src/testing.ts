@@ -2,15 +2,15 @@ import {
   type Authority,
   type AuthorityOptions,
   createAuthority,
-} from "./authority/create-authority.js";
-import { realMonotonicMs, setRealTimer } from "./base/clock.js";
-import { POLICY_DURATIONS, resolvePolicies } from "./configuration/policies.js";
-import { failIfFrozen } from "./testing/fake-timers.js";
-import { ManualClock } from "./testing/manual-clock.js";
-import { testStoreFactory } from "./testing/test-store.js";
+} from "./authority/create-authority.ts";
+import { realMonotonicMs, setRealTimer } from "./base/clock.ts";
+import { POLICY_DURATIONS, resolvePolicies } from "./configuration/policies.ts";
+import { failIfFrozen } from "./testing/fake-timers.ts";
+import { ManualClock } from "./testing/manual-clock.ts";
+import { testStoreFactory } from "./testing/test-store.ts";
 
-export type { Authority, AuthorityOptions } from "./authority/create-authority.js";
-export { ManualClock } from "./testing/manual-clock.js";
+export type { Authority, AuthorityOptions } from "./authority/create-authority.ts";
+export { ManualClock } from "./testing/manual-clock.ts";
 
 /**
  * An in-process authority for your application's tests. It is the real server, listening on a free

@@ -14,11 +14,11 @@ import * as grpc from "@grpc/grpc-js";
 import express, { type Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { listenDuringTest } from "../kit/network/listen.js";
-import { type Application, SITES } from "./support/applications.js";
-import { Build, CURRENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { listenDuringTest } from "../kit/network/listen.ts";
+import { type Application, SITES } from "./support/applications.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const SECRETS = ["s".repeat(32)];
 const OPTIONS = { cookie: { recoveryPath: "/recover" }, csrf: { secrets: SECRETS } };

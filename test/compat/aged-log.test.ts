@@ -4,12 +4,12 @@ import type { SessionClient } from "@coatcheck/client";
 import { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
-import type { AuthorityProcess } from "../kit/deployment/deployment.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.ts";
+import type { AuthorityProcess } from "../kit/deployment/deployment.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const configuration = {
   limits: { log_retention: "1s", event_loop_delay_max: "0s", store_wait_max: "10s" },

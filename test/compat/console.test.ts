@@ -1,12 +1,12 @@
 import { RevocationReason } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import { startConsole } from "../api/console/deployment.js";
-import { open } from "../api/console/http.js";
-import { deployment } from "../kit/deployment/vitest.js";
-import { runCli } from "../kit/process/run-cli.js";
-import { Build } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { startConsole } from "../api/console/deployment.ts";
+import { open } from "../api/console/http.ts";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { runCli } from "../kit/process/run-cli.ts";
+import { Build } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 it.each(SUPPORTED.map(({ name }) => name))(
   "searches and revokes on an authority of release %s",

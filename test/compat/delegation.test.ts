@@ -5,20 +5,20 @@ import type * as ForHttp from "@coatcheck/client/http";
 import { DelegateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import { invoke, type SessionApi } from "../kit/clients/session-api.js";
+import { invoke, type SessionApi } from "../kit/clients/session-api.ts";
 import {
   countCalls,
   delegated,
   delegatingConfiguration,
   gateOf,
   rotated,
-} from "../kit/deployment/delegation.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { freePort } from "../kit/process/free-port.js";
-import { eventually } from "../kit/time/eventually.js";
-import { ShiftedClock } from "../kit/time/shifted-clock.js";
-import { Build, CURRENT, PATIENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+} from "../kit/deployment/delegation.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { freePort } from "../kit/process/free-port.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { ShiftedClock } from "../kit/time/shifted-clock.ts";
+import { Build, CURRENT, PATIENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const { VALID, ROTATED } = ValidationOutcome;
 const ACCEPT = { acceptDelegation: true };

@@ -1,15 +1,15 @@
 // A release and the current build with COATCHECK_REDIS_ENTERPRISE, on the emulated service.
 
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { ResetReason } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../kit/deployment/vitest.js";
-import { EnterpriseRedis } from "../kit/redis/enterprise.js";
-import { eventually } from "../kit/time/eventually.js";
-import { countValid, logIn, logOut } from "../store/redis/enterprise/fixtures.js";
-import { Build, CURRENT } from "./support/build.js";
-import { isSupported, releasesSince } from "./support/releases.js";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { EnterpriseRedis } from "../kit/redis/enterprise.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { countValid, logIn, logOut } from "../store/redis/enterprise/fixtures.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { isSupported, releasesSince } from "./support/releases.ts";
 
 /** A subject's sessions share a partition. */
 const SUBJECT = "ada";

@@ -1,12 +1,12 @@
 import { ValidationOutcome } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import { erase, exportAll } from "../kit/clients/privacy-calls.js";
-import { warmCache } from "../kit/clients/sdk.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build } from "./support/build.js";
-import { RELEASES, SUPPORTED } from "./support/releases.js";
+import { erase, exportAll } from "../kit/clients/privacy-calls.ts";
+import { warmCache } from "../kit/clients/sdk.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build } from "./support/build.ts";
+import { RELEASES, SUPPORTED } from "./support/releases.ts";
 
 const { url, admin } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 

@@ -2,17 +2,17 @@
 // twice for the minimum age and for lasting memory pressure, which are both a minute. Only a supported
 // release runs beside the current build. An earlier one stops first.
 
-import { partitionOf } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { partitionOf } from "#server/session/partition.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { TouchMode } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import { Deployment } from "../kit/deployment/deployment.js";
-import { LONG_TIMING } from "../kit/deployment/timing.js";
-import { fillTo } from "../kit/redis/memory.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { isSupported, releasesSince } from "./support/releases.js";
+import { Deployment } from "../kit/deployment/deployment.ts";
+import { LONG_TIMING } from "../kit/deployment/timing.ts";
+import { fillTo } from "../kit/redis/memory.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { isSupported, releasesSince } from "./support/releases.ts";
 
 const LIMIT = 32 * 2 ** 20;
 const LONG_POLL = { timeoutMs: 240_000, intervalMs: 250 };

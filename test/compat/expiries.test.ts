@@ -3,9 +3,9 @@
 import type { ExpiredEvent, WatchEvent } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { Build, CURRENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 

@@ -4,12 +4,12 @@ import { sessionIdOf } from "@coatcheck/client";
 import type * as Replacement from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
-import { startApplication } from "../adapters/express-session/application.js";
-import { changing, collectWarnings } from "../adapters/express-session/shop.js";
-import { Visitor } from "../adapters/express-session/visitor.js";
-import { deployment } from "../kit/deployment/vitest.js";
-import { Build, CURRENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { startApplication } from "../adapters/express-session/application.ts";
+import { changing, collectWarnings } from "../adapters/express-session/shop.ts";
+import { Visitor } from "../adapters/express-session/visitor.ts";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -8,13 +8,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { failure } from "../kit/clients/session-api.js";
-import { deployment } from "../kit/deployment/vitest.js";
-import type { RedisServer } from "../kit/redis/start-redis.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { isSupported, releasesSince, SUPPORTED } from "./support/releases.js";
-import { type Builds, DURABLE, startQuorum } from "./support/voters.js";
+import { failure } from "../kit/clients/session-api.ts";
+import { deployment } from "../kit/deployment/vitest.ts";
+import type { RedisServer } from "../kit/redis/start-redis.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { isSupported, releasesSince, SUPPORTED } from "./support/releases.ts";
+import { type Builds, DURABLE, startQuorum } from "./support/voters.ts";
 
 const { VALID, REVOKED, NOT_FOUND } = ValidationOutcome;
 

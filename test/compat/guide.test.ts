@@ -1,12 +1,12 @@
 import { expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../kit/deployment/vitest.js";
-import { codeBlocksOf } from "../kit/docs/code-blocks.js";
-import { GuideProject } from "../kit/docs/guide-project.js";
-import { freePorts, PAGES, Reader } from "../repo/guide-reader.js";
-import { CURRENT } from "./support/build.js";
-import { extractManual } from "./support/manual.js";
-import { SUPPORTED } from "./support/releases.js";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { codeBlocksOf } from "../kit/docs/code-blocks.ts";
+import { GuideProject } from "../kit/docs/guide-project.ts";
+import { freePorts, PAGES, Reader } from "../repo/guide-reader.ts";
+import { CURRENT } from "./support/build.ts";
+import { extractManual } from "./support/manual.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 it.each(SUPPORTED)(
   "the guide of release $name prints what its pages show, with the current packages",

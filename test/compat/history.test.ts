@@ -3,10 +3,10 @@
 import type { SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { deployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const LIMIT = 16 * 2 ** 20;
 

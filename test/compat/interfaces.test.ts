@@ -6,10 +6,10 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { runToolAsync } from "../../scripts/run-tool.js";
-import { startProcess } from "../kit/process/child.js";
-import { Build, CURRENT, outputOf } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { runToolAsync } from "../../scripts/run-tool.ts";
+import { startProcess } from "../kit/process/child.ts";
+import { Build, CURRENT, outputOf } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 interface Command {
   readonly path: string;

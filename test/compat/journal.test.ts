@@ -7,15 +7,15 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { keyedConfiguration } from "../kit/deployment/encryption-keys.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { createTemporaryFolder } from "../kit/process/compile.js";
-import { backUp } from "../kit/redis/snapshots.js";
-import type { RedisServer } from "../kit/redis/start-redis.js";
-import { eventually } from "../kit/time/eventually.js";
-import { idOf } from "./releases/12c9e9ef/data.js";
-import { Build, CURRENT, outputOf, PATIENT } from "./support/build.js";
-import { isSince, isSupported, releasesSince } from "./support/releases.js";
+import { keyedConfiguration } from "../kit/deployment/encryption-keys.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { createTemporaryFolder } from "../kit/process/compile.ts";
+import { backUp } from "../kit/redis/snapshots.ts";
+import type { RedisServer } from "../kit/redis/start-redis.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { idOf } from "./releases/12c9e9ef/data.ts";
+import { Build, CURRENT, outputOf, PATIENT } from "./support/build.ts";
+import { isSince, isSupported, releasesSince } from "./support/releases.ts";
 
 const OLD_ID = "an-id-from-the-old-store";
 

@@ -6,10 +6,10 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, PATIENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, PATIENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const attributes = new Map([["k", "v".repeat(65_535)]]);
 const policies = { default: { max_attribute_bytes: 65_536, max_sessions_per_subject: 0 } };

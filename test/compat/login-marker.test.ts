@@ -2,10 +2,10 @@
 
 import { expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 

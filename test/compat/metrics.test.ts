@@ -7,14 +7,14 @@ import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporte
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { warmCache } from "../kit/clients/sdk.js";
-import { Deployment } from "../kit/deployment/deployment.js";
-import { LONG_TIMING } from "../kit/deployment/timing.js";
-import { freePort } from "../kit/process/free-port.js";
-import { declaredMetrics, parseSeries, scrape } from "../kit/telemetry/prometheus.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { warmCache } from "../kit/clients/sdk.ts";
+import { Deployment } from "../kit/deployment/deployment.ts";
+import { LONG_TIMING } from "../kit/deployment/timing.ts";
+import { freePort } from "../kit/process/free-port.ts";
+import { declaredMetrics, parseSeries, scrape } from "../kit/telemetry/prometheus.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 /** The modules that list metrics. A scrape lacks those that have no value yet. */
 const LISTS = [

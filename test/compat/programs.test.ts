@@ -7,16 +7,16 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 
-import { runToolAsync } from "../../scripts/run-tool.js";
-import { deployment } from "../kit/deployment/vitest.js";
-import { filesUnder } from "../kit/docs/files.js";
-import { fragmentErrors, fragmentsOf } from "../kit/docs/fragments.js";
-import { SnippetPackage, snippetsOf } from "../kit/docs/snippets.js";
-import { ROOT, startProcess } from "../kit/process/child.js";
-import { compile } from "../kit/process/compile.js";
-import { CURRENT, outputOf } from "./support/build.js";
-import { extractManual } from "./support/manual.js";
-import { SUPPORTED } from "./support/releases.js";
+import { runToolAsync } from "../../scripts/run-tool.ts";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { filesUnder } from "../kit/docs/files.ts";
+import { fragmentErrors, fragmentsOf } from "../kit/docs/fragments.ts";
+import { SnippetPackage, snippetsOf } from "../kit/docs/snippets.ts";
+import { ROOT, startProcess } from "../kit/process/child.ts";
+import { compile } from "../kit/process/compile.ts";
+import { CURRENT, outputOf } from "./support/build.ts";
+import { extractManual } from "./support/manual.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 describe.each(SUPPORTED)("the programs of release $name", { timeout: 600_000 }, ({ commit }) => {
   const folder = extractManual(commit);

@@ -4,12 +4,12 @@ import * as currentSdk from "@coatcheck/client";
 import type { SessionClient } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
-import { LONG_TIMING } from "../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.ts";
+import { LONG_TIMING } from "../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const L_MS = 3_000;
 

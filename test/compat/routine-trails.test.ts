@@ -7,11 +7,11 @@ import { promisify } from "node:util";
 import { ListAuditEventsRequest, type ListAuditEventsResponse } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import type { AuthorityProcess } from "../kit/deployment/deployment.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { releasesSince, SUPPORTED } from "./support/releases.js";
+import type { AuthorityProcess } from "../kit/deployment/deployment.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { releasesSince, SUPPORTED } from "./support/releases.ts";
 
 const SECURITY = ["CreateSession", "RevokeSession"];
 const ALL = [...SECURITY, "UpdateSession"];

@@ -3,13 +3,13 @@
 import type * as ForHttp from "@coatcheck/client/http";
 import { expect, it } from "vitest";
 
-import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../kit/deployment/delegation.js";
-import { CHAIN, SIGNED_HEADER } from "../kit/deployment/signed-sessions.js";
-import { LONG_TIMING } from "../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT, PATIENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../kit/deployment/delegation.ts";
+import { CHAIN, SIGNED_HEADER } from "../kit/deployment/signed-sessions.ts";
+import { LONG_TIMING } from "../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT, PATIENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const AGES = ["older", "current"] as const;
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import type { Redis } from "ioredis";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { deploy, type Installation, type Instance } from "./support/deployment.js";
-import { loadFixture, type Fixture, type Steps } from "./support/fixture.js";
-import { RELEASES } from "./support/releases.js";
+import { suiteDeployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { deploy, type Installation, type Instance } from "./support/deployment.ts";
+import { loadFixture, type Fixture, type Steps } from "./support/fixture.ts";
+import { RELEASES } from "./support/releases.ts";
 
 /** The Redis database that holds an untouched copy of the release's data. */
 const COPY = 1;

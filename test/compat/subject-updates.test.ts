@@ -7,12 +7,12 @@ import type { SessionAuthorityError, SessionClient } from "@coatcheck/client";
 import { tokenRefresher } from "@coatcheck/client/oidc";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import type { Deployment } from "../kit/deployment/deployment.js";
-import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
-import { backUp } from "../kit/redis/snapshots.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import type { Deployment } from "../kit/deployment/deployment.ts";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { backUp } from "../kit/redis/snapshots.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 const [ADMIN, GUEST] = [{ role: "admin" }, { role: "guest" }];
 const [SPENT, RENEWED] = [{ refresh_token: "spent" }, { refresh_token: "renewed" }];

@@ -3,10 +3,10 @@
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../kit/deployment/vitest.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
 
 it.each(SUPPORTED)(
   "an instance of release $name and a current one refuse a successor only on a revoked device",

@@ -5,12 +5,12 @@ import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { docsCodeBlock } from "../kit/docs/code-blocks.js";
-import { ROOT, startProcess } from "../kit/process/child.js";
-import { freePort } from "../kit/process/free-port.js";
-import { testFolder } from "../kit/process/test-folder.js";
-import { REDIS_PROGRAM } from "../kit/redis/program.js";
-import { Build, outputOf } from "./support/build.js";
+import { docsCodeBlock } from "../kit/docs/code-blocks.ts";
+import { ROOT, startProcess } from "../kit/process/child.ts";
+import { freePort } from "../kit/process/free-port.ts";
+import { testFolder } from "../kit/process/test-folder.ts";
+import { REDIS_PROGRAM } from "../kit/redis/program.ts";
+import { Build, outputOf } from "./support/build.ts";
 
 const SETTING = "sentinel master-reboot-down-after-period main 1000";
 

@@ -3,11 +3,11 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { writeJson } from "../../scripts/release/manifests.js";
-import { isInChangelog, readVersion, requireRaisedVersion } from "../../scripts/release/version.js";
-import { ROOT } from "../kit/process/child.js";
-import { testFolder } from "../kit/process/test-folder.js";
-import { RELEASES } from "./support/releases.js";
+import { writeJson } from "../../scripts/release/manifests.ts";
+import { isInChangelog, readVersion, requireRaisedVersion } from "../../scripts/release/version.ts";
+import { ROOT } from "../kit/process/child.ts";
+import { testFolder } from "../kit/process/test-folder.ts";
+import { RELEASES } from "./support/releases.ts";
 
 it("the version is above that of every release, and has a section in the changelog", async () => {
   await requireRaisedVersion(

@@ -3,11 +3,11 @@
 import { ValidationOutcome } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import { failure } from "../kit/clients/session-api.js";
-import { eventually } from "../kit/time/eventually.js";
-import { Build, CURRENT } from "./support/build.js";
-import { isSupported, releasesSince } from "./support/releases.js";
-import { startVoters } from "./support/voters.js";
+import { failure } from "../kit/clients/session-api.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { isSupported, releasesSince } from "./support/releases.ts";
+import { startVoters } from "./support/voters.ts";
 
 const { VALID, REVOKED } = ValidationOutcome;
 

@@ -3,10 +3,10 @@
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../kit/deployment/vitest.js";
-import { Build, CURRENT } from "./support/build.js";
-import { SUPPORTED } from "./support/releases.js";
-import { startVoters } from "./support/voters.js";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { Build, CURRENT } from "./support/build.ts";
+import { SUPPORTED } from "./support/releases.ts";
+import { startVoters } from "./support/voters.ts";
 
 const { VALID, REVOKED } = ValidationOutcome;
 

@@ -1,9 +1,9 @@
-import { bundlePrograms } from "./process/bundle.js";
-import { compileTree } from "./process/compile.js";
-import { print } from "./process/print.js";
-import { endWatchdogOnExit } from "./process/watchdog.js";
-import { SCALE } from "./random/scale.js";
-import { SEED } from "./random/seed.js";
+import { bundlePrograms } from "./process/bundle.ts";
+import { compileTree } from "./process/compile.ts";
+import { print } from "./process/print.ts";
+import { endWatchdogOnExit } from "./process/watchdog.ts";
+import { SCALE } from "./random/scale.ts";
+import { SEED } from "./random/seed.ts";
 
 /** The part of Vitest's project that a global set-up uses to find the selected test files. */
 export interface Selection {

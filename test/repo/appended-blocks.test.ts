@@ -1,11 +1,11 @@
 // Readers paste the manual's YAML blocks at the end of the files that `init` wrote.
 
-import { planSetup } from "#server/cli/init/plan-setup.js";
-import { parseConfigurationFile } from "#server/configuration/read-file.js";
+import { planSetup } from "#server/cli/init/plan-setup.ts";
+import { parseConfigurationFile } from "#server/configuration/read-file.ts";
 import { expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { filesUnder } from "../kit/docs/files.js";
+import { filesUnder } from "../kit/docs/files.ts";
 
 const entries = await planSetup({
   directory: "/setup",

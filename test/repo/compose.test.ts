@@ -2,12 +2,12 @@
 
 import { readFileSync } from "node:fs";
 
-import { checkVersion } from "#server/store/redis/doctor/version.js";
+import { checkVersion } from "#server/store/redis/doctor/version.ts";
 import { expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { filesUnder } from "../kit/docs/files.js";
-import { ROOT } from "../kit/process/child.js";
+import { filesUnder } from "../kit/docs/files.ts";
+import { ROOT } from "../kit/process/child.ts";
 
 interface Service {
   readonly image: string;

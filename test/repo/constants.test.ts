@@ -6,8 +6,8 @@ import { join } from "node:path";
 import ts from "typescript";
 import { expect, it } from "vitest";
 
-import { FIXED_LIMITS } from "../../scripts/fixed-limits.js";
-import { ROOT } from "../kit/process/child.js";
+import { FIXED_LIMITS } from "../../scripts/fixed-limits.ts";
+import { ROOT } from "../kit/process/child.ts";
 
 it.each(Object.entries(FIXED_LIMITS))("%s declares its documented limits", (file, limits) => {
   const unmatched = typescriptConstants(file);

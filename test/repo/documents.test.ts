@@ -4,10 +4,10 @@ import { join } from "node:path";
 import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
-import { TABLES } from "../../scripts/document-tables.js";
-import { DOCUMENTS, renderDocument } from "../../scripts/documents.js";
-import { filesUnder } from "../kit/docs/files.js";
-import { ROOT } from "../kit/process/child.js";
+import { TABLES } from "../../scripts/document-tables.ts";
+import { DOCUMENTS, renderDocument } from "../../scripts/documents.ts";
+import { filesUnder } from "../kit/docs/files.ts";
+import { ROOT } from "../kit/process/child.ts";
 
 describe("the generated documentation tables", () => {
   it.each(DOCUMENTS)("are up to date in %s (npm run generate writes them)", async (path) => {

@@ -6,14 +6,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createSessionClient } from "@coatcheck/client";
 import { expect } from "vitest";
 
-import { PRODUCTION_TIMING } from "../kit/deployment/timing.js";
-import type { CodeBlock } from "../kit/docs/code-blocks.js";
-import type { GuideProject } from "../kit/docs/guide-project.js";
-import type { Child } from "../kit/process/child.js";
-import { freePort } from "../kit/process/free-port.js";
-import { eventually } from "../kit/time/eventually.js";
-import { readWithinBound } from "../kit/time/within-bound.js";
-import { startShell } from "../store/redis/guide-shell.js";
+import { PRODUCTION_TIMING } from "../kit/deployment/timing.ts";
+import type { CodeBlock } from "../kit/docs/code-blocks.ts";
+import type { GuideProject } from "../kit/docs/guide-project.ts";
+import type { Child } from "../kit/process/child.ts";
+import { freePort } from "../kit/process/free-port.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { readWithinBound } from "../kit/time/within-bound.ts";
+import { startShell } from "../store/redis/guide-shell.ts";
 
 /** The pages of the guide that use the development authority, in their order. */
 export const PAGES = [

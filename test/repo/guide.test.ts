@@ -2,16 +2,16 @@ import assert from "node:assert/strict";
 
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 
-import { type CodeBlock, codeBlocksOf } from "../kit/docs/code-blocks.js";
-import { filesUnder } from "../kit/docs/files.js";
-import { GuideProject } from "../kit/docs/guide-project.js";
-import { compileTree } from "../kit/process/compile.js";
-import { freePort } from "../kit/process/free-port.js";
-import { REDIS_PROGRAM } from "../kit/redis/program.js";
-import { startRedis } from "../kit/redis/start-redis.js";
-import { eventually } from "../kit/time/eventually.js";
-import { readPage, startShell } from "../store/redis/guide-shell.js";
-import { freePorts, PAGES, Reader } from "./guide-reader.js";
+import { type CodeBlock, codeBlocksOf } from "../kit/docs/code-blocks.ts";
+import { filesUnder } from "../kit/docs/files.ts";
+import { GuideProject } from "../kit/docs/guide-project.ts";
+import { compileTree } from "../kit/process/compile.ts";
+import { freePort } from "../kit/process/free-port.ts";
+import { REDIS_PROGRAM } from "../kit/redis/program.ts";
+import { startRedis } from "../kit/redis/start-redis.ts";
+import { eventually } from "../kit/time/eventually.ts";
+import { readPage, startShell } from "../store/redis/guide-shell.ts";
+import { freePorts, PAGES, Reader } from "./guide-reader.ts";
 
 /*
  * Follows the guide as a user does: saves each file, runs each command, and compares the output

@@ -3,10 +3,10 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../kit/deployment/vitest.js";
-import { startProcess } from "../kit/process/child.js";
-import { REDIS_PROGRAM } from "../kit/redis/program.js";
-import { eventually } from "../kit/time/eventually.js";
+import { deployment } from "../kit/deployment/vitest.ts";
+import { startProcess } from "../kit/process/child.ts";
+import { REDIS_PROGRAM } from "../kit/redis/program.ts";
+import { eventually } from "../kit/time/eventually.ts";
 
 function isRunning(pid: number): boolean {
   try {

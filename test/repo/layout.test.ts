@@ -1,13 +1,15 @@
 // ESLint enforces the import table in scripts/import-rules.mjs. These tests check that the table is
 // complete and acyclic.
 
+import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 
 import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
 import { ALLOWED_IMPORTS } from "../../scripts/import-rules.mjs";
-import { filesUnder } from "../kit/docs/files.js";
+import { filesUnder } from "../kit/docs/files.ts";
+import { ROOT } from "../kit/process/child.ts";
 
 type Workspace = keyof typeof ALLOWED_IMPORTS;
 
@@ -47,12 +49,22 @@ describe.each(WORKSPACES)("the source of the %s", (workspace) => {
     expect(files.flatMap(importsOf).filter((edge) => !edges.includes(edge))).toEqual([]);
   });
 
+  // TypeScript and Vitest also accept `.js`, but Node then cannot run the source.
+  it("names the real file in each import, except in the console's page", () => {
+    const missing = files
+      .filter(({ path }) => folderOf(path) !== "console/page")
+      .flatMap(({ path, text }) =>
+        relativeImports(text).map((specifier) => join(dirname(path), specifier)),
+      )
+      .filter((path) => !existsSync(join(ROOT, path)));
+
+    expect(missing).toEqual([]);
+  });
+
   /** A file's imports from other directories. */
   function importsOf({ path, text }: { readonly path: string; readonly text: string }): string[] {
-    return ts
-      .preProcessFile(text)
-      .importedFiles.filter(({ fileName }) => fileName.startsWith("."))
-      .map(({ fileName }) => folderOf(join(dirname(path), fileName)))
+    return relativeImports(text)
+      .map((specifier) => folderOf(join(dirname(path), specifier)))
       .filter((folder) => folder !== folderOf(path) && !folder.startsWith(".."))
       .map((folder) => `${folderOf(path)} → ${folder}`);
   }
@@ -63,3 +75,8 @@ describe.each(WORKSPACES)("the source of the %s", (workspace) => {
     return folder === "" ? "." : folder;
   }
 });
+
+function relativeImports(text: string): string[] {
+  const specifiers = ts.preProcessFile(text).importedFiles.map(({ fileName }) => fileName);
+  return specifiers.filter((specifier) => specifier.startsWith("."));
+}

@@ -3,8 +3,8 @@ import { dirname, join, normalize } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { filesUnder, type SourceFile } from "../kit/docs/files.js";
-import { ROOT } from "../kit/process/child.js";
+import { filesUnder, type SourceFile } from "../kit/docs/files.ts";
+import { ROOT } from "../kit/process/child.ts";
 
 const MARKDOWN = filesUnder(".", ".md");
 

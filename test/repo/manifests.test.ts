@@ -5,9 +5,9 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { readManifest, WORKSPACES } from "../../scripts/release/manifests.js";
-import { readVersion } from "../../scripts/release/version.js";
-import { ROOT } from "../kit/process/child.js";
+import { readManifest, WORKSPACES } from "../../scripts/release/manifests.ts";
+import { readVersion } from "../../scripts/release/version.ts";
+import { ROOT } from "../kit/process/child.ts";
 
 describe.each(WORKSPACES)("the package of the %s", (workspace) => {
   const { version, exports = {}, typesVersions, dependencies = {} } = readManifest(ROOT, workspace);

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 
-import { loadMutants, type Mutant } from "../guarantee/mutants/mutant.js";
-import { testFiles } from "../suites.js";
+import { loadMutants, type Mutant } from "../guarantee/mutants/mutant.ts";
+import { testFiles } from "../suites.ts";
 
 const SLOW = new Set(testFiles("slow"));
 

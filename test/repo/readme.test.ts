@@ -1,10 +1,10 @@
-import { formatBanner } from "#server/authority/banner.js";
-import { readEnvironment } from "#server/configuration/environment/read-environment.js";
+import { formatBanner } from "#server/authority/banner.ts";
+import { readEnvironment } from "#server/configuration/environment/read-environment.ts";
 import { startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { filesUnder } from "../kit/docs/files.js";
-import { SnippetPackage, snippetsOf, type Snippet } from "../kit/docs/snippets.js";
+import { filesUnder } from "../kit/docs/files.ts";
+import { SnippetPackage, snippetsOf, type Snippet } from "../kit/docs/snippets.ts";
 
 /*
  * Tests the examples that a new user pastes first: every Markdown code block marked with `<!--

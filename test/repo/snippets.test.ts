@@ -1,10 +1,10 @@
-import { parseConfigurationFile, parseYaml } from "#server/configuration/read-file.js";
-import { edgeSchema } from "#server/edge/schema.js";
+import { parseConfigurationFile, parseYaml } from "#server/configuration/read-file.ts";
+import { edgeSchema } from "#server/edge/schema.ts";
 import { describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { filesUnder } from "../kit/docs/files.js";
-import { fragmentErrors, fragmentsOf } from "../kit/docs/fragments.js";
+import { filesUnder } from "../kit/docs/files.ts";
+import { fragmentErrors, fragmentsOf } from "../kit/docs/fragments.ts";
 
 /*
  * Checks the manual's examples that cannot run alone. readme.test.ts runs the complete programs.

@@ -10,7 +10,7 @@ import type { Request, RequestHandler, Response } from "express";
 import { importPKCS8, importSPKI, jwtVerify, SignJWT } from "jose";
 import { createClient } from "redis";
 
-import { onWait } from "./on-wait.js";
+import { onWait } from "./on-wait.ts";
 
 /* The only code that differs between the variants of the chain. */
 

@@ -1,11 +1,11 @@
 // Counts the calls that the clicks of chains wait for, which cost almost nothing on loopback.
 
-import type { Figure } from "../../runner/scenario.js";
-import { cost } from "../../runner/statistics.js";
-import type { RoundTrips } from "./guards.js";
-import type { Chain } from "./start.js";
-import { sessionsReadBy, storeCommandsDuring } from "./stores.js";
-import type { Click } from "./users.js";
+import type { Figure } from "../../runner/scenario.ts";
+import { cost } from "../../runner/statistics.ts";
+import type { RoundTrips } from "./guards.ts";
+import type { Chain } from "./start.ts";
+import { sessionsReadBy, storeCommandsDuring } from "./stores.ts";
+import type { Click } from "./users.ts";
 
 async function totalsOf(chain: Chain): Promise<Record<string, number>> {
   const { gateways, services } = await chain.roundTrips();

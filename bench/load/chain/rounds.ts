@@ -2,12 +2,12 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Processes, startCpuCount } from "../../runner/cpu.js";
-import type { Figure } from "../../runner/scenario.js";
-import { cost, count, latency, median } from "../../runner/statistics.js";
-import type { Variant } from "./guards.js";
-import type { Chain } from "./start.js";
-import type { Click } from "./users.js";
+import { type Processes, startCpuCount } from "../../runner/cpu.ts";
+import type { Figure } from "../../runner/scenario.ts";
+import { cost, count, latency, median } from "../../runner/statistics.ts";
+import type { Variant } from "./guards.ts";
+import type { Chain } from "./start.ts";
+import type { Click } from "./users.ts";
 
 /** CPU times in µs, by figure name. */
 type CpuTimes = Readonly<Record<string, number>>;

@@ -2,20 +2,20 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync, randomBytes } from "node:crypto";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 
-import { TestCa } from "../../../test/kit/tls/certificates.js";
-import type { Bench } from "../../runner/scenario.js";
+import { TestCa } from "../../../test/kit/tls/certificates.ts";
+import type { Bench } from "../../runner/scenario.ts";
 import {
   APPEND_ONLY,
   type BenchRedis,
   cleanEnvironment,
   profileFlags,
   startRedis,
-} from "../../runner/servers.js";
-import type { ChainHop } from "../processes/chain-hop.js";
-import { startRemote } from "../remote.js";
-import { hasDefaultTimeouts, type Setup, startSetup } from "../setup.js";
-import { type Callee, connectTo } from "./contract.js";
-import type { RoundTrips, Variant } from "./guards.js";
+} from "../../runner/servers.ts";
+import type { ChainHop } from "../processes/chain-hop.ts";
+import { startRemote } from "../remote.ts";
+import { hasDefaultTimeouts, type Setup, startSetup } from "../setup.ts";
+import { type Callee, connectTo } from "./contract.ts";
+import type { RoundTrips, Variant } from "./guards.ts";
 
 /** The setting that makes an authority issue signed sessions, as `init` writes it. */
 export const SIGNED_SESSIONS = /^ {2}signed_sessions: true\n/m;

@@ -3,12 +3,12 @@
 import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { loadScript } from "#server/store/redis/scripts/script-loader.js";
+import { loadScript } from "#server/store/redis/scripts/script-loader.ts";
 
-import { commandsDuring, type RedisCommand } from "../monitor.js";
-import type { Variant } from "./guards.js";
-import type { Chain } from "./start.js";
-import type { Click } from "./users.js";
+import { commandsDuring, type RedisCommand } from "../monitor.ts";
+import type { Variant } from "./guards.ts";
+import type { Chain } from "./start.ts";
+import type { Click } from "./users.ts";
 
 /** Lists the commands that each variant's Redis receives during `work`, which costs Redis CPU time. */
 export async function storeCommandsDuring(

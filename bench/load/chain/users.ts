@@ -6,9 +6,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type ServiceError, status } from "@grpc/grpc-js";
 
-import { paced } from "../../runner/concurrency.js";
-import type { Variant } from "./guards.js";
-import type { Chain } from "./start.js";
+import { paced } from "../../runner/concurrency.ts";
+import type { Variant } from "./guards.ts";
+import type { Chain } from "./start.ts";
 
 /** A user logs out and in again in one of this many turns. */
 export const TURNS_PER_SESSION = 50;

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { eventually } from "../../../test/kit/time/eventually.js";
+import { eventually } from "../../../test/kit/time/eventually.ts";
 import {
   createTokenDigest,
   createCommand,
@@ -8,8 +8,8 @@ import {
   makeSession,
   revokeCommand,
   validateCommand,
-} from "../store-commands.js";
-import type { ObservedStore } from "./observed-store.js";
+} from "../store-commands.ts";
+import type { ObservedStore } from "./observed-store.ts";
 
 /** The number of sessions created before the first revocation, so the Redis replicas have them. */
 const INITIAL_SESSIONS = 200;

@@ -1,13 +1,13 @@
-import { systemClock } from "#server/base/clock.js";
-import { RevocationHub } from "#server/revocations/log/revocation-hub.js";
-import { resolveWatchOptions } from "#server/revocations/log/watch-options.js";
-import { eventCodec } from "#server/rpc/wire/event-codec.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import type { RevocationLog } from "#server/store/revocation-log.js";
-import type { Store } from "#server/store/store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { RevocationHub } from "#server/revocations/log/revocation-hub.ts";
+import { resolveWatchOptions } from "#server/revocations/log/watch-options.ts";
+import { eventCodec } from "#server/rpc/wire/event-codec.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
+import type { RevocationLog } from "#server/store/revocation-log.ts";
+import type { Store } from "#server/store/store.ts";
 
-import { eventually } from "../../../test/kit/time/eventually.js";
+import { eventually } from "../../../test/kit/time/eventually.ts";
 
 const MAX_STALENESS_MS = 3_000;
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.ts";
 import { createSessionClient } from "@coatcheck/client";
 
-import type { Bench } from "../../runner/scenario.js";
-import { SentinelSetup } from "./sentinel-setup.js";
+import type { Bench } from "../../runner/scenario.ts";
+import { SentinelSetup } from "./sentinel-setup.ts";
 
 /** Each client starts a login at this interval, whether or not its earlier ones have ended. */
 export const LOGIN_INTERVAL_MS = 25;

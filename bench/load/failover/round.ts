@@ -1,14 +1,14 @@
 import { join } from "node:path";
 
-import { randomBase62 } from "#server/base/random.js";
-import { partitionOf } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { randomBase62 } from "#server/base/random.ts";
+import { partitionOf } from "#server/session/partition.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 
-import type { ReplicatedRedis } from "../../../test/kit/redis/replicated.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { type SessionRef, validateCommand } from "../store-commands.js";
-import { type EndedToken, Load } from "./load.js";
-import { ObservedStore } from "./observed-store.js";
+import type { ReplicatedRedis } from "../../../test/kit/redis/replicated.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { type SessionRef, validateCommand } from "../store-commands.ts";
+import { type EndedToken, Load } from "./load.ts";
+import { ObservedStore } from "./observed-store.ts";
 
 const REPLICATED_BEFORE_FAILOVER = 50;
 /** The most tokens that end while a Redis replica is frozen. */

@@ -3,17 +3,17 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import { readVoters } from "#server/store/redis/votes/elections.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
+import { readVoters } from "#server/store/redis/votes/elections.ts";
 import { Redis, type RedisOptions } from "ioredis";
 
-import { type Child, startProcess } from "../../../test/kit/process/child.js";
-import { freePort } from "../../../test/kit/process/free-port.js";
-import { REDIS_PROGRAM } from "../../../test/kit/redis/program.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { startBuilt } from "../../runner/builds.js";
-import type { Bench } from "../../runner/scenario.js";
-import { cleanEnvironment } from "../../runner/servers.js";
+import { type Child, startProcess } from "../../../test/kit/process/child.ts";
+import { freePort } from "../../../test/kit/process/free-port.ts";
+import { REDIS_PROGRAM } from "../../../test/kit/redis/program.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { startBuilt } from "../../runner/builds.ts";
+import type { Bench } from "../../runner/scenario.ts";
+import { cleanEnvironment } from "../../runner/servers.ts";
 
 const CLI = "server/src/cli/coatcheck.ts";
 const HOST = "127.0.0.1";

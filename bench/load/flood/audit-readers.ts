@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { LIMITS } from "#server/configuration/limits.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import { spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
+import { LIMITS } from "#server/configuration/limits.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
+import { spliceLibraries } from "#server/store/redis/scripts/script-loader.ts";
 import { ListAuditEventsRequest } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 
-import { invoke, type SessionApi } from "../../../test/kit/clients/session-api.js";
-import { cost, count, latency } from "../../runner/statistics.js";
+import { invoke, type SessionApi } from "../../../test/kit/clients/session-api.ts";
+import { cost, count, latency } from "../../runner/statistics.ts";
 import {
   type CheckedFigure,
   type Flood,
@@ -16,7 +16,7 @@ import {
   probeDuring,
   startTarget,
   validationProbe,
-} from "./flood.js";
+} from "./flood.ts";
 
 const CHUNK = 1_000;
 

@@ -5,13 +5,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { BatchValidateSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { grpcMessage } from "../../../test/kit/clients/http2-frames.js";
-import type { SessionApi } from "../../../test/kit/clients/session-api.js";
-import type { Deployment, ProcessOptions } from "../../../test/kit/deployment/deployment.js";
-import { startBuilt } from "../../runner/builds.js";
-import { messageOf } from "../../runner/command.js";
-import type { Bench, Figure } from "../../runner/scenario.js";
-import { cost, latency, text } from "../../runner/statistics.js";
+import { grpcMessage } from "../../../test/kit/clients/http2-frames.ts";
+import type { SessionApi } from "../../../test/kit/clients/session-api.ts";
+import type { Deployment, ProcessOptions } from "../../../test/kit/deployment/deployment.ts";
+import { startBuilt } from "../../runner/builds.ts";
+import { messageOf } from "../../runner/command.ts";
+import type { Bench, Figure } from "../../runner/scenario.ts";
+import { cost, latency, text } from "../../runner/statistics.ts";
 
 /** One part of the scenario `server/flood`. */
 export interface Flood {

@@ -8,10 +8,10 @@ import {
   TouchSessionsRequest,
 } from "@coatcheck/proto";
 
-import { grpcMessage } from "../../../test/kit/clients/http2-frames.js";
-import type { SessionApi } from "../../../test/kit/clients/session-api.js";
-import { callersSection, keyedCaller } from "../../../test/kit/deployment/callers.js";
-import { text } from "../../runner/statistics.js";
+import { grpcMessage } from "../../../test/kit/clients/http2-frames.ts";
+import type { SessionApi } from "../../../test/kit/clients/session-api.ts";
+import { callersSection, keyedCaller } from "../../../test/kit/deployment/callers.ts";
+import { text } from "../../runner/statistics.ts";
 import {
   batchMessage,
   type CheckedFigure,
@@ -22,7 +22,7 @@ import {
   startTarget,
   validationProbe,
   withMemoryCheck,
-} from "./flood.js";
+} from "./flood.ts";
 
 const CONNECTIONS = 4;
 const SESSIONS = 500;

@@ -1,9 +1,9 @@
 import type { ClientHttp2Stream } from "node:http2";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { LIMITS } from "#server/configuration/limits.js";
+import { LIMITS } from "#server/configuration/limits.ts";
 
-import { grpcMessage } from "../../../test/kit/clients/http2-frames.js";
+import { grpcMessage } from "../../../test/kit/clients/http2-frames.ts";
 import {
   batchMessage,
   type Flood,
@@ -14,7 +14,7 @@ import {
   startTarget,
   validationProbe,
   withMemoryCheck,
-} from "./flood.js";
+} from "./flood.ts";
 
 const BATCHES = 600;
 const REQUESTS = 2048;

@@ -4,16 +4,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient, Token } from "@coatcheck/client";
 
-import { validationOutcome } from "../../../test/kit/clients/sdk.js";
-import { Deployment } from "../../../test/kit/deployment/deployment.js";
-import { SEED } from "../../../test/kit/random/seed.js";
-import { seededRandom } from "../../../test/kit/random/seeded-random.js";
-import { backUp } from "../../../test/kit/redis/snapshots.js";
-import type { RedisServer } from "../../../test/kit/redis/start-redis.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { runConcurrently } from "../../runner/concurrency.js";
-import type { Bench, Findings } from "../../runner/scenario.js";
-import { count } from "../../runner/statistics.js";
+import { validationOutcome } from "../../../test/kit/clients/sdk.ts";
+import { Deployment } from "../../../test/kit/deployment/deployment.ts";
+import { SEED } from "../../../test/kit/random/seed.ts";
+import { seededRandom } from "../../../test/kit/random/seeded-random.ts";
+import { backUp } from "../../../test/kit/redis/snapshots.ts";
+import type { RedisServer } from "../../../test/kit/redis/start-redis.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import type { Bench, Findings } from "../../runner/scenario.ts";
+import { count } from "../../runner/statistics.ts";
 
 const CONCURRENCY = 20;
 /** The number of sessions in each round that must stay valid. */

@@ -4,12 +4,12 @@ import { join } from "node:path";
 
 import type { Token } from "@coatcheck/client";
 
-import { Deployment } from "../../../test/kit/deployment/deployment.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { runConcurrently, timeEach } from "../../runner/concurrency.js";
-import { interleave, measure, rateOf } from "../../runner/rounds.js";
-import type { Bench, Findings } from "../../runner/scenario.js";
-import { cost, median, ratio } from "../../runner/statistics.js";
+import { Deployment } from "../../../test/kit/deployment/deployment.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { runConcurrently, timeEach } from "../../runner/concurrency.ts";
+import { interleave, measure, rateOf } from "../../runner/rounds.ts";
+import type { Bench, Findings } from "../../runner/scenario.ts";
+import { cost, median, ratio } from "../../runner/statistics.ts";
 
 const ROUNDS = 5;
 const CONCURRENCY = 50;

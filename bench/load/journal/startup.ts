@@ -2,25 +2,25 @@ import { readFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { randomBase62 } from "#server/base/random.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
-import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
+import { randomBase62 } from "#server/base/random.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.ts";
 import {
   eventLine,
   NO_STATE,
   SEGMENT_BYTES,
   stateLine,
-} from "#server/store/redis/journal/segment.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+} from "#server/store/redis/journal/segment.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { credentials } from "@grpc/grpc-js";
 
-import { HealthClient } from "../../../test/kit/clients/health.js";
-import { Deployment } from "../../../test/kit/deployment/deployment.js";
-import type { RedisServer } from "../../../test/kit/redis/start-redis.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import type { Bench, Figure, Findings } from "../../runner/scenario.js";
-import { cost } from "../../runner/statistics.js";
+import { HealthClient } from "../../../test/kit/clients/health.ts";
+import { Deployment } from "../../../test/kit/deployment/deployment.ts";
+import type { RedisServer } from "../../../test/kit/redis/start-redis.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import type { Bench, Figure, Findings } from "../../runner/scenario.ts";
+import { cost } from "../../runner/statistics.ts";
 
 /** The numbers of events in the journal. */
 export const JOURNAL_SIZES = [0, 100_000, 1_000_000];

@@ -20,8 +20,8 @@ import {
   type ServerWritableStream,
 } from "@grpc/grpc-js";
 
-import { passThrough, PATHS } from "../bare-service.js";
-import { serveCalls } from "./serve-calls.js";
+import { passThrough, PATHS } from "../bare-service.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 const message = Buffer.from(process.argv[2] ?? "", "base64");
 const revokeResponse = Buffer.from(

@@ -17,9 +17,9 @@ import {
 } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { invoke } from "../../../test/kit/clients/session-api.js";
-import { runConcurrently } from "../../runner/concurrency.js";
-import { serveCalls } from "./serve-calls.js";
+import { invoke } from "../../../test/kit/clients/session-api.ts";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 /** Validates the token of a live session. Resolves with false if the call fails. */
 type Validate = (token: string) => Promise<boolean>;

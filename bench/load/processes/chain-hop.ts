@@ -15,15 +15,15 @@ import {
 } from "@grpc/grpc-js";
 import express, { type NextFunction, type Request, type Response } from "express";
 
-import { type Callee, connectTo, GET, type Query, type Users } from "../chain/contract.js";
+import { type Callee, connectTo, GET, type Query, type Users } from "../chain/contract.ts";
 import {
   type Guard,
   type GuardOptions,
   GUARDS,
   type RoundTrips,
   type Variant,
-} from "../chain/guards.js";
-import { serveCalls } from "./serve-calls.js";
+} from "../chain/guards.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 type Failure = Error & { readonly status?: number; readonly code?: unknown };
 

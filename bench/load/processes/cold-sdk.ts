@@ -5,12 +5,12 @@ import { randomUUID } from "node:crypto";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { heapBytes } from "../../../test/kit/process/heap-bytes.js";
-import { runConcurrently, timeEach } from "../../runner/concurrency.js";
-import { seedSessions } from "../../runner/seed.js";
-import { echoClient } from "../echo-client.js";
-import { accepts, fillCache, openSdk } from "../sdk.js";
-import { serveCalls } from "./serve-calls.js";
+import { heapBytes } from "../../../test/kit/process/heap-bytes.ts";
+import { runConcurrently, timeEach } from "../../runner/concurrency.ts";
+import { seedSessions } from "../../runner/seed.ts";
+import { echoClient } from "../echo-client.ts";
+import { accepts, fillCache, openSdk } from "../sdk.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 const [address = "", size, echoAddress = address] = process.argv.slice(2);
 const sessions = await seedSessions(address, Number(size));

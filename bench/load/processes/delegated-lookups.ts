@@ -5,10 +5,10 @@ import { subtle } from "node:crypto";
 
 import { generateKeyPair, jwtVerify, SignJWT } from "jose";
 
-import { runConcurrently } from "../../runner/concurrency.js";
-import { newSubjects, type SeededSession } from "../../runner/seed.js";
-import { accepts, openSdk, repeatCached } from "../sdk.js";
-import { serveCalls } from "./serve-calls.js";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import { newSubjects, type SeededSession } from "../../runner/seed.ts";
+import { accepts, openSdk, repeatCached } from "../sdk.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 const TENANT = "acme";
 const AUDIENCE = ["orders", "load-test"];

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import { Server, ServerCredentials, type sendUnaryData, type ServerUnaryCall } from "@grpc/grpc-js";
 
-import { passThrough } from "../bare-service.js";
+import { passThrough } from "../bare-service.ts";
 
 // The unary baseline: grpc-js without application logic. It responds to every ValidateSession with
 // the bytes of the file in its first argument, and neither decodes nor encodes messages. Three more

@@ -15,9 +15,9 @@ import {
   type ResultFrame,
 } from "@coatcheck/proto/internal/item-frames";
 
-import { runConcurrently } from "../../runner/concurrency.js";
-import { TENANT } from "../../runner/seed.js";
-import { serveCalls } from "./serve-calls.js";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import { TENANT } from "../../runner/seed.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 const { streamSyncs, watchRevocations } = wire.RevocationServiceService;
 const { sync: SYNC, renewal: RENEWAL } = ITEM_FIELDS;

@@ -6,10 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type SessionClient, SessionAuthorityError } from "@coatcheck/client";
 
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { paced, runConcurrently } from "../../runner/concurrency.js";
-import { openSdk } from "../sdk.js";
-import { serveCalls } from "./serve-calls.js";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { paced, runConcurrently } from "../../runner/concurrency.ts";
+import { openSdk } from "../sdk.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 /** The default L, plus the 0.1 % that `effectiveWithinMs` allows for clock drift. */
 const BOUND_MS = 3_003;

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { createHash, hash } from "node:crypto";
 
-import { runConcurrently } from "../../runner/concurrency.js";
-import { seedSessions, TENANT } from "../../runner/seed.js";
-import { accepts, fillCache, openSdk, repeatCached } from "../sdk.js";
-import { serveCalls } from "./serve-calls.js";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import { seedSessions, TENANT } from "../../runner/seed.ts";
+import { accepts, fillCache, openSdk, repeatCached } from "../sdk.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 type Lookup = (index: number) => Promise<string>;
 type OtherLibraries = Record<"ioredis" | "nodeRedis" | "jose", Lookup> & {

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 
 import type { TokenLike, Validation } from "@coatcheck/client";
 
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { paced } from "../../runner/concurrency.js";
-import { seedSessions } from "../../runner/seed.js";
-import { accepts, openSdk } from "../sdk.js";
-import { serveCalls } from "./serve-calls.js";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { paced } from "../../runner/concurrency.ts";
+import { seedSessions } from "../../runner/seed.ts";
+import { accepts, openSdk } from "../sdk.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 const [address = "", lifecyclesPerSecond] = process.argv.slice(2);
 const longLivedSessions = await seedSessions(address, 100);

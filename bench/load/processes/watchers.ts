@@ -5,13 +5,13 @@ import { EventEmitter, once } from "node:events";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { sharedMs } from "../../../test/kit/services/service-fleet.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { paced, runConcurrently } from "../../runner/concurrency.js";
-import type { SeededSession } from "../../runner/seed.js";
-import { accepts, fillCache, openSdk } from "../sdk.js";
-import { openEchoStream, openStream } from "../streams.js";
-import { serveCalls } from "./serve-calls.js";
+import { sharedMs } from "../../../test/kit/services/service-fleet.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { paced, runConcurrently } from "../../runner/concurrency.ts";
+import type { SeededSession } from "../../runner/seed.ts";
+import { accepts, fillCache, openSdk } from "../sdk.ts";
+import { openEchoStream, openStream } from "../streams.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 /** The number of clients that cache a session. Every client receives its revocation. */
 const CACHING_CLIENTS = 10;

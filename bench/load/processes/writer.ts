@@ -5,11 +5,11 @@ import { randomUUID } from "node:crypto";
 
 import type { CreatedSession } from "@coatcheck/client";
 
-import { runConcurrently } from "../../runner/concurrency.js";
-import { seedSessions, SESSION_DATA } from "../../runner/seed.js";
-import { echoClient } from "../echo-client.js";
-import { openSdk } from "../sdk.js";
-import { serveCalls } from "./serve-calls.js";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import { seedSessions, SESSION_DATA } from "../../runner/seed.ts";
+import { echoClient } from "../echo-client.ts";
+import { openSdk } from "../sdk.ts";
+import { serveCalls } from "./serve-calls.ts";
 
 const [address = "", echoAddress = "", ...numbers] = process.argv.slice(2);
 const [count = 0, width = 0] = numbers.map(Number);

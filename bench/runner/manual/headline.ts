@@ -1,8 +1,8 @@
 // The README's figures.
 
-import { formatNumber } from "../report/format.js";
-import { mediansOf, type Results } from "../report/results.js";
-import { markdownTable } from "../report/tables.js";
+import { formatNumber } from "../report/format.ts";
+import { mediansOf, type Results } from "../report/results.ts";
+import { markdownTable } from "../report/tables.ts";
 
 const CHAIN = "fleet/many-replicas";
 const SOURCES = [CHAIN, "sdk/express", "fleet/fan-out", "sdk/replacement"];

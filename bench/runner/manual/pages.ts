@@ -1,10 +1,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 
-import { ROOT } from "../../../test/kit/process/child.js";
-import type { Results } from "../report/results.js";
-import { formatMarkdown } from "../report/tables.js";
-import { capacityTables, sizesTable } from "./capacity/tables.js";
-import { headlineTables } from "./headline.js";
+import { ROOT } from "../../../test/kit/process/child.ts";
+import type { Results } from "../report/results.ts";
+import { formatMarkdown } from "../report/tables.ts";
+import { capacityTables, sizesTable } from "./capacity/tables.ts";
+import { headlineTables } from "./headline.ts";
 
 export const CAPACITY_PAGE = "docs/reference/capacity-model.md";
 

@@ -1,8 +1,8 @@
-import { drawSvg } from "../../../test/kit/telemetry/draw-svg.js";
-import type { Findings, Plot, Table } from "../scenario.js";
-import { median } from "../statistics.js";
-import { formatNumber } from "./format.js";
-import { type Row, rowsOf } from "./tables.js";
+import { drawSvg } from "../../../test/kit/telemetry/draw-svg.ts";
+import type { Findings, Plot, Table } from "../scenario.ts";
+import { median } from "../statistics.ts";
+import { formatNumber } from "./format.ts";
+import { type Row, rowsOf } from "./tables.ts";
 
 /** A Vega-Lite specification. */
 type Chart = Readonly<Record<string, unknown>> & {

@@ -1,7 +1,7 @@
-import type { Figure } from "../scenario.js";
-import { median, medianRange } from "../statistics.js";
-import { formatFigure } from "./format.js";
-import type { Result, Results } from "./results.js";
+import type { Figure } from "../scenario.ts";
+import { median, medianRange } from "../statistics.ts";
+import { formatFigure } from "./format.ts";
+import type { Result, Results } from "./results.ts";
 
 /** The relative change that counts as noise. Separate runs vary more than the rounds of one run. */
 const NOISE = 0.08;

@@ -1,5 +1,5 @@
-import type { Figure } from "../scenario.js";
-import { median } from "../statistics.js";
+import type { Figure } from "../scenario.ts";
+import { median } from "../statistics.ts";
 
 /** Formats a number with three significant digits. */
 export function formatNumber(value: number): string {

@@ -3,10 +3,10 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus, loadavg, totalmem } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../../../test/kit/process/child.js";
-import { REDIS_PROGRAM } from "../../../test/kit/redis/program.js";
-import type { Figure, Findings } from "../scenario.js";
-import { median } from "../statistics.js";
+import { ROOT } from "../../../test/kit/process/child.ts";
+import { REDIS_PROGRAM } from "../../../test/kit/redis/program.ts";
+import type { Figure, Findings } from "../scenario.ts";
+import { median } from "../statistics.ts";
 
 /** Each scenario has its own metadata, because each can be run again alone. */
 interface RunMetadata {

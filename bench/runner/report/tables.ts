@@ -1,5 +1,5 @@
-import { formatText } from "../../../scripts/format-text.js";
-import type { Figure, Table } from "../scenario.js";
+import { formatText } from "../../../scripts/format-text.ts";
+import type { Figure, Table } from "../scenario.ts";
 
 /**
  * One row of a table, with a figure for each column. A figure that was not measured is undefined.

@@ -1,14 +1,14 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
-import { ROOT } from "../../../test/kit/process/child.js";
-import { findScenarios, loadScenario } from "../run-scenario.js";
-import type { Figure, Scenario, Table } from "../scenario.js";
-import { median } from "../statistics.js";
-import { chartsOf, draw } from "./charts.js";
-import { formatFigure, formatNumber } from "./format.js";
-import type { Result, Results } from "./results.js";
-import { formatMarkdown, markdownTable, rowsOf } from "./tables.js";
+import { ROOT } from "../../../test/kit/process/child.ts";
+import { findScenarios, loadScenario } from "../run-scenario.ts";
+import type { Figure, Scenario, Table } from "../scenario.ts";
+import { median } from "../statistics.ts";
+import { chartsOf, draw } from "./charts.ts";
+import { formatFigure, formatNumber } from "./format.ts";
+import type { Result, Results } from "./results.ts";
+import { formatMarkdown, markdownTable, rowsOf } from "./tables.ts";
 
 /** The directory of the published results. Their report is a page of the manual. */
 export const RECORDED = join(ROOT, "bench/results/recorded");

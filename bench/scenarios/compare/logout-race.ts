@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { AppClient } from "../../compare/app-client.js";
-import { versionsNote } from "../../compare/apps.js";
+import { AppClient } from "../../compare/app-client.ts";
+import { versionsNote } from "../../compare/apps.ts";
 import {
   COATCHECK,
   type Library,
   SESSION_LIBRARIES,
   startStores,
-} from "../../compare/libraries.js";
-import { runConcurrently } from "../../runner/concurrency.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { count } from "../../runner/statistics.js";
-import { failureCount, trialCount } from "../../runner/trials.js";
+} from "../../compare/libraries.ts";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { count } from "../../runner/statistics.ts";
+import { failureCount, trialCount } from "../../runner/trials.ts";
 
 const CONCURRENCY = 50;
 const SLOW_REQUESTS = 4;

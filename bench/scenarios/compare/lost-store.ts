@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { startTcpProxy } from "../../../test/kit/network/tcp-proxy.js";
-import { AppClient, REQUEST_TIMEOUT_MS } from "../../compare/app-client.js";
-import { versionsNote } from "../../compare/apps.js";
+import { startTcpProxy } from "../../../test/kit/network/tcp-proxy.ts";
+import { AppClient, REQUEST_TIMEOUT_MS } from "../../compare/app-client.ts";
+import { versionsNote } from "../../compare/apps.ts";
 import {
   COATCHECK,
   type Library,
   SESSION_LIBRARIES,
   startStores,
-} from "../../compare/libraries.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { cost, text } from "../../runner/statistics.js";
+} from "../../compare/libraries.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { cost, text } from "../../runner/statistics.ts";
 
 /** The authority's default staleness bound. */
 const MAX_STALENESS_MS = 3_000;

@@ -2,17 +2,17 @@
 // ms), the loading of its scripts, the replay, two flushes of each voter's disk, and the probes
 // that collect the votes (every 140 ms).
 
-import { startRedis } from "../../../test/kit/redis/start-redis.js";
+import { startRedis } from "../../../test/kit/redis/start-redis.ts";
 import {
   LOGIN_INTERVAL_MS,
   measureOutages,
   type Outage,
   SUCCESSES,
-} from "../../load/failover/outage.js";
-import { type Round, type RoundOptions, runRound } from "../../load/failover/round.js";
-import type { Bench, Figure, Findings, Scenario } from "../../runner/scenario.js";
-import { cost, count } from "../../runner/statistics.js";
-import { trialCount } from "../../runner/trials.js";
+} from "../../load/failover/outage.ts";
+import { type Round, type RoundOptions, runRound } from "../../load/failover/round.ts";
+import type { Bench, Figure, Findings, Scenario } from "../../runner/scenario.ts";
+import { cost, count } from "../../runner/statistics.ts";
+import { trialCount } from "../../runner/trials.ts";
 
 const CASES = {
   survive: "Instances survive",

@@ -1,16 +1,16 @@
-import { Deployment } from "../../../test/kit/deployment/deployment.js";
-import { createStore, KILL_METHOD, killRepeatedly, startDiskLoad } from "../../load/fsync-kills.js";
+import { Deployment } from "../../../test/kit/deployment/deployment.ts";
+import { createStore, KILL_METHOD, killRepeatedly, startDiskLoad } from "../../load/fsync-kills.ts";
 import {
   createCommand,
   makeSession,
   revokeCommand,
   validateCommand,
-} from "../../load/store-commands.js";
-import { runConcurrently } from "../../runner/concurrency.js";
-import { interleave, measure, rateOf } from "../../runner/rounds.js";
-import type { Scenario } from "../../runner/scenario.js";
-import { count, ratio } from "../../runner/statistics.js";
-import { failureCount, trialCount } from "../../runner/trials.js";
+} from "../../load/store-commands.ts";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import { interleave, measure, rateOf } from "../../runner/rounds.ts";
+import type { Scenario } from "../../runner/scenario.ts";
+import { count, ratio } from "../../runner/statistics.ts";
+import { failureCount, trialCount } from "../../runner/trials.ts";
 
 const ROUNDS = 3;
 const CONCURRENCY = 50;

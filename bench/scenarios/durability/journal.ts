@@ -1,7 +1,7 @@
-import { checkRestores } from "../../load/journal/restores.js";
-import { measureRevocations } from "../../load/journal/revocations.js";
-import { JOURNAL_SIZES, measureStartup } from "../../load/journal/startup.js";
-import type { Findings, Scenario } from "../../runner/scenario.js";
+import { checkRestores } from "../../load/journal/restores.ts";
+import { measureRevocations } from "../../load/journal/revocations.ts";
+import { JOURNAL_SIZES, measureStartup } from "../../load/journal/startup.ts";
+import type { Findings, Scenario } from "../../runner/scenario.ts";
 
 const PARTS = { revocations: measureRevocations, startup: measureStartup, restores: checkRestores };
 

@@ -3,19 +3,19 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.js";
-import { sharedMs } from "../../../test/kit/services/service-fleet.js";
-import type { Watchers } from "../../load/processes/watchers.js";
-import { startRemote } from "../../load/remote.js";
-import { MAX_STALENESS_ENV } from "../../load/sdk.js";
-import { startBareServer } from "../../load/start-bare.js";
-import { revoke } from "../../load/streams.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { type SeededSession, seedSessions } from "../../runner/seed.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { latency, median, ratio } from "../../runner/statistics.js";
+import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.ts";
+import { sharedMs } from "../../../test/kit/services/service-fleet.ts";
+import type { Watchers } from "../../load/processes/watchers.ts";
+import { startRemote } from "../../load/remote.ts";
+import { MAX_STALENESS_ENV } from "../../load/sdk.ts";
+import { startBareServer } from "../../load/start-bare.ts";
+import { revoke } from "../../load/streams.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { type SeededSession, seedSessions } from "../../runner/seed.ts";
+import { startAuthority, startRedis } from "../../runner/servers.ts";
+import { latency, median, ratio } from "../../runner/statistics.ts";
 
 interface Size {
   readonly watchers: number;

@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Child } from "../../../test/kit/process/child.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { PROBE_FLAGS, readMemory } from "../../load/memory.js";
-import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
-import type { BareServer } from "../../load/processes/bare-server.js";
-import type { LeanClients } from "../../load/processes/lean-clients.js";
-import type { Watchers } from "../../load/processes/watchers.js";
-import { startRemote } from "../../load/remote.js";
-import { pinToCores } from "../../runner/cores.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { measure } from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, count } from "../../runner/statistics.js";
+import type { Child } from "../../../test/kit/process/child.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { PROBE_FLAGS, readMemory } from "../../load/memory.ts";
+import { DEFAULT_LIMITS } from "../../load/priority-calls.ts";
+import type { BareServer } from "../../load/processes/bare-server.ts";
+import type { LeanClients } from "../../load/processes/lean-clients.ts";
+import type { Watchers } from "../../load/processes/watchers.ts";
+import { startRemote } from "../../load/remote.ts";
+import { pinToCores } from "../../runner/cores.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { measure } from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { startAuthority, startRedis } from "../../runner/servers.ts";
+import { cost, count } from "../../runner/statistics.ts";
 
 const FULL = { full: 500, lean: 4_500, rounds: 10, seconds: 60, freezeMs: 3_000 };
 const QUICK = { full: 10, lean: 10, rounds: 1, seconds: 2, freezeMs: 100 };

@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 
-import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.js";
-import { sharedMs } from "../../../test/kit/services/service-fleet.js";
-import { connect, passThrough, PATHS } from "../../load/bare-service.js";
-import type { Watchers } from "../../load/processes/watchers.js";
-import { startRemote } from "../../load/remote.js";
-import { MAX_STALENESS_ENV } from "../../load/sdk.js";
-import { startBareServer } from "../../load/start-bare.js";
-import { revoke } from "../../load/streams.js";
-import { paced } from "../../runner/concurrency.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { cpuOf, interleave, measure, rateOf } from "../../runner/rounds.js";
-import type { Bench, Scenario } from "../../runner/scenario.js";
-import { seedSessions } from "../../runner/seed.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, latency, ratio } from "../../runner/statistics.js";
+import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.ts";
+import { sharedMs } from "../../../test/kit/services/service-fleet.ts";
+import { connect, passThrough, PATHS } from "../../load/bare-service.ts";
+import type { Watchers } from "../../load/processes/watchers.ts";
+import { startRemote } from "../../load/remote.ts";
+import { MAX_STALENESS_ENV } from "../../load/sdk.ts";
+import { startBareServer } from "../../load/start-bare.ts";
+import { revoke } from "../../load/streams.ts";
+import { paced } from "../../runner/concurrency.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { cpuOf, interleave, measure, rateOf } from "../../runner/rounds.ts";
+import type { Bench, Scenario } from "../../runner/scenario.ts";
+import { seedSessions } from "../../runner/seed.ts";
+import { startAuthority, startRedis } from "../../runner/servers.ts";
+import { cost, latency, ratio } from "../../runner/statistics.ts";
 
 export const scenario: Scenario = {
   title: "Staleness in normal operation",

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Variant } from "../../load/chain/guards.js";
-import { countRoundTrips } from "../../load/chain/round-trips.js";
+import type { Variant } from "../../load/chain/guards.ts";
+import { countRoundTrips } from "../../load/chain/round-trips.ts";
 import {
   cpuFigures,
   latencyFigures,
@@ -14,16 +14,16 @@ import {
   measureRound,
   redisCpuFigures,
   type Round,
-} from "../../load/chain/rounds.js";
-import { type Chain, SIGNED_SESSIONS, startChains } from "../../load/chain/start.js";
-import { whileStoresStall } from "../../load/chain/stores.js";
-import { Browser, type Click, Crowd } from "../../load/chain/users.js";
-import { SETUP_NOTE } from "../../load/setup.js";
-import { paced } from "../../runner/concurrency.js";
-import { REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.js";
-import { formatNumber } from "../../runner/report/format.js";
-import type { Bench, Figure, Scenario, Table } from "../../runner/scenario.js";
-import { cost, count, ratio } from "../../runner/statistics.js";
+} from "../../load/chain/rounds.ts";
+import { type Chain, SIGNED_SESSIONS, startChains } from "../../load/chain/start.ts";
+import { whileStoresStall } from "../../load/chain/stores.ts";
+import { Browser, type Click, Crowd } from "../../load/chain/users.ts";
+import { SETUP_NOTE } from "../../load/setup.ts";
+import { paced } from "../../runner/concurrency.ts";
+import { REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import type { Bench, Figure, Scenario, Table } from "../../runner/scenario.ts";
+import { cost, count, ratio } from "../../runner/statistics.ts";
 
 const COATCHECK = { coatcheck: "Coatcheck", unsigned: "Coatcheck without signed sessions" };
 const LABELS = {

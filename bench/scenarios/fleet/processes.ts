@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { startBalancer } from "../../../test/kit/reverse-proxies/balancer.js";
-import { type App, logIn, startApp } from "../../compare/apps.js";
-import { sdkEnvironment } from "../../compare/express-rounds.js";
-import { SETUP_NOTE, startSetup } from "../../load/setup.js";
-import { paced, runConcurrently } from "../../runner/concurrency.js";
-import { missesPerSession, REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { measure } from "../../runner/rounds.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { startRedis } from "../../runner/servers.js";
-import { cost } from "../../runner/statistics.js";
+import { startBalancer } from "../../../test/kit/reverse-proxies/balancer.ts";
+import { type App, logIn, startApp } from "../../compare/apps.ts";
+import { sdkEnvironment } from "../../compare/express-rounds.ts";
+import { SETUP_NOTE, startSetup } from "../../load/setup.ts";
+import { paced, runConcurrently } from "../../runner/concurrency.ts";
+import { missesPerSession, REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { measure } from "../../runner/rounds.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { startRedis } from "../../runner/servers.ts";
+import { cost } from "../../runner/statistics.ts";
 
 interface Case {
   readonly processes: number;

@@ -5,10 +5,10 @@ import {
   type Outage,
   RECOVERY_MAX_MS,
   SETTLE_MS,
-} from "../../load/outages.js";
-import { SETUP_NOTE } from "../../load/setup.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { cost, count, ratio } from "../../runner/statistics.js";
+} from "../../load/outages.ts";
+import { SETUP_NOTE } from "../../load/setup.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { cost, count, ratio } from "../../runner/statistics.ts";
 
 const MEASURES = {
   faultDials: "Dials during the fault",

@@ -3,12 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { accepts, openSdk } from "../../load/sdk.js";
-import { timeEach } from "../../runner/concurrency.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { seedSessions } from "../../runner/seed.js";
-import { deploymentOf, startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, count } from "../../runner/statistics.js";
+import { accepts, openSdk } from "../../load/sdk.ts";
+import { timeEach } from "../../runner/concurrency.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { seedSessions } from "../../runner/seed.ts";
+import { deploymentOf, startAuthority, startRedis } from "../../runner/servers.ts";
+import { cost, count } from "../../runner/statistics.ts";
 
 const ROUND_TRIPS_MS = [0, 150, 300];
 const CHECK_INTERVAL_MS = 20;

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Memory, PROBE_FLAGS, readMemory } from "../../load/memory.js";
-import type { BareServer } from "../../load/processes/bare-server.js";
-import type { Watchers } from "../../load/processes/watchers.js";
-import { startRemote } from "../../load/remote.js";
-import { pinToCores } from "../../runner/cores.js";
-import { measure } from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost } from "../../runner/statistics.js";
+import { type Memory, PROBE_FLAGS, readMemory } from "../../load/memory.ts";
+import type { BareServer } from "../../load/processes/bare-server.ts";
+import type { Watchers } from "../../load/processes/watchers.ts";
+import { startRemote } from "../../load/remote.ts";
+import { pinToCores } from "../../runner/cores.ts";
+import { measure } from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { startAuthority, startRedis } from "../../runner/servers.ts";
+import { cost } from "../../runner/statistics.ts";
 
 const FULL = {
   rounds: 3,

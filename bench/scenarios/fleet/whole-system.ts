@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Variant } from "../../load/chain/guards.js";
+import type { Variant } from "../../load/chain/guards.ts";
 import {
   cpuFigures,
   latenciesOf,
@@ -12,14 +12,14 @@ import {
   measureIdle,
   measureRound,
   type Round,
-} from "../../load/chain/rounds.js";
-import { type Chain, startChains } from "../../load/chain/start.js";
-import { sessionsReadBy, storeCommandsDuring, whileStoresStall } from "../../load/chain/stores.js";
-import { Crowd, lastAcceptance, TURNS_PER_SESSION } from "../../load/chain/users.js";
-import { SETUP_NOTE } from "../../load/setup.js";
-import { formatNumber } from "../../runner/report/format.js";
-import type { Bench, Figure, Scenario, Target } from "../../runner/scenario.js";
-import { cost, latency, median, ratio, text } from "../../runner/statistics.js";
+} from "../../load/chain/rounds.ts";
+import { type Chain, startChains } from "../../load/chain/start.ts";
+import { sessionsReadBy, storeCommandsDuring, whileStoresStall } from "../../load/chain/stores.ts";
+import { Crowd, lastAcceptance, TURNS_PER_SESSION } from "../../load/chain/users.ts";
+import { SETUP_NOTE } from "../../load/setup.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import type { Bench, Figure, Scenario, Target } from "../../runner/scenario.ts";
+import { cost, latency, median, ratio, text } from "../../runner/statistics.ts";
 
 const CHECKED = { coatcheck: "Coatcheck", redis: "Redis at each hop", jwt: "JWT at each hop" };
 const LABELS = { none: "No check", ...CHECKED };

@@ -1,14 +1,14 @@
 import { randomInt } from "node:crypto";
 
-import { seedLoad } from "#server/cli/load/seed-load.js";
+import { seedLoad } from "#server/cli/load/seed-load.ts";
 
-import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
-import { durationFlags, ghzFigures, ghzRound } from "../../load/ghz-rounds.js";
-import { seedHotSet, startInstance } from "../../load/instance.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, rates } from "../../runner/rounds.js";
-import type { Scenario } from "../../runner/scenario.js";
-import { ratio } from "../../runner/statistics.js";
+import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.ts";
+import { durationFlags, ghzFigures, ghzRound } from "../../load/ghz-rounds.ts";
+import { seedHotSet, startInstance } from "../../load/instance.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, rates } from "../../runner/rounds.ts";
+import type { Scenario } from "../../runner/scenario.ts";
+import { ratio } from "../../runner/statistics.ts";
 
 export const scenario: Scenario = {
   title: "Cost of each call",

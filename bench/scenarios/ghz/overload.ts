@@ -1,19 +1,19 @@
-import { runGhz } from "#server/cli/load/ghz.js";
-import { seedLoad } from "#server/cli/load/seed-load.js";
+import { runGhz } from "#server/cli/load/ghz.ts";
+import { seedLoad } from "#server/cli/load/seed-load.ts";
 
-import { ghzRound, provideGhz } from "../../load/ghz-rounds.js";
-import { seedHotSet, type BenchInstance, startInstance } from "../../load/instance.js";
+import { ghzRound, provideGhz } from "../../load/ghz-rounds.ts";
+import { seedHotSet, type BenchInstance, startInstance } from "../../load/instance.ts";
 import {
   DEADLINE_MS,
   DEFAULT_LIMITS,
   preparePriorityCalls,
   PRIORITY_CALLS_PER_SECOND,
-} from "../../load/priority-calls.js";
-import { openSdk } from "../../load/sdk.js";
-import { pinToCores } from "../../runner/cores.js";
-import { interleave } from "../../runner/rounds.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { count } from "../../runner/statistics.js";
+} from "../../load/priority-calls.ts";
+import { openSdk } from "../../load/sdk.ts";
+import { pinToCores } from "../../runner/cores.ts";
+import { interleave } from "../../runner/rounds.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { count } from "../../runner/statistics.ts";
 
 const LOAD = "validate-hot";
 const CONNECTIONS = 32;

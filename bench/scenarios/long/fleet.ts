@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { MEMORY_FLAGS, readMemory } from "../../load/memory.js";
-import type { Logouts } from "../../load/processes/logouts.js";
-import { startRemote } from "../../load/remote.js";
-import { formatNumber } from "../../runner/report/format.js";
-import type { Bench, Scenario } from "../../runner/scenario.js";
-import { deploymentOf, startAuthority } from "../../runner/servers.js";
-import { cost, count, fitSlope } from "../../runner/statistics.js";
+import { MEMORY_FLAGS, readMemory } from "../../load/memory.ts";
+import type { Logouts } from "../../load/processes/logouts.ts";
+import { startRemote } from "../../load/remote.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import type { Bench, Scenario } from "../../runner/scenario.ts";
+import { deploymentOf, startAuthority } from "../../runner/servers.ts";
+import { cost, count, fitSlope } from "../../runner/statistics.ts";
 
 const FULL = { clients: 500, faultIntervalMs: 15_000, freezeMs: 5_000, minutes: 42 };
 const QUICK = { clients: 5, faultIntervalMs: 300, freezeMs: 50, minutes: 0 };

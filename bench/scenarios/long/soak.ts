@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Memory, MEMORY_FLAGS, readMemory } from "../../load/memory.js";
-import type { SoakLoad } from "../../load/processes/soak-load.js";
-import { startRemote } from "../../load/remote.js";
-import type { Bench, Findings, Scenario } from "../../runner/scenario.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, fitSlope } from "../../runner/statistics.js";
+import { type Memory, MEMORY_FLAGS, readMemory } from "../../load/memory.ts";
+import type { SoakLoad } from "../../load/processes/soak-load.ts";
+import { startRemote } from "../../load/remote.ts";
+import type { Bench, Findings, Scenario } from "../../runner/scenario.ts";
+import { startAuthority, startRedis } from "../../runner/servers.ts";
+import { cost, fitSlope } from "../../runner/statistics.ts";
 
 /**
  * The share of readings that the fit ignores, while the instance collects five minutes of events.

@@ -1,12 +1,12 @@
-import { installLibraries } from "../../compare/apps.js";
-import type { Lookups } from "../../load/processes/lookups.js";
-import { startRemote } from "../../load/remote.js";
-import { MAX_STALENESS_ENV } from "../../load/sdk.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
-import type { Figure, Scenario, Target } from "../../runner/scenario.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { ratio } from "../../runner/statistics.js";
+import { installLibraries } from "../../compare/apps.ts";
+import type { Lookups } from "../../load/processes/lookups.ts";
+import { startRemote } from "../../load/remote.ts";
+import { MAX_STALENESS_ENV } from "../../load/sdk.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.ts";
+import type { Figure, Scenario, Target } from "../../runner/scenario.ts";
+import { startAuthority, startRedis } from "../../runner/servers.ts";
+import { ratio } from "../../runner/statistics.ts";
 
 type LookupMethod = Parameters<Lookups["run"]>[0];
 

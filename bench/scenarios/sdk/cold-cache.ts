@@ -1,14 +1,14 @@
-import { startInstance } from "../../load/instance.js";
-import type { ColdSdk } from "../../load/processes/cold-sdk.js";
-import { startRemote } from "../../load/remote.js";
-import { MAX_STALENESS_ENV } from "../../load/sdk.js";
-import { startEcho } from "../../load/start-echo.js";
-import { timeEach } from "../../runner/concurrency.js";
-import { pinToCores } from "../../runner/cores.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { cost, latency, ratio } from "../../runner/statistics.js";
+import { startInstance } from "../../load/instance.ts";
+import type { ColdSdk } from "../../load/processes/cold-sdk.ts";
+import { startRemote } from "../../load/remote.ts";
+import { MAX_STALENESS_ENV } from "../../load/sdk.ts";
+import { startEcho } from "../../load/start-echo.ts";
+import { timeEach } from "../../runner/concurrency.ts";
+import { pinToCores } from "../../runner/cores.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { cost, latency, ratio } from "../../runner/statistics.ts";
 
 const CONCURRENCY = 64;
 const CLIENTS = 50;

@@ -1,10 +1,10 @@
-import type { DelegatedLookups } from "../../load/processes/delegated-lookups.js";
-import { startRemote } from "../../load/remote.js";
-import { SETUP_NOTE, startSetup } from "../../load/setup.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
-import type { Figure, Scenario, Target } from "../../runner/scenario.js";
-import { ratio } from "../../runner/statistics.js";
+import type { DelegatedLookups } from "../../load/processes/delegated-lookups.ts";
+import { startRemote } from "../../load/remote.ts";
+import { SETUP_NOTE, startSetup } from "../../load/setup.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.ts";
+import type { Figure, Scenario, Target } from "../../runner/scenario.ts";
+import { ratio } from "../../runner/statistics.ts";
 
 type LookupMethod = Parameters<DelegatedLookups["run"]>[0];
 

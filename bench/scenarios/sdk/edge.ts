@@ -3,26 +3,26 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { PROXIES, startProxy } from "../../../test/kit/reverse-proxies/start-proxy.js";
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { logIn, startApp } from "../../compare/apps.js";
-import { MAX_STALENESS_ENV } from "../../load/sdk.js";
-import { runWrk, type WrkResult } from "../../load/wrk.js";
-import { startBuilt } from "../../runner/builds.js";
-import { runConcurrently } from "../../runner/concurrency.js";
-import type { Processes } from "../../runner/cpu.js";
-import { formatNumber } from "../../runner/report/format.js";
+import { PROXIES, startProxy } from "../../../test/kit/reverse-proxies/start-proxy.ts";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { logIn, startApp } from "../../compare/apps.ts";
+import { MAX_STALENESS_ENV } from "../../load/sdk.ts";
+import { runWrk, type WrkResult } from "../../load/wrk.ts";
+import { startBuilt } from "../../runner/builds.ts";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import type { Processes } from "../../runner/cpu.ts";
+import { formatNumber } from "../../runner/report/format.ts";
 import {
   interleave,
   measure,
   rates,
   type Throughput,
   throughputFigures,
-} from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { seedSessions, TENANT } from "../../runner/seed.js";
-import { profileFlags, startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, ratio } from "../../runner/statistics.js";
+} from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { seedSessions, TENANT } from "../../runner/seed.ts";
+import { profileFlags, startAuthority, startRedis } from "../../runner/servers.ts";
+import { cost, ratio } from "../../runner/statistics.ts";
 
 interface Side {
   readonly name: string;

@@ -2,20 +2,20 @@
 // it costs several times as much as in a loop. Check a change with `--trace-gc`: if requests
 // survive scavenges, see the comment on `OpenVisit`.
 
-import { startApp } from "../../compare/apps.js";
+import { startApp } from "../../compare/apps.ts";
 import {
   loginsOf,
   logUsersIn,
   pagesOf,
   startSite,
   userCount,
-} from "../../compare/express-rounds.js";
-import { FRAMEWORKS, measureRoutes, ROUTES_TABLE } from "../../compare/guarded-routes.js";
-import { SETUP_NOTE } from "../../load/setup.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
-import type { Bench, Figure, Findings, Scenario, Target } from "../../runner/scenario.js";
-import { ratio } from "../../runner/statistics.js";
+} from "../../compare/express-rounds.ts";
+import { FRAMEWORKS, measureRoutes, ROUTES_TABLE } from "../../compare/guarded-routes.ts";
+import { SETUP_NOTE } from "../../load/setup.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, rates, throughputFigures } from "../../runner/rounds.ts";
+import type { Bench, Figure, Findings, Scenario, Target } from "../../runner/scenario.ts";
+import { ratio } from "../../runner/statistics.ts";
 
 export const scenario: Scenario = {
   title: "Express pages and logins",

@@ -12,13 +12,13 @@ import {
   startSite,
   userCount,
   viewsOf,
-} from "../../compare/express-rounds.js";
-import { SETUP_NOTE } from "../../load/setup.js";
-import { pinToCores } from "../../runner/cores.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { cost, crossing, median, ratio } from "../../runner/statistics.js";
+} from "../../compare/express-rounds.ts";
+import { SETUP_NOTE } from "../../load/setup.ts";
+import { pinToCores } from "../../runner/cores.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, rates, throughputFigures } from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { cost, crossing, median, ratio } from "../../runner/statistics.ts";
 
 const ROUNDS = 15;
 

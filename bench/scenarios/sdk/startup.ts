@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 
-import { startProcess } from "../../../test/kit/process/child.js";
-import { SETUP_NOTE, startSetup } from "../../load/setup.js";
-import { startBuilt } from "../../runner/builds.js";
-import { interleave } from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { cleanEnvironment } from "../../runner/servers.js";
-import { cost } from "../../runner/statistics.js";
+import { startProcess } from "../../../test/kit/process/child.ts";
+import { SETUP_NOTE, startSetup } from "../../load/setup.ts";
+import { startBuilt } from "../../runner/builds.ts";
+import { interleave } from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { cleanEnvironment } from "../../runner/servers.ts";
+import { cost } from "../../runner/statistics.ts";
 
 const ROUNDS = 41;
 const COMMAND = "server/src/cli/coatcheck.ts";

@@ -1,13 +1,13 @@
-import { startInstance } from "../../load/instance.js";
-import type { Writer } from "../../load/processes/writer.js";
-import { startRemote } from "../../load/remote.js";
-import { startEcho } from "../../load/start-echo.js";
-import { pinToCores } from "../../runner/cores.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, measure, type Throughput, throughputFigures } from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { APPEND_ONLY, profileFlags, startRedis } from "../../runner/servers.js";
-import { cost, ratio } from "../../runner/statistics.js";
+import { startInstance } from "../../load/instance.ts";
+import type { Writer } from "../../load/processes/writer.ts";
+import { startRemote } from "../../load/remote.ts";
+import { startEcho } from "../../load/start-echo.ts";
+import { pinToCores } from "../../runner/cores.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, measure, type Throughput, throughputFigures } from "../../runner/rounds.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { APPEND_ONLY, profileFlags, startRedis } from "../../runner/servers.ts";
+import { cost, ratio } from "../../runner/statistics.ts";
 
 const CONCURRENCY = 64;
 const WRITES = ["create", "update", "revoke"] as const;

@@ -1,9 +1,9 @@
-import { Deployment } from "../../../test/kit/deployment/deployment.js";
-import { AUDIT_READERS } from "../../load/flood/audit-readers.js";
-import type { Flood } from "../../load/flood/flood.js";
-import { HEAVY_CALLS } from "../../load/flood/heavy-calls.js";
-import { UNREAD_REPLIES } from "../../load/flood/unread-replies.js";
-import type { Figure, Scenario, Table } from "../../runner/scenario.js";
+import { Deployment } from "../../../test/kit/deployment/deployment.ts";
+import { AUDIT_READERS } from "../../load/flood/audit-readers.ts";
+import type { Flood } from "../../load/flood/flood.ts";
+import { HEAVY_CALLS } from "../../load/flood/heavy-calls.ts";
+import { UNREAD_REPLIES } from "../../load/flood/unread-replies.ts";
+import type { Figure, Scenario, Table } from "../../runner/scenario.ts";
 
 const FLOODS = [...UNREAD_REPLIES, ...HEAVY_CALLS, ...AUDIT_READERS];
 const MEMORY_COLUMNS = { "Memory before": "*: RSS before", "Peak memory": "*: RSS peak" };

@@ -1,9 +1,9 @@
 import {
   killAndResume,
   startImportDeployment,
-} from "../../../test/kit/deployment/killed-import.js";
-import type { Scenario } from "../../runner/scenario.js";
-import { cost, count } from "../../runner/statistics.js";
+} from "../../../test/kit/deployment/killed-import.ts";
+import type { Scenario } from "../../runner/scenario.ts";
+import { cost, count } from "../../runner/statistics.ts";
 
 export const scenario: Scenario = {
   title: "An interrupted import",

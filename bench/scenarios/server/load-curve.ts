@@ -1,18 +1,18 @@
 // The slowest revocations coincide with full garbage collections. Goodput can exceed the capacity,
 // because calls that are read in batches cost less.
 
-import { checkOutcomes, readCounts } from "#server/cli/load/outcomes.js";
+import { checkOutcomes, readCounts } from "#server/cli/load/outcomes.ts";
 
-import { eventually } from "../../../test/kit/time/eventually.js";
-import { closedLoop } from "../../load/closed-loop.js";
+import { eventually } from "../../../test/kit/time/eventually.ts";
+import { closedLoop } from "../../load/closed-loop.ts";
 import {
   roundSeconds,
   seedHotSet,
   type BenchInstance,
   startInstance,
-} from "../../load/instance.js";
-import { LeanConnection } from "../../load/lean-connection.js";
-import { openLoop } from "../../load/open-loop.js";
+} from "../../load/instance.ts";
+import { LeanConnection } from "../../load/lean-connection.ts";
+import { openLoop } from "../../load/open-loop.ts";
 import {
   countSuccesses,
   DEADLINE_MS,
@@ -21,14 +21,14 @@ import {
   peakMemoryMib,
   preparePriorityCalls,
   PRIORITY_CALLS_PER_SECOND,
-} from "../../load/priority-calls.js";
-import { type Requests, validateRequests } from "../../load/requests.js";
-import { pinToCores } from "../../runner/cores.js";
-import { startCpuCount } from "../../runner/cpu.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, measure, rateOf, type Throughput } from "../../runner/rounds.js";
-import type { Figure, Plot, Scenario } from "../../runner/scenario.js";
-import { median, percentile, ratio } from "../../runner/statistics.js";
+} from "../../load/priority-calls.ts";
+import { type Requests, validateRequests } from "../../load/requests.ts";
+import { pinToCores } from "../../runner/cores.ts";
+import { startCpuCount } from "../../runner/cpu.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, measure, rateOf, type Throughput } from "../../runner/rounds.ts";
+import type { Figure, Plot, Scenario } from "../../runner/scenario.ts";
+import { median, percentile, ratio } from "../../runner/statistics.ts";
 
 /** An offered load, as a multiple of the capacity, and the goodput that it must reach. */
 interface Case {

@@ -1,16 +1,16 @@
-import { connect } from "#server/cli/common/connection.js";
-import { runGhz } from "#server/cli/load/ghz.js";
-import { checkStatuses } from "#server/cli/load/outcomes.js";
-import { seedLoad } from "#server/cli/load/seed-load.js";
+import { connect } from "#server/cli/common/connection.ts";
+import { runGhz } from "#server/cli/load/ghz.ts";
+import { checkStatuses } from "#server/cli/load/outcomes.ts";
+import { seedLoad } from "#server/cli/load/seed-load.ts";
 
-import { durationFlags, ghzFigures, ghzRound, measureGhz } from "../../load/ghz-rounds.js";
-import { SETUP_NOTE, startSetup } from "../../load/setup.js";
-import { startEcho } from "../../load/start-echo.js";
-import { formatNumber } from "../../runner/report/format.js";
-import { interleave, rates, serverTimes } from "../../runner/rounds.js";
-import type { Scenario } from "../../runner/scenario.js";
-import { TENANT } from "../../runner/seed.js";
-import { ratio } from "../../runner/statistics.js";
+import { durationFlags, ghzFigures, ghzRound, measureGhz } from "../../load/ghz-rounds.ts";
+import { SETUP_NOTE, startSetup } from "../../load/setup.ts";
+import { startEcho } from "../../load/start-echo.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import { interleave, rates, serverTimes } from "../../runner/rounds.ts";
+import type { Scenario } from "../../runner/scenario.ts";
+import { TENANT } from "../../runner/seed.ts";
+import { ratio } from "../../runner/statistics.ts";
 
 export const scenario: Scenario = {
   title: "Single validation",

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 
-import { subjectPartition } from "#server/session/partition.js";
-import type { Store } from "#server/store/store.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import type { Store } from "#server/store/store.ts";
 import type { Redis } from "ioredis";
 
-import { revokeCommand, validateCommand } from "../../load/store-commands.js";
-import { createInStore, startStore } from "../../load/store.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { TENANT } from "../../runner/seed.js";
-import { cost, count } from "../../runner/statistics.js";
+import { revokeCommand, validateCommand } from "../../load/store-commands.ts";
+import { createInStore, startStore } from "../../load/store.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { TENANT } from "../../runner/seed.ts";
+import { cost, count } from "../../runner/statistics.ts";
 
 const SUBJECT = "subject";
 const PARTITION = subjectPartition(TENANT, SUBJECT);

@@ -1,10 +1,10 @@
 import { randomUUID } from "node:crypto";
 
-import type { SessionApi } from "../../../test/kit/clients/session-api.js";
-import { attributesOf, startWithKey } from "../../load/store.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { startRedis } from "../../runner/servers.js";
-import { cost, median, ratio } from "../../runner/statistics.js";
+import type { SessionApi } from "../../../test/kit/clients/session-api.ts";
+import { attributesOf, startWithKey } from "../../load/store.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { startRedis } from "../../runner/servers.ts";
+import { cost, median, ratio } from "../../runner/statistics.ts";
 
 const BATCH_SIZE = 32;
 const CALLS = ["Create", "Validate", `Validate a batch of ${BATCH_SIZE}`, "Update"];

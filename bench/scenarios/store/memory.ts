@@ -3,11 +3,11 @@ import { randomUUID } from "node:crypto";
 
 import type { Redis } from "ioredis";
 
-import { attributesOf, DEVICE, startWithKey } from "../../load/store.js";
-import { runConcurrently } from "../../runner/concurrency.js";
-import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { startRedis } from "../../runner/servers.js";
-import { cost, text } from "../../runner/statistics.js";
+import { attributesOf, DEVICE, startWithKey } from "../../load/store.ts";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.ts";
+import { startRedis } from "../../runner/servers.ts";
+import { cost, text } from "../../runner/statistics.ts";
 
 interface Case {
   readonly label: string;

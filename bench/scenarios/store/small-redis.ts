@@ -4,17 +4,17 @@ import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { ListAuditEventsRequest, ReapSessionsRequest } from "@coatcheck/proto";
 import type { Redis } from "ioredis";
 
-import { invoke } from "../../../test/kit/clients/session-api.js";
-import { bytesOfKeys, usedBytes } from "../../../test/kit/redis/memory.js";
-import { CompressedTime, COMPRESSION_NOTE } from "../../load/compressed-time.js";
-import { MAX_STALENESS_ENV, openSdk } from "../../load/sdk.js";
-import { attributesOf, DEVICE } from "../../load/store.js";
-import { runConcurrently } from "../../runner/concurrency.js";
-import { formatNumber } from "../../runner/report/format.js";
-import type { Bench, Figure, Findings, Scenario } from "../../runner/scenario.js";
-import { TENANT } from "../../runner/seed.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
-import { cost, count } from "../../runner/statistics.js";
+import { invoke } from "../../../test/kit/clients/session-api.ts";
+import { bytesOfKeys, usedBytes } from "../../../test/kit/redis/memory.ts";
+import { CompressedTime, COMPRESSION_NOTE } from "../../load/compressed-time.ts";
+import { MAX_STALENESS_ENV, openSdk } from "../../load/sdk.ts";
+import { attributesOf, DEVICE } from "../../load/store.ts";
+import { runConcurrently } from "../../runner/concurrency.ts";
+import { formatNumber } from "../../runner/report/format.ts";
+import type { Bench, Figure, Findings, Scenario } from "../../runner/scenario.ts";
+import { TENANT } from "../../runner/seed.ts";
+import { startAuthority, startRedis } from "../../runner/servers.ts";
+import { cost, count } from "../../runner/statistics.ts";
 
 const SESSION = { clientId: "web", device: DEVICE, attributes: attributesOf(200) };
 const HOUR_MS = 3_600_000;

@@ -1,13 +1,13 @@
 import { randomBytes } from "node:crypto";
 
-import { subjectPartition } from "#server/session/partition.js";
-import type { ListCursor } from "#server/store/commands/read-sessions.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import type { ListCursor } from "#server/store/commands/read-sessions.ts";
 
-import { revokeCommand } from "../../load/store-commands.js";
-import { AUDIT, type BenchStore, createInStore, startStore } from "../../load/store.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
-import { TENANT } from "../../runner/seed.js";
-import { cost, count, median } from "../../runner/statistics.js";
+import { revokeCommand } from "../../load/store-commands.ts";
+import { AUDIT, type BenchStore, createInStore, startStore } from "../../load/store.ts";
+import type { Figure, Scenario } from "../../runner/scenario.ts";
+import { TENANT } from "../../runner/seed.ts";
+import { cost, count, median } from "../../runner/statistics.ts";
 
 const CALLS_PER_ROUND = 9;
 const PAGE_SIZE = 50;

@@ -1,9 +1,9 @@
 import { createRemoteJWKSet, customFetch, errors, jwtVerify, type JWTVerifyGetKey } from "jose";
 
-import { type Clock, systemClock } from "../base/clock.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
-import { name, numberInRange, withMethods } from "../options/option-validators.js";
-import { readOptions, type Schema } from "../options/read-options.js";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { InvalidArgumentError } from "../base/invalid-argument.ts";
+import { name, numberInRange, withMethods } from "../options/option-validators.ts";
+import { readOptions, type Schema } from "../options/read-options.ts";
 
 /**
  * The `typ` header of a session assertion. It prevents any other JWT from being accepted as one

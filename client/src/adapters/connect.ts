@@ -8,20 +8,20 @@ import {
   type UnaryRequest,
 } from "@connectrpc/connect";
 
-import { isPending, recover } from "../base/awaitable.js";
-import { errorClassOf } from "../base/errors.js";
-import { argumentError } from "../base/invalid-argument.js";
-import type { SessionClient } from "../session-client.js";
-import { inCallerTrace } from "../tracing/spans.js";
-import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-stream.js";
-import type { GateRequest } from "../web/gate-context.js";
-import type { GateOptions, Rule } from "../web/gate-options.js";
-import { SessionRefusal } from "../web/refusal.js";
-import type { RequestSession } from "../web/request-session.js";
-import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
-import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
+import { isPending, recover } from "../base/awaitable.ts";
+import { errorClassOf } from "../base/errors.ts";
+import { argumentError } from "../base/invalid-argument.ts";
+import type { SessionClient } from "../session-client.ts";
+import { inCallerTrace } from "../tracing/spans.ts";
+import { abortable, followRequest, onAbort, unlessAborted } from "../web/follow-stream.ts";
+import type { GateRequest } from "../web/gate-context.ts";
+import type { GateOptions, Rule } from "../web/gate-options.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import type { RequestSession } from "../web/request-session.ts";
+import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.ts";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
-export * from "./common.js";
+export * from "./common.ts";
 
 /**
  * The options of the Connect interceptor. Connect gives an interceptor no IP address, so supply it

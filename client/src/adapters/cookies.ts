@@ -1,8 +1,8 @@
 // The adapters' building blocks, for code that handles the headers itself.
-export { CsrfTokens, isCrossOrigin } from "../web/csrf.js";
+export { CsrfTokens, isCrossOrigin } from "../web/csrf.ts";
 export {
   type CookieKind,
   type CookieOptions,
   readBearerToken,
   SessionCookies,
-} from "../web/session-cookies.js";
+} from "../web/session-cookies.ts";

@@ -3,21 +3,21 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Request } from "express";
 import onHeaders from "on-headers";
 
-import { endOfTurn } from "../express-session/end-of-turn.js";
-import { explainOutage } from "../express-session/failures.js";
-import { HeldResponse } from "../express-session/held-response.js";
-import { readSessionOptions, type SessionOptions } from "../express-session/options.js";
-import { type LoadedRequest, SessionLoader } from "../express-session/session-loader.js";
-import { unavailableSession } from "../express-session/session-object.js";
-import { directoryOf, storeFor, storeOfTenant } from "../express-session/session-store.js";
-import { SessionTracker } from "../express-session/session-tracker.js";
-import type { SessionClient } from "../session-client.js";
+import { endOfTurn } from "../express-session/end-of-turn.ts";
+import { explainOutage } from "../express-session/failures.ts";
+import { HeldResponse } from "../express-session/held-response.ts";
+import { readSessionOptions, type SessionOptions } from "../express-session/options.ts";
+import { type LoadedRequest, SessionLoader } from "../express-session/session-loader.ts";
+import { unavailableSession } from "../express-session/session-object.ts";
+import { directoryOf, storeFor, storeOfTenant } from "../express-session/session-store.ts";
+import { SessionTracker } from "../express-session/session-tracker.ts";
+import type { SessionClient } from "../session-client.ts";
 import {
   isHttpResponse,
   missingResponse,
   NodeHeaders,
   writeHeadersInTime,
-} from "../web/node-http.js";
+} from "../web/node-http.ts";
 
 export type {
   LoginDetails,
@@ -25,11 +25,11 @@ export type {
   SessionCookieOptions,
   SessionOptions,
   SessionStoreOptions,
-} from "../express-session/options.js";
-export type { SessionValues } from "../express-session/session-data.js";
-export { SessionStore, type StoreCallback } from "../express-session/session-store.js";
+} from "../express-session/options.ts";
+export type { SessionValues } from "../express-session/session-data.ts";
+export { SessionStore, type StoreCallback } from "../express-session/session-store.ts";
 // This also declares the type of `request.coatcheck`.
-export { relayFormPost, SessionRefusal } from "./express.js";
+export { relayFormPost, SessionRefusal } from "./express.ts";
 
 /** The middleware that sets a request's `session`, `sessionID`, `sessionStore` and `coatcheck`. */
 export type SessionMiddleware = (

@@ -1,16 +1,16 @@
 import type { NextFunction, Request, Response } from "express";
 
-import { andThen, attempt, type Awaitable } from "../base/awaitable.js";
-import type { SessionClient } from "../session-client.js";
-import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import { describeRoutedRequest, refuseRequest, writeHeadersInTime } from "../web/node-http.js";
-import { SessionRefusal } from "../web/refusal.js";
-import type { RequestSession } from "../web/request-session.js";
-import { RequestSlot } from "../web/request-slot.js";
-import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
+import { andThen, attempt, type Awaitable } from "../base/awaitable.ts";
+import type { SessionClient } from "../session-client.ts";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
+import { describeRoutedRequest, refuseRequest, writeHeadersInTime } from "../web/node-http.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import type { RequestSession } from "../web/request-session.ts";
+import { RequestSlot } from "../web/request-slot.ts";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
-export { relayFormPost } from "../web/node-http.js";
-export * from "./common.js";
+export { relayFormPost } from "../web/node-http.ts";
+export * from "./common.ts";
 
 declare global {
   // eslint-disable-next-line @typescript-eslint/no-namespace -- Express's own place for additions

@@ -2,20 +2,20 @@ import type { ServerResponse } from "node:http";
 
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 
-import { andThen, type Awaitable, isPending } from "../base/awaitable.js";
-import type { SessionClient } from "../session-client.js";
-import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import { isHeaderRecord, withHeadersOf } from "../web/header-record.js";
+import { andThen, type Awaitable, isPending } from "../base/awaitable.ts";
+import type { SessionClient } from "../session-client.ts";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
+import { isHeaderRecord, withHeadersOf } from "../web/header-record.ts";
 import {
   describeRoutedRequest,
   relayFormPost as relayRaw,
   writeHeadersInTime,
-} from "../web/node-http.js";
-import type { RequestSession } from "../web/request-session.js";
-import { RequestSlot } from "../web/request-slot.js";
-import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
+} from "../web/node-http.ts";
+import type { RequestSession } from "../web/request-session.ts";
+import { RequestSlot } from "../web/request-slot.ts";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
-export * from "./common.js";
+export * from "./common.ts";
 
 declare module "fastify" {
   interface FastifyRequest {

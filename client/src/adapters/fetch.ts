@@ -1,19 +1,19 @@
-import { isPending } from "../base/awaitable.js";
-import type { SessionClient } from "../session-client.js";
-import { approximateResponse, headerReader, thrownResponse } from "../web/fetch-messages.js";
-import { FetchRequest } from "../web/fetch-request.js";
-import { needsRelay, relayResponse } from "../web/form-post.js";
-import type { GateContext } from "../web/gate-context.js";
-import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import { type NextHeaders, type NextSessions, nextSessions } from "../web/next-sessions.js";
-import { SessionRefusal } from "../web/refusal.js";
-import type { RequestSession } from "../web/request-session.js";
-import { RequestSlot } from "../web/request-slot.js";
-import { SessionActions } from "../web/session-actions.js";
-import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
+import { isPending } from "../base/awaitable.ts";
+import type { SessionClient } from "../session-client.ts";
+import { approximateResponse, headerReader, thrownResponse } from "../web/fetch-messages.ts";
+import { FetchRequest } from "../web/fetch-request.ts";
+import { needsRelay, relayResponse } from "../web/form-post.ts";
+import type { GateContext } from "../web/gate-context.ts";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
+import { type NextHeaders, type NextSessions, nextSessions } from "../web/next-sessions.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import type { RequestSession } from "../web/request-session.ts";
+import { RequestSlot } from "../web/request-slot.ts";
+import { SessionActions } from "../web/session-actions.ts";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
-export type { NextCall, NextHeaders, NextSessions } from "../web/next-sessions.js";
-export * from "./common.js";
+export type { NextCall, NextHeaders, NextSessions } from "../web/next-sessions.ts";
+export * from "./common.ts";
 
 type Answer = Response | Promise<Response>;
 

@@ -9,22 +9,22 @@ import {
   type StatusObject,
 } from "@grpc/grpc-js";
 
-import { andThen, attempt, type Awaitable } from "../base/awaitable.js";
-import { errorClassOf } from "../base/errors.js";
-import { argumentError } from "../base/invalid-argument.js";
-import type { SessionClient } from "../session-client.js";
-import { inCallerTrace } from "../tracing/spans.js";
-import { interruptions } from "../web/follow-stream.js";
-import type { GateRequest } from "../web/gate-context.js";
-import type { GateOptions, Rule } from "../web/gate-options.js";
-import { SessionRefusal } from "../web/refusal.js";
-import { RequestEnd } from "../web/request-end.js";
-import type { RequestSession } from "../web/request-session.js";
-import { RequestSlot } from "../web/request-slot.js";
-import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.js";
-import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.js";
+import { andThen, attempt, type Awaitable } from "../base/awaitable.ts";
+import { errorClassOf } from "../base/errors.ts";
+import { argumentError } from "../base/invalid-argument.ts";
+import type { SessionClient } from "../session-client.ts";
+import { inCallerTrace } from "../tracing/spans.ts";
+import { interruptions } from "../web/follow-stream.ts";
+import type { GateRequest } from "../web/gate-context.ts";
+import type { GateOptions, Rule } from "../web/gate-options.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import { RequestEnd } from "../web/request-end.ts";
+import type { RequestSession } from "../web/request-session.ts";
+import { RequestSlot } from "../web/request-slot.ts";
+import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.ts";
+import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
-export * from "./common.js";
+export * from "./common.ts";
 
 /** An incoming gRPC call, as passed to the interceptor's option callbacks. */
 export interface IncomingCall {

@@ -1,23 +1,23 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
-import { errorClassOf } from "../base/errors.js";
-import type { SessionClient } from "../session-client.js";
-import type { GateRequest } from "../web/gate-context.js";
-import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
+import { errorClassOf } from "../base/errors.ts";
+import type { SessionClient } from "../session-client.ts";
+import type { GateRequest } from "../web/gate-context.ts";
+import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
 import {
   describeRequest,
   refuseHandshake,
   refuseRequest,
   writeHeadersInTime,
-} from "../web/node-http.js";
-import type { RequestSession } from "../web/request-session.js";
-import { createGate, openVisit, refusalOf } from "../web/session-gate.js";
+} from "../web/node-http.ts";
+import type { RequestSession } from "../web/request-session.ts";
+import { createGate, openVisit, refusalOf } from "../web/session-gate.ts";
 
-export type { GateRequest } from "../web/gate-context.js";
-export { relayFormPost, sendRefusal } from "../web/node-http.js";
-export { type ResponseHeaders, SessionGate, type Visit } from "../web/session-gate.js";
-export * from "./common.js";
+export type { GateRequest } from "../web/gate-context.ts";
+export { relayFormPost, sendRefusal } from "../web/node-http.ts";
+export { type ResponseHeaders, SessionGate, type Visit } from "../web/session-gate.ts";
+export * from "./common.ts";
 
 /**
  * The adapter for a plain `node:http` server. If `open` or `upgrade` refuses a request, it sends

@@ -1,6 +1,6 @@
-import type { Revision, RevisionRange } from "./revision.js";
-import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./session.js";
-import type { Token } from "./token.js";
+import type { Revision, RevisionRange } from "./revision.ts";
+import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./session.ts";
+import type { Token } from "./token.ts";
 
 /**
  * The sessions that a {@link RevocationEvent} applies to: one session, a subject's sessions, a

@@ -1,4 +1,4 @@
-import type { Clock } from "./clock.js";
+import type { Clock } from "./clock.ts";
 
 /**
  * A point in time on both the monotonic clock and the wall clock.

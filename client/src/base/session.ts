@@ -1,4 +1,4 @@
-import type { Revision } from "./revision.js";
+import type { Revision } from "./revision.ts";
 
 /**
  * The outcome of validating a token.

@@ -1,7 +1,7 @@
 import * as crypto from "node:crypto";
 import { crc32 } from "node:zlib";
 
-import { wrongValue } from "./invalid-argument.js";
+import { wrongValue } from "./invalid-argument.ts";
 
 const TOKEN_PREFIX = "cc1_";
 const RECOVERY_TOKEN_PREFIX = "ccr1_";

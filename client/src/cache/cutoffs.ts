@@ -1,7 +1,7 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { RevocationEvent } from "../base/event.js";
-import { compareRevisions, laterRevision, type Revision } from "../base/revision.js";
-import type { Session, SessionEnd } from "../base/session.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { RevocationEvent } from "../base/event.ts";
+import { compareRevisions, laterRevision, type Revision } from "../base/revision.ts";
+import type { Session, SessionEnd } from "../base/session.ts";
 
 /**
  * The merged cutoff events of one scope (such as a subject or a tenant) in one partition. Its

@@ -1,7 +1,7 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Instant } from "../base/instant.js";
-import { partitionOf, type Revision } from "../base/revision.js";
-import type { Session } from "../base/session.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Instant } from "../base/instant.ts";
+import { partitionOf, type Revision } from "../base/revision.ts";
+import type { Session } from "../base/session.ts";
 
 /**
  * The session data of a VALID response. The cache stores this data, never the result of a call's

@@ -1,9 +1,9 @@
-import type { RevocationEvent } from "../base/event.js";
-import { compareRevisions, type Revision } from "../base/revision.js";
-import { sessionEndOf, subjectKey } from "./cutoffs.js";
-import type { CacheEntry, EntryTable } from "./entry-table.js";
-import type { KnownRevocations } from "./known-revocations.js";
-import type { PartitionState } from "./partition-state.js";
+import type { RevocationEvent } from "../base/event.ts";
+import { compareRevisions, type Revision } from "../base/revision.ts";
+import { sessionEndOf, subjectKey } from "./cutoffs.ts";
+import type { CacheEntry, EntryTable } from "./entry-table.ts";
+import type { KnownRevocations } from "./known-revocations.ts";
+import type { PartitionState } from "./partition-state.ts";
 
 /** The sessions that the cache accepted after their revocation, before the event arrived (S-14). */
 export interface LateAccepts {

@@ -1,17 +1,17 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Instant } from "../base/instant.js";
-import { compareRevisions, type Revision } from "../base/revision.js";
-import type { Session, ValidationReply } from "../base/session.js";
-import type { CacheEntry, EntryTable, SessionSnapshot } from "./entry-table.js";
-import type { KnownRevocations } from "./known-revocations.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Instant } from "../base/instant.ts";
+import { compareRevisions, type Revision } from "../base/revision.ts";
+import type { Session, ValidationReply } from "../base/session.ts";
+import type { CacheEntry, EntryTable, SessionSnapshot } from "./entry-table.ts";
+import type { KnownRevocations } from "./known-revocations.ts";
 import {
   isSentAfter,
   type MutationOrder,
   type SendOrder,
   SIGNED_SEQUENCE,
-} from "./mutation-order.js";
-import type { PartitionState } from "./partition-state.js";
-import { isOlderThan, type FillRefusal } from "./verdict.js";
+} from "./mutation-order.ts";
+import type { PartitionState } from "./partition-state.ts";
+import { isOlderThan, type FillRefusal } from "./verdict.ts";
 
 /** The number of tokens whose latest rejection is remembered. */
 const DENIALS_MAX = 1_000;

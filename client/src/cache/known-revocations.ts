@@ -1,8 +1,8 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { RevocationEvent } from "../base/event.js";
-import { laterRevision, type Revision } from "../base/revision.js";
-import type { Session, SessionEnd } from "../base/session.js";
-import { type CutoffEffect, Cutoffs, subjectKey } from "./cutoffs.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { RevocationEvent } from "../base/event.ts";
+import { laterRevision, type Revision } from "../base/revision.ts";
+import type { Session, SessionEnd } from "../base/session.ts";
+import { type CutoffEffect, Cutoffs, subjectKey } from "./cutoffs.ts";
 
 /**
  * The record that a session has ended. The cache rejects the session without calling the authority.

@@ -1,6 +1,6 @@
-import { ageMs, type Instant } from "../base/instant.js";
-import { compareRevisions, type Revision } from "../base/revision.js";
-import type { PartitionState } from "./partition-state.js";
+import { ageMs, type Instant } from "../base/instant.ts";
+import { compareRevisions, type Revision } from "../base/revision.ts";
+import type { PartitionState } from "./partition-state.ts";
 
 /** The number of resets per partition that an entry's last confirmation outlives. */
 const RESETS_MAX = 8;

@@ -1,12 +1,12 @@
-import type { Reset, RevocationEvent, SyncReply, WatchMessage } from "../base/event.js";
-import type { Instant } from "../base/instant.js";
+import type { Reset, RevocationEvent, SyncReply, WatchMessage } from "../base/event.ts";
+import type { Instant } from "../base/instant.ts";
 import {
   compareRevisions,
   PARTITION_COUNT,
   type Revision,
   type RevisionRange,
-} from "../base/revision.js";
-import { type Lease, leaseHolds, PartitionState } from "./partition-state.js";
+} from "../base/revision.ts";
+import { type Lease, leaseHolds, PartitionState } from "./partition-state.ts";
 
 type ResetCause = "first" | "gap" | "new-generation" | "too-old" | "history-forked";
 

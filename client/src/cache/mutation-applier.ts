@@ -1,11 +1,11 @@
-import type { RevocationEvent } from "../base/event.js";
-import type { Instant } from "../base/instant.js";
-import type { Revision } from "../base/revision.js";
-import type { SessionEnd } from "../base/session.js";
-import type { EntryTable } from "./entry-table.js";
-import type { EventApplier } from "./event-applier.js";
-import type { KnownRevocations } from "./known-revocations.js";
-import type { MutationOrder } from "./mutation-order.js";
+import type { RevocationEvent } from "../base/event.ts";
+import type { Instant } from "../base/instant.ts";
+import type { Revision } from "../base/revision.ts";
+import type { SessionEnd } from "../base/session.ts";
+import type { EntryTable } from "./entry-table.ts";
+import type { EventApplier } from "./event-applier.ts";
+import type { KnownRevocations } from "./known-revocations.ts";
+import type { MutationOrder } from "./mutation-order.ts";
 
 interface MutationApplierContext {
   readonly entries: EntryTable;

@@ -1,6 +1,6 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Instant } from "../base/instant.js";
-import type { Session } from "../base/session.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Instant } from "../base/instant.ts";
+import type { Session } from "../base/session.ts";
 
 type Owner = Pick<Session, "tenantId" | "subject">;
 

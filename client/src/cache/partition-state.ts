@@ -1,5 +1,5 @@
-import { ageMs, type Instant } from "../base/instant.js";
-import { compareRevisions, laterRevision, type Revision } from "../base/revision.js";
+import { ageMs, type Instant } from "../base/instant.ts";
+import { compareRevisions, laterRevision, type Revision } from "../base/revision.ts";
 
 /**
  * Permission to use the cache until `leaseDurationMs` after the request for it was sent.

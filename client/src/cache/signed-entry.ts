@@ -1,7 +1,7 @@
-import { ageMs, type Instant, instantBefore } from "../base/instant.js";
-import type { ValidationReply } from "../base/session.js";
-import type { Lease } from "./partition-state.js";
-import type { FillRefusal } from "./verdict.js";
+import { ageMs, type Instant, instantBefore } from "../base/instant.ts";
+import type { ValidationReply } from "../base/session.ts";
+import type { Lease } from "./partition-state.ts";
+import type { FillRefusal } from "./verdict.ts";
 
 /** A signed session whose signature is genuine and names the presented token (P-163). */
 export interface OpenedSession {

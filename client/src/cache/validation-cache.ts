@@ -29,22 +29,22 @@
  * A signed session is treated like a response that took arbitrarily long. It has no lease of its
  * own, and the same records keep it out of the cache (`docs/protocol/signed-sessions.md`).
  */
-import { BoundedMap } from "../base/bounded-map.js";
-import type { SyncReply, WatchMessage } from "../base/event.js";
-import { ageMs, type Instant } from "../base/instant.js";
-import { compareRevisions, isSameRevision, partitionOf, type Revision } from "../base/revision.js";
-import type { Session, ValidationReply } from "../base/session.js";
-import { copyString } from "../base/token.js";
-import { type CacheEntry, EntryTable, type SessionSnapshot } from "./entry-table.js";
-import { EventApplier, type LateAccepts } from "./event-applier.js";
-import { type AcceptedResponse, Denials, findFillRefusal, findLaterEvent } from "./fill-check.js";
-import { KnownRevocations } from "./known-revocations.js";
-import { LeaseHistory } from "./lease-history.js";
-import { LogFollower, type LogChanges, type PendingSync, type SyncResult } from "./log-follower.js";
-import { MutationApplier, type OwnMutation } from "./mutation-applier.js";
-import { MutationOrder, SIGNED_SEQUENCE } from "./mutation-order.js";
-import { type Lease, leaseHolds, type PartitionState } from "./partition-state.js";
-import { earliestSigningTime, type OpenedSession, type SignedRefusal } from "./signed-entry.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { SyncReply, WatchMessage } from "../base/event.ts";
+import { ageMs, type Instant } from "../base/instant.ts";
+import { compareRevisions, isSameRevision, partitionOf, type Revision } from "../base/revision.ts";
+import type { Session, ValidationReply } from "../base/session.ts";
+import { copyString } from "../base/token.ts";
+import { type CacheEntry, EntryTable, type SessionSnapshot } from "./entry-table.ts";
+import { EventApplier, type LateAccepts } from "./event-applier.ts";
+import { type AcceptedResponse, Denials, findFillRefusal, findLaterEvent } from "./fill-check.ts";
+import { KnownRevocations } from "./known-revocations.ts";
+import { LeaseHistory } from "./lease-history.ts";
+import { LogFollower, type LogChanges, type PendingSync, type SyncResult } from "./log-follower.ts";
+import { MutationApplier, type OwnMutation } from "./mutation-applier.ts";
+import { MutationOrder, SIGNED_SEQUENCE } from "./mutation-order.ts";
+import { type Lease, leaseHolds, type PartitionState } from "./partition-state.ts";
+import { earliestSigningTime, type OpenedSession, type SignedRefusal } from "./signed-entry.ts";
 import {
   type FillRefusal,
   isReplyOutdated,
@@ -54,8 +54,8 @@ import {
   snapshotOf,
   type TokenLookup,
   type ResponseVerdict,
-} from "./verdict.js";
-import { ListedKeys, type Verification } from "./verification.js";
+} from "./verdict.ts";
+import { ListedKeys, type Verification } from "./verification.ts";
 
 /**
  * The maximum age of a response that grants no lease, in ms. It equals the default staleness bound.

@@ -1,7 +1,7 @@
-import type { Instant } from "../base/instant.js";
-import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
-import type { SessionEnd, ValidationOutcome, ValidationReply } from "../base/session.js";
-import type { CacheEntry, SessionSnapshot } from "./entry-table.js";
+import type { Instant } from "../base/instant.ts";
+import { compareRevisions, partitionOf, type Revision } from "../base/revision.ts";
+import type { SessionEnd, ValidationOutcome, ValidationReply } from "../base/session.ts";
+import type { CacheEntry, SessionSnapshot } from "./entry-table.ts";
 
 export interface TokenLookup {
   readonly sessionId: string;

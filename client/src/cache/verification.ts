@@ -1,6 +1,6 @@
-import type { SignedSessionKeys, SyncReply } from "../base/event.js";
-import { ageMs, type Instant } from "../base/instant.js";
-import type { Revision } from "../base/revision.js";
+import type { SignedSessionKeys, SyncReply } from "../base/event.ts";
+import { ageMs, type Instant } from "../base/instant.ts";
+import type { Revision } from "../base/revision.ts";
 
 /** How long a client relies on a delegation key after the authority last confirmed it, in ms. */
 export const KEY_TRUST_MS = 60_000;

@@ -1,16 +1,16 @@
-import { SessionAuthorityError } from "../base/errors.js";
-import type { Session } from "../base/session.js";
-import type { TenantSessions } from "../session-client.js";
-import { SessionRefusal } from "../web/refusal.js";
-import type { Reporter } from "../web/reporter.js";
-import { orUnavailable } from "../web/visit-state.js";
+import { SessionAuthorityError } from "../base/errors.ts";
+import type { Session } from "../base/session.ts";
+import type { TenantSessions } from "../session-client.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import type { Reporter } from "../web/reporter.ts";
+import { orUnavailable } from "../web/visit-state.ts";
 import {
   type Changes,
   difference,
   type SubjectOption,
   textsOf,
   withChanges,
-} from "./session-data.js";
+} from "./session-data.ts";
 
 /** The most attempts of one write. Each conflict takes a further `updateSubject`. */
 const ATTEMPTS_MAX = 8;

@@ -1,5 +1,5 @@
-import type { OldStore, SessionOptions } from "./options.js";
-import { idleTimeoutOf } from "./session-data.js";
+import type { OldStore, SessionOptions } from "./options.ts";
+import { idleTimeoutOf } from "./session-data.ts";
 
 type Settings = Readonly<Record<string, unknown>>;
 

@@ -1,11 +1,11 @@
-import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
-import type { SessionClient } from "../session-client.js";
-import { TARGET } from "../validation/validation-counters.js";
-import { SessionRefusal } from "../web/refusal.js";
-import type { Reporter } from "../web/reporter.js";
-import { TRANSIENT_REASONS } from "../web/visit-state.js";
-import { StoreError } from "./session-directory.js";
+import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
+import { InvalidArgumentError } from "../base/invalid-argument.ts";
+import type { SessionClient } from "../session-client.ts";
+import { TARGET } from "../validation/validation-counters.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import type { Reporter } from "../web/reporter.ts";
+import { TRANSIENT_REASONS } from "../web/visit-state.ts";
+import { StoreError } from "./session-directory.ts";
 
 /** The messages of the adapter's own plain errors and of `JSON.stringify`, which quote no data. */
 const SAFE_MESSAGE =

@@ -1,7 +1,7 @@
 import type { ServerResponse } from "node:http";
 import type { Readable } from "node:stream";
 
-import { callbackOf, HeldOutput, type Method, type Output, refuseLate } from "./held-output.js";
+import { callbackOf, HeldOutput, type Method, type Output, refuseLate } from "./held-output.ts";
 
 /** The work that a response waits for. */
 interface Hold {

@@ -1,8 +1,8 @@
-import type { Clock } from "../base/clock.js";
-import type { Session } from "../base/session.js";
-import { dateAfter } from "./cookie-lifetime.js";
-import type { LoginDetails, SessionOptions } from "./options.js";
-import { decodeSettings, IDLE_MAX_MS, POLICY } from "./session-data.js";
+import type { Clock } from "../base/clock.ts";
+import type { Session } from "../base/session.ts";
+import { dateAfter } from "./cookie-lifetime.ts";
+import type { LoginDetails, SessionOptions } from "./options.ts";
+import { decodeSettings, IDLE_MAX_MS, POLICY } from "./session-data.ts";
 
 /* The limits that a login has set, and how the sessions that continue that login keep them. */
 

@@ -2,13 +2,13 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { Request } from "express";
 
-import type { Session } from "../base/session.js";
-import type { Authentication } from "../web/session-actions.js";
-import type { VisitState } from "../web/visit-state.js";
-import { inherit, inheritsPolicy, limitsIn, limitsOf, type LoginLimits } from "./login-limits.js";
-import type { LoginDetails, SessionOptions } from "./options.js";
-import { decodeSettings, decodeValues, type Draft } from "./session-data.js";
-import type { SessionEnding } from "./session-ending.js";
+import type { Session } from "../base/session.ts";
+import type { Authentication } from "../web/session-actions.ts";
+import type { VisitState } from "../web/visit-state.ts";
+import { inherit, inheritsPolicy, limitsIn, limitsOf, type LoginLimits } from "./login-limits.ts";
+import type { LoginDetails, SessionOptions } from "./options.ts";
+import { decodeSettings, decodeValues, type Draft } from "./session-data.ts";
+import type { SessionEnding } from "./session-ending.ts";
 
 /** An authentication that is this much older than its session had its time reported. */
 const CLOCK_SKEW_MS = 60_000;

@@ -1,9 +1,9 @@
-import type { Clock } from "../base/clock.js";
-import type { Session } from "../base/session.js";
-import type { TenantSessions } from "../session-client.js";
-import { msUntil } from "./cookie-lifetime.js";
-import type { OldStore } from "./options.js";
-import { decodeSettings, type SessionValues } from "./session-data.js";
+import type { Clock } from "../base/clock.ts";
+import type { Session } from "../base/session.ts";
+import type { TenantSessions } from "../session-client.ts";
+import { msUntil } from "./cookie-lifetime.ts";
+import type { OldStore } from "./options.ts";
+import { decodeSettings, type SessionValues } from "./session-data.ts";
 
 /* Operations on one record of an express-session store. */
 

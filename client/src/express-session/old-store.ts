@@ -1,16 +1,16 @@
 import type { Request } from "express";
 
-import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
-import type { Session } from "../base/session.js";
-import type { Validation } from "../validation/validation.js";
-import { unsignedId } from "../web/imported-cookie.js";
-import type { Reporter } from "../web/reporter.js";
-import type { Secret } from "../web/signatures.js";
-import { orUnavailable, type VisitState } from "../web/visit-state.js";
-import { dateAfter } from "./cookie-lifetime.js";
-import { callStore, canTouch, expiryOf, mayHaveExpired, readRecord } from "./old-records.js";
-import type { OldStore, SessionOptions } from "./options.js";
-import { seal, unseal } from "./sealed-id.js";
+import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
+import type { Session } from "../base/session.ts";
+import type { Validation } from "../validation/validation.ts";
+import { unsignedId } from "../web/imported-cookie.ts";
+import type { Reporter } from "../web/reporter.ts";
+import type { Secret } from "../web/signatures.ts";
+import { orUnavailable, type VisitState } from "../web/visit-state.ts";
+import { dateAfter } from "./cookie-lifetime.ts";
+import { callStore, canTouch, expiryOf, mayHaveExpired, readRecord } from "./old-records.ts";
+import type { OldStore, SessionOptions } from "./options.ts";
+import { seal, unseal } from "./sealed-id.ts";
 import {
   decodeSettings,
   encodeValues,
@@ -20,8 +20,8 @@ import {
   subjectIfKnown,
   toAttributes,
   toDraft,
-} from "./session-data.js";
-import { SubjectCheck } from "./subject-check.js";
+} from "./session-data.ts";
+import { SubjectCheck } from "./subject-check.ts";
 
 /**
  * The result for a session that another request replaced while this one waited on the old store.

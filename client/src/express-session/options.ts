@@ -1,6 +1,6 @@
 import type { Request } from "express";
 
-import { argumentError, wrongValue } from "../base/invalid-argument.js";
+import { argumentError, wrongValue } from "../base/invalid-argument.ts";
 import {
   callback,
   flag,
@@ -9,12 +9,12 @@ import {
   oneOf,
   text,
   withMethods,
-} from "../options/option-validators.js";
-import { nested, readOptions, type Schema } from "../options/read-options.js";
-import { type CsrfOptions, type GateOptions, gateOptionSchema } from "../web/gate-options.js";
-import type { LoginOptions } from "../web/request-session.js";
-import { cookieName, type CookieOptions } from "../web/session-cookies.js";
-import type { SessionValues } from "./session-data.js";
+} from "../options/option-validators.ts";
+import { nested, readOptions, type Schema } from "../options/read-options.ts";
+import { type CsrfOptions, type GateOptions, gateOptionSchema } from "../web/gate-options.ts";
+import type { LoginOptions } from "../web/request-session.ts";
+import { cookieName, type CookieOptions } from "../web/session-cookies.ts";
+import type { SessionValues } from "./session-data.ts";
 
 /** The methods of an express-session store that are needed to move its sessions. */
 export interface OldStore {

@@ -1,11 +1,11 @@
-import type { Revision } from "../base/revision.js";
+import type { Revision } from "../base/revision.ts";
 import {
   type GroupRevocation,
   MARK_REVOCATIONS,
   PROCESS_REVOCATIONS,
   type RecentRevocations,
-} from "../mutations/recent-revocations.js";
-import type { Done } from "./session-object.js";
+} from "../mutations/recent-revocations.ts";
+import type { Done } from "./session-object.ts";
 
 /** The authority's limit for `own_revocations`. */
 const OWN_MAX = 100;

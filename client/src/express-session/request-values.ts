@@ -1,4 +1,4 @@
-import { decode, encode, isReserved } from "./value-codec.js";
+import { decode, encode, isReserved } from "./value-codec.ts";
 
 /** Stands for a value that may be an object, which requests must not share. */
 const UNSHARED = Symbol("unshared");

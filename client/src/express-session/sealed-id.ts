@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from "node:crypto";
 
-import type { Secret } from "../web/signatures.js";
+import type { Secret } from "../web/signatures.ts";
 
 /*
  * A session's id in the old store is a credential there, and every service that validates a session

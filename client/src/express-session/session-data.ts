@@ -1,8 +1,8 @@
-import { describeValue } from "../base/invalid-argument.js";
-import type { Session } from "../base/session.js";
-import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
-import { lazyValues } from "./request-values.js";
-import { decode, encode, isReserved } from "./value-codec.js";
+import { describeValue } from "../base/invalid-argument.ts";
+import type { Session } from "../base/session.ts";
+import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.ts";
+import { lazyValues } from "./request-values.ts";
+import { decode, encode, isReserved } from "./value-codec.ts";
 
 /*
  * Converts between `req.session` and attributes. Each top-level key is one attribute, so requests

@@ -1,14 +1,14 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import { type Clock, systemClock } from "../base/clock.js";
-import { SessionAuthorityError } from "../base/errors.js";
-import type { Session } from "../base/session.js";
-import { isSessionId } from "../base/token.js";
-import type { TenantSessions } from "../session-client.js";
-import { Reporter } from "../web/reporter.js";
-import { Baseline } from "./baseline.js";
-import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
-import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.js";
-import type { SessionOptions, SessionStoreOptions } from "./options.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { SessionAuthorityError } from "../base/errors.ts";
+import type { Session } from "../base/session.ts";
+import { isSessionId } from "../base/token.ts";
+import type { TenantSessions } from "../session-client.ts";
+import { Reporter } from "../web/reporter.ts";
+import { Baseline } from "./baseline.ts";
+import { CookieLifetime, msUntil } from "./cookie-lifetime.ts";
+import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.ts";
+import type { SessionOptions, SessionStoreOptions } from "./options.ts";
 import {
   decodeSettings,
   difference,
@@ -17,8 +17,8 @@ import {
   subjectIfKnown,
   textsOf,
   valuesOf,
-} from "./session-data.js";
-import { SubjectCheck } from "./subject-check.js";
+} from "./session-data.ts";
+import { SubjectCheck } from "./subject-check.ts";
 
 const RECENT_MAX = 10_000;
 const ATTEMPTS_MAX = 3;

@@ -1,13 +1,13 @@
 import type { Request } from "express";
 
-import type { Revision } from "../base/revision.js";
-import type { Session } from "../base/session.js";
-import type { Predecessor } from "../mutations/mutation-options.js";
-import { orUnavailable, type VisitState } from "../web/visit-state.js";
-import { revokeMoved } from "./old-records.js";
-import type { OldSessions } from "./old-store.js";
-import { OwnRevocations } from "./own-revocations.js";
-import { findSuccessor } from "./successor.js";
+import type { Revision } from "../base/revision.ts";
+import type { Session } from "../base/session.ts";
+import type { Predecessor } from "../mutations/mutation-options.ts";
+import { orUnavailable, type VisitState } from "../web/visit-state.ts";
+import { revokeMoved } from "./old-records.ts";
+import type { OldSessions } from "./old-store.ts";
+import { OwnRevocations } from "./own-revocations.ts";
+import { findSuccessor } from "./successor.ts";
 
 export type EndReason = "user-logout" | "replaced";
 

@@ -2,30 +2,30 @@ import type { ServerResponse } from "node:http";
 
 import type { Request } from "express";
 
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Session } from "../base/session.js";
-import { tokenDigest } from "../base/token.js";
-import type { SessionClient } from "../session-client.js";
-import type { GateRequest } from "../web/gate-context.js";
-import type { GateOptions } from "../web/gate-options.js";
-import { describeRoutedRequest } from "../web/node-http.js";
-import { SessionActions } from "../web/session-actions.js";
-import { forPlainHttp, SessionCookies } from "../web/session-cookies.js";
-import { SessionGate, type Visit } from "../web/session-gate.js";
-import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Session } from "../base/session.ts";
+import { tokenDigest } from "../base/token.ts";
+import type { SessionClient } from "../session-client.ts";
+import type { GateRequest } from "../web/gate-context.ts";
+import type { GateOptions } from "../web/gate-options.ts";
+import { describeRoutedRequest } from "../web/node-http.ts";
+import { SessionActions } from "../web/session-actions.ts";
+import { forPlainHttp, SessionCookies } from "../web/session-cookies.ts";
+import { SessionGate, type Visit } from "../web/session-gate.ts";
+import { NO_TOKEN, type VisitState } from "../web/visit-state.ts";
 import {
   expectNewerCookie,
   hasUnknownOldCookie,
   OldSessions,
   OVERTAKEN,
   revoke,
-} from "./old-store.js";
-import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
-import type { SharedValues } from "./request-values.js";
-import { textsOf } from "./session-data.js";
-import type { SessionDirectory } from "./session-directory.js";
-import { SessionObject } from "./session-object.js";
-import { SubjectCheck } from "./subject-check.js";
+} from "./old-store.ts";
+import { gateCookie, oldCookieName, type SessionOptions } from "./options.ts";
+import type { SharedValues } from "./request-values.ts";
+import { textsOf } from "./session-data.ts";
+import type { SessionDirectory } from "./session-directory.ts";
+import { SessionObject } from "./session-object.ts";
+import { SubjectCheck } from "./subject-check.ts";
 
 /** How long requests with a replaced token count as concurrent with the replacement. */
 const CONCURRENT_MS = 10_000;

@@ -1,9 +1,9 @@
 import { inspect } from "node:util";
 
-import { systemClock } from "../base/clock.js";
-import { CookieLifetime } from "./cookie-lifetime.js";
-import { RequestValues, SharedValues } from "./request-values.js";
-import { type Draft, encodeValues, toDraft } from "./session-data.js";
+import { systemClock } from "../base/clock.ts";
+import { CookieLifetime } from "./cookie-lifetime.ts";
+import { RequestValues, SharedValues } from "./request-values.ts";
+import { type Draft, encodeValues, toDraft } from "./session-data.ts";
 
 const NO_VALUES = new SharedValues(new Map());
 

@@ -1,16 +1,16 @@
 import { EventEmitter } from "node:events";
 
-import { argumentError } from "../base/invalid-argument.js";
-import { flag, name, withMethods } from "../options/option-validators.js";
-import { readArgument, readOptions } from "../options/read-options.js";
-import type { TenantSessions } from "../session-client.js";
-import { Reporter } from "../web/reporter.js";
-import { droppedOptions } from "./dropped-options.js";
-import { causeOf, isPermanent } from "./failures.js";
-import { anyStore, type SessionOptions, type SessionStoreOptions } from "./options.js";
-import type { SessionValues } from "./session-data.js";
-import { SessionDirectory } from "./session-directory.js";
-import { callBack } from "./session-object.js";
+import { argumentError } from "../base/invalid-argument.ts";
+import { flag, name, withMethods } from "../options/option-validators.ts";
+import { readArgument, readOptions } from "../options/read-options.ts";
+import type { TenantSessions } from "../session-client.ts";
+import { Reporter } from "../web/reporter.ts";
+import { droppedOptions } from "./dropped-options.ts";
+import { causeOf, isPermanent } from "./failures.ts";
+import { anyStore, type SessionOptions, type SessionStoreOptions } from "./options.ts";
+import type { SessionValues } from "./session-data.ts";
+import { SessionDirectory } from "./session-directory.ts";
+import { callBack } from "./session-object.ts";
 
 /** The callback of a store's method. */
 export type StoreCallback<Result = void> = (error: unknown, result?: Result) => void;

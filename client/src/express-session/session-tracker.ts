@@ -1,20 +1,20 @@
 import type { Request } from "express";
 
-import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
-import { pooledRandomBytes } from "../base/random.js";
-import type { Session } from "../base/session.js";
-import { countOn } from "../validation/validation-counters.js";
-import { isBrowser, reachBySite } from "../web/cookie-reach.js";
-import { SessionRefusal } from "../web/refusal.js";
-import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.js";
-import type { VisitState } from "../web/visit-state.js";
-import { Baseline } from "./baseline.js";
-import { CookieLifetime, msUntil } from "./cookie-lifetime.js";
-import { causeOf, explainOutage, isPermanent, outageOf } from "./failures.js";
-import type { OldSessions } from "./old-store.js";
-import type { SessionOptions } from "./options.js";
-import { passportCheck } from "./own-revocations.js";
-import type { SharedValues } from "./request-values.js";
+import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
+import { pooledRandomBytes } from "../base/random.ts";
+import type { Session } from "../base/session.ts";
+import { countOn } from "../validation/validation-counters.ts";
+import { isBrowser, reachBySite } from "../web/cookie-reach.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.ts";
+import type { VisitState } from "../web/visit-state.ts";
+import { Baseline } from "./baseline.ts";
+import { CookieLifetime, msUntil } from "./cookie-lifetime.ts";
+import { causeOf, explainOutage, isPermanent, outageOf } from "./failures.ts";
+import type { OldSessions } from "./old-store.ts";
+import type { SessionOptions } from "./options.ts";
+import { passportCheck } from "./own-revocations.ts";
+import type { SharedValues } from "./request-values.ts";
 import {
   decodeSettings,
   type Draft,
@@ -22,12 +22,12 @@ import {
   subjectIfKnown,
   subjectOf,
   toDraft,
-} from "./session-data.js";
-import { NO_SESSION, type SessionDirectory } from "./session-directory.js";
-import type { LoadedRequest } from "./session-loader.js";
-import { callBack, type Done, type Operations, SessionObject } from "./session-object.js";
-import { StoredSession } from "./stored-session.js";
-import { withoutEmpty } from "./value-codec.js";
+} from "./session-data.ts";
+import { NO_SESSION, type SessionDirectory } from "./session-directory.ts";
+import type { LoadedRequest } from "./session-loader.ts";
+import { callBack, type Done, type Operations, SessionObject } from "./session-object.ts";
+import { StoredSession } from "./stored-session.ts";
+import { withoutEmpty } from "./value-codec.ts";
 
 /** The properties that express-session adds to a request. */
 interface SessionRequest {

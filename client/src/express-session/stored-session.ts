@@ -1,16 +1,16 @@
 import type { Request } from "express";
 
-import type { Session } from "../base/session.js";
-import type { Predecessor } from "../mutations/mutation-options.js";
-import type { UpdatedSession } from "../mutations/mutation-results.js";
-import { SessionRefusal } from "../web/refusal.js";
-import type { SessionActions } from "../web/session-actions.js";
-import { orUnavailable, type VisitState } from "../web/visit-state.js";
-import { Baseline } from "./baseline.js";
-import { deadlineOf, idleMsOf, limitsOf, maxIdleMsOf } from "./login-limits.js";
-import { authenticationOf, loginTerms, type LoginTerms, wasReported } from "./login-terms.js";
-import type { OldSessions } from "./old-store.js";
-import type { LoginDetails, SessionOptions } from "./options.js";
+import type { Session } from "../base/session.ts";
+import type { Predecessor } from "../mutations/mutation-options.ts";
+import type { UpdatedSession } from "../mutations/mutation-results.ts";
+import { SessionRefusal } from "../web/refusal.ts";
+import type { SessionActions } from "../web/session-actions.ts";
+import { orUnavailable, type VisitState } from "../web/visit-state.ts";
+import { Baseline } from "./baseline.ts";
+import { deadlineOf, idleMsOf, limitsOf, maxIdleMsOf } from "./login-limits.ts";
+import { authenticationOf, loginTerms, type LoginTerms, wasReported } from "./login-terms.ts";
+import type { OldSessions } from "./old-store.ts";
+import type { LoginDetails, SessionOptions } from "./options.ts";
 import {
   decodeSettings,
   difference,
@@ -24,10 +24,10 @@ import {
   textsOf,
   toAttributes,
   withChanges,
-} from "./session-data.js";
-import { type EndReason, SessionEnding } from "./session-ending.js";
-import type { LoadedRequest } from "./session-loader.js";
-import { lineageOf } from "./successor.js";
+} from "./session-data.ts";
+import { type EndReason, SessionEnding } from "./session-ending.ts";
+import type { LoadedRequest } from "./session-loader.ts";
+import { lineageOf } from "./successor.ts";
 
 /**
  * The session at the authority, for one request. It turns a draft of `req.session` into an update,

@@ -1,7 +1,7 @@
-import type { Session } from "../base/session.js";
-import type { Reporter } from "../web/reporter.js";
-import type { SessionOptions } from "./options.js";
-import { encodeValues, type SessionValues, subjectIfKnown } from "./session-data.js";
+import type { Session } from "../base/session.ts";
+import type { Reporter } from "../web/reporter.ts";
+import type { SessionOptions } from "./options.ts";
+import { encodeValues, type SessionValues, subjectIfKnown } from "./session-data.ts";
 
 type SubjectOptions = Pick<SessionOptions, "subject" | "keepStoredSubject">;
 

@@ -1,7 +1,7 @@
-import type { Session } from "../base/session.js";
-import { pollSessions } from "../poll-sessions.js";
-import type { TenantSessions } from "../session-client.js";
-import { decodeSettings } from "./session-data.js";
+import type { Session } from "../base/session.ts";
+import { pollSessions } from "../poll-sessions.ts";
+import type { TenantSessions } from "../session-client.ts";
+import { decodeSettings } from "./session-data.ts";
 
 /** The pauses between searches. A concurrent request revokes first, and creates its session later. */
 const PAUSES_MS = [0, 10, 30, 60, 100, 200, 400, 800, 1_600];

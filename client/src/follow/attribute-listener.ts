@@ -1,4 +1,4 @@
-import type { Session } from "../base/session.js";
+import type { Session } from "../base/session.ts";
 
 type Attributes = Session["attributes"];
 

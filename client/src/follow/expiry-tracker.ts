@@ -1,18 +1,18 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import { TIMER_MAX_MS, type Clock, type Timer } from "../base/clock.js";
-import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.js";
-import type { RevocationEvent } from "../base/event.js";
-import { ageMs, instantOf } from "../base/instant.js";
-import type { Session, SessionEnd, ValidationReply } from "../base/session.js";
-import { Cutoffs, sessionEndOf } from "../cache/cutoffs.js";
-import { EntryTable, type SessionSnapshot } from "../cache/entry-table.js";
-import type { LogChanges } from "../cache/log-follower.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import type { PendingValidation, ResponseVerdict } from "../cache/verdict.js";
-import type { FollowTarget } from "../validation/validation-input.js";
-import type { SourceEntry } from "../validation/validation.js";
-import { mayAffect } from "./followers.js";
-import { PacedQueue } from "./paced-queue.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import { TIMER_MAX_MS, type Clock, type Timer } from "../base/clock.ts";
+import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.ts";
+import type { RevocationEvent } from "../base/event.ts";
+import { ageMs, instantOf } from "../base/instant.ts";
+import type { Session, SessionEnd, ValidationReply } from "../base/session.ts";
+import { Cutoffs, sessionEndOf } from "../cache/cutoffs.ts";
+import { EntryTable, type SessionSnapshot } from "../cache/entry-table.ts";
+import type { LogChanges } from "../cache/log-follower.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import type { PendingValidation, ResponseVerdict } from "../cache/verdict.ts";
+import type { FollowTarget } from "../validation/validation-input.ts";
+import type { SourceEntry } from "../validation/validation.ts";
+import { mayAffect } from "./followers.ts";
+import { PacedQueue } from "./paced-queue.ts";
 
 /**
  * The retry delay after a poll that returned neither an end nor a deadline, in ms. It doubles from

@@ -1,18 +1,18 @@
-import { TIMER_MAX_MS, type Clock, type Timer } from "../base/clock.js";
-import type { RevocationEvent } from "../base/event.js";
-import { ageMs, instantOf, type Instant } from "../base/instant.js";
-import type { Randomness } from "../base/random.js";
-import { partitionOf, type Revision } from "../base/revision.js";
-import type { Session } from "../base/session.js";
-import { isDelegationToken, sessionIdOf, sessionIdOfDelegation, Token } from "../base/token.js";
-import type { LogChanges } from "../cache/log-follower.js";
-import type { PartitionState } from "../cache/partition-state.js";
-import { Backoff } from "../sync/backoff.js";
-import { callService, inBackground } from "../tracing/background.js";
-import type { Validation, ValidationResult } from "../validation/validation.js";
-import type { AttributeListener } from "./attribute-listener.js";
-import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.js";
-import { UnprovenPartitions } from "./unproven-partitions.js";
+import { TIMER_MAX_MS, type Clock, type Timer } from "../base/clock.ts";
+import type { RevocationEvent } from "../base/event.ts";
+import { ageMs, instantOf, type Instant } from "../base/instant.ts";
+import type { Randomness } from "../base/random.ts";
+import { partitionOf, type Revision } from "../base/revision.ts";
+import type { Session } from "../base/session.ts";
+import { isDelegationToken, sessionIdOf, sessionIdOfDelegation, Token } from "../base/token.ts";
+import type { LogChanges } from "../cache/log-follower.ts";
+import type { PartitionState } from "../cache/partition-state.ts";
+import { Backoff } from "../sync/backoff.ts";
+import { callService, inBackground } from "../tracing/background.ts";
+import type { Validation, ValidationResult } from "../validation/validation.ts";
+import type { AttributeListener } from "./attribute-listener.ts";
+import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.ts";
+import { UnprovenPartitions } from "./unproven-partitions.ts";
 
 /** A handle for a session that is being watched on behalf of a long-lived connection. */
 export interface Follow {

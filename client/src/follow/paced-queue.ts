@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "../base/clock.js";
+import type { Clock, Timer } from "../base/clock.ts";
 
 /**
  * The requests per round and the pause before each round, in ms, which give at most 160 requests

@@ -1,10 +1,10 @@
-import { SessionAuthorityError } from "../base/errors.js";
-import type { Revision } from "../base/revision.js";
-import type { Session } from "../base/session.js";
-import type { Token } from "../base/token.js";
-import type { FollowTarget } from "../validation/validation-input.js";
-import type { Validation, ValidationResult } from "../validation/validation.js";
-import type { AttributeListener } from "./attribute-listener.js";
+import { SessionAuthorityError } from "../base/errors.ts";
+import type { Revision } from "../base/revision.ts";
+import type { Session } from "../base/session.ts";
+import type { Token } from "../base/token.ts";
+import type { FollowTarget } from "../validation/validation-input.ts";
+import type { Validation, ValidationResult } from "../validation/validation.ts";
+import type { AttributeListener } from "./attribute-listener.ts";
 
 /** The ways to check a followed session. None of them counts as activity. */
 export interface SessionQueries {

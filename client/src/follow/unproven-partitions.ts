@@ -1,5 +1,5 @@
-import { ageMs, type Instant } from "../base/instant.js";
-import type { Lease } from "../cache/partition-state.js";
+import { ageMs, type Instant } from "../base/instant.ts";
+import type { Lease } from "../cache/partition-state.ts";
 
 interface CheckLimits {
   readonly now: Instant;

@@ -1,8 +1,8 @@
-import type { EventTarget } from "../base/event.js";
-import type { Revision } from "../base/revision.js";
-import type { SessionEnd } from "../base/session.js";
-import { isSessionId } from "../base/token.js";
-import type { OwnMutation } from "../cache/mutation-applier.js";
+import type { EventTarget } from "../base/event.ts";
+import type { Revision } from "../base/revision.ts";
+import type { SessionEnd } from "../base/session.ts";
+import { isSessionId } from "../base/token.ts";
+import type { OwnMutation } from "../cache/mutation-applier.ts";
 import type {
   CreateReply,
   RecoverReply,
@@ -13,7 +13,7 @@ import type {
   RevokeTenantCall,
   RevokeTenantReply,
   RotateReply,
-} from "../transport/transport.js";
+} from "../transport/transport.ts";
 
 /*
  * Derives cache updates from the response to each of this client's own mutations. They are applied

@@ -1,13 +1,13 @@
-import type { Revision } from "../base/revision.js";
+import type { Revision } from "../base/revision.ts";
 import type {
   InitiatingEntity,
   Propagation,
   ProviderLogin,
   RevocationReason,
   RotationTrigger,
-} from "../base/session.js";
-import type { TokenLike } from "../base/token.js";
-import type { GivenOwner, OwnerCondition } from "./owner.js";
+} from "../base/session.ts";
+import type { TokenLike } from "../base/token.ts";
+import type { GivenOwner, OwnerCondition } from "./owner.ts";
 
 /** The options of every call that changes sessions. */
 export interface RequestOptions {

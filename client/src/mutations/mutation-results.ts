@@ -1,6 +1,6 @@
-import type { Revision } from "../base/revision.js";
-import type { Propagation, Session, SessionEnd, ValidationOutcome } from "../base/session.js";
-import type { Token } from "../base/token.js";
+import type { Revision } from "../base/revision.ts";
+import type { Propagation, Session, SessionEnd, ValidationOutcome } from "../base/session.ts";
+import type { Token } from "../base/token.ts";
 
 /** A new session and its tokens. */
 export interface CreatedSession {

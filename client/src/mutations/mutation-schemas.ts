@@ -1,6 +1,6 @@
-import { PARTITION_COUNT, type Revision } from "../base/revision.js";
-import type { ProviderLogin } from "../base/session.js";
-import type { TokenLike } from "../base/token.js";
+import { PARTITION_COUNT, type Revision } from "../base/revision.ts";
+import type { ProviderLogin } from "../base/session.ts";
+import type { TokenLike } from "../base/token.ts";
 import {
   bytes,
   flag,
@@ -19,9 +19,9 @@ import {
   token,
   integer,
   numberInRange,
-} from "../options/option-validators.js";
-import { withRequired, nested, type Schema } from "../options/read-options.js";
-import { ENTITIES, PROPAGATIONS, REASONS, TRIGGERS } from "../transport/wire-enums.js";
+} from "../options/option-validators.ts";
+import { withRequired, nested, type Schema } from "../options/read-options.ts";
+import { ENTITIES, PROPAGATIONS, REASONS, TRIGGERS } from "../transport/wire-enums.ts";
 import type {
   AuthenticationFacts,
   BeginLoginOptions,
@@ -45,8 +45,8 @@ import type {
   SessionData,
   UpdateOptions,
   UpdateSubjectOptions,
-} from "./mutation-options.js";
-import type { OwnerCondition } from "./owner.js";
+} from "./mutation-options.ts";
+import type { OwnerCondition } from "./owner.ts";
 
 /*
  * The validators for the options of all calls that read or change sessions. String lengths are left

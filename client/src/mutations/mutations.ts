@@ -1,13 +1,13 @@
-import { SessionAuthorityError } from "../base/errors.js";
-import type { AttributeVersion, ImportOutcome, Session } from "../base/session.js";
+import { SessionAuthorityError } from "../base/errors.ts";
+import type { AttributeVersion, ImportOutcome, Session } from "../base/session.ts";
 import {
   sessionIdOfRecoveryToken,
   sessionIdOf,
   toHexDigest,
   Token,
   type TokenLike,
-} from "../base/token.js";
-import { readArgument, readOptions } from "../options/read-options.js";
+} from "../base/token.ts";
+import { readArgument, readOptions } from "../options/read-options.ts";
 import type {
   CallOptions,
   CreateCall,
@@ -16,13 +16,13 @@ import type {
   GetCall,
   LifetimeCall,
   RecoverReply,
-} from "../transport/transport.js";
+} from "../transport/transport.ts";
 import {
   updatesAfterCreate,
   updatesAfterRecover,
   updatesAfterRevokeImported,
   updatesAfterRotate,
-} from "./cache-updates.js";
+} from "./cache-updates.ts";
 import type {
   BeginLoginOptions,
   CreateOptions,
@@ -36,7 +36,7 @@ import type {
   RequestOptions,
   RotateOptions,
   UpdateOptions,
-} from "./mutation-options.js";
+} from "./mutation-options.ts";
 import type {
   CreatedSession,
   Exchange,
@@ -45,7 +45,7 @@ import type {
   SessionLookup,
   SessionPage,
   UpdatedSession,
-} from "./mutation-results.js";
+} from "./mutation-results.ts";
 import {
   BEGIN_LOGIN,
   CREATE,
@@ -58,8 +58,8 @@ import {
   LOOKUP,
   RECOVER,
   UPDATE,
-} from "./mutation-schemas.js";
-import { ownerToCreate } from "./owner.js";
+} from "./mutation-schemas.ts";
+import { ownerToCreate } from "./owner.ts";
 import {
   readDevice,
   readForeignId,
@@ -67,9 +67,9 @@ import {
   readSessionId,
   readSubject,
   readToken,
-} from "./read-arguments.js";
-import { readSessionData, toMap } from "./session-data.js";
-import type { TenantCalls } from "./tenant-calls.js";
+} from "./read-arguments.ts";
+import { readSessionData, toMap } from "./session-data.ts";
+import type { TenantCalls } from "./tenant-calls.ts";
 
 const STILL_LIVE_REASON = "session-still-live";
 

@@ -1,4 +1,4 @@
-import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
+import { argumentError, InvalidArgumentError } from "../base/invalid-argument.ts";
 
 /**
  * The subject of existing sessions: a string, or a safe integer or `bigint` that stands for its

@@ -1,13 +1,13 @@
-import { storableAddress, storableDeviceName, storableUserAgent } from "../base/device-limits.js";
-import { SessionAuthorityError } from "../base/errors.js";
-import { argumentError, describeValue, InvalidArgumentError } from "../base/invalid-argument.js";
-import type { Device } from "../base/session.js";
-import { isSessionId, sessionIdOf, Token } from "../base/token.js";
-import { subjectLike, text, token as tokenValidator } from "../options/option-validators.js";
-import { nested, readArgument, readOptions } from "../options/read-options.js";
-import type { RevokeCall, RevokeSubjectCall } from "../transport/transport.js";
-import type { DeviceOptions, RevokeSubjectOptions, RotateOptions } from "./mutation-options.js";
-import { ROTATE, TARGET } from "./mutation-schemas.js";
+import { storableAddress, storableDeviceName, storableUserAgent } from "../base/device-limits.ts";
+import { SessionAuthorityError } from "../base/errors.ts";
+import { argumentError, describeValue, InvalidArgumentError } from "../base/invalid-argument.ts";
+import type { Device } from "../base/session.ts";
+import { isSessionId, sessionIdOf, Token } from "../base/token.ts";
+import { subjectLike, text, token as tokenValidator } from "../options/option-validators.ts";
+import { nested, readArgument, readOptions } from "../options/read-options.ts";
+import type { RevokeCall, RevokeSubjectCall } from "../transport/transport.ts";
+import type { DeviceOptions, RevokeSubjectOptions, RotateOptions } from "./mutation-options.ts";
+import { ROTATE, TARGET } from "./mutation-schemas.ts";
 
 const LOGIN_DATA = [
   "attributes",

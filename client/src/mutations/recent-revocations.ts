@@ -1,5 +1,5 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Revision } from "../base/revision.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Revision } from "../base/revision.ts";
 
 const RECENT_MAX = 1_000;
 

@@ -1,12 +1,12 @@
-import type { ProviderLogin, SessionEnd } from "../base/session.js";
-import { readArgument, readOptions } from "../options/read-options.js";
-import type { CallOptions, RevocationWords } from "../transport/transport.js";
+import type { ProviderLogin, SessionEnd } from "../base/session.ts";
+import { readArgument, readOptions } from "../options/read-options.ts";
+import type { CallOptions, RevocationWords } from "../transport/transport.ts";
 import {
   updatesAfterRevoke,
   updatesAfterRevokeProvider,
   updatesAfterRevokeSubject,
   updatesAfterRevokeTenant,
-} from "./cache-updates.js";
+} from "./cache-updates.ts";
 import type {
   RevokeOptions,
   RevokeProviderOptions,
@@ -14,14 +14,14 @@ import type {
   RevokeTarget,
   RevokeTenantOptions,
   UpdateSubjectOptions,
-} from "./mutation-options.js";
+} from "./mutation-options.ts";
 import type {
   ProviderRevocation,
   Revocation,
   SubjectRevocation,
   SubjectUpdate,
   TenantRevocation,
-} from "./mutation-results.js";
+} from "./mutation-results.ts";
 import {
   providerClaims,
   REVOKE,
@@ -29,11 +29,11 @@ import {
   REVOKE_SUBJECT,
   REVOKE_TENANT,
   UPDATE_SUBJECT,
-} from "./mutation-schemas.js";
-import { readScope, readSubject, readTarget } from "./read-arguments.js";
-import type { RecentRevocations } from "./recent-revocations.js";
-import { toMap } from "./session-data.js";
-import type { TenantCalls } from "./tenant-calls.js";
+} from "./mutation-schemas.ts";
+import { readScope, readSubject, readTarget } from "./read-arguments.ts";
+import type { RecentRevocations } from "./recent-revocations.ts";
+import { toMap } from "./session-data.ts";
+import type { TenantCalls } from "./tenant-calls.ts";
 
 /**
  * How long a replaced Redis primary may keep responding after a failover, in ms, with the Redis

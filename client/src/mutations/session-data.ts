@@ -1,5 +1,5 @@
-import type { SessionDataCall } from "../transport/transport.js";
-import type { Attributes, GuardedLogin, SessionData } from "./mutation-options.js";
+import type { SessionDataCall } from "../transport/transport.ts";
+import type { Attributes, GuardedLogin, SessionData } from "./mutation-options.ts";
 
 export function toMap(attributes: Attributes = {}): ReadonlyMap<string, string> {
   return new Map(Symbol.iterator in attributes ? attributes : Object.entries(attributes));

@@ -1,14 +1,14 @@
-import { toSessionAuthorityError } from "../base/errors.js";
-import { instantOf } from "../base/instant.js";
-import type { LogChanges } from "../cache/log-follower.js";
-import type { OwnMutation } from "../cache/mutation-applier.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import type { ResolvedOptions } from "../options/client-options.js";
-import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
-import type { CallOptions, GetCall, Transport } from "../transport/transport.js";
-import type { Validator } from "../validation/validator.js";
-import type { RequestOptions } from "./mutation-options.js";
-import { expectedOwner, type OwnerCondition } from "./owner.js";
+import { toSessionAuthorityError } from "../base/errors.ts";
+import { instantOf } from "../base/instant.ts";
+import type { LogChanges } from "../cache/log-follower.ts";
+import type { OwnMutation } from "../cache/mutation-applier.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import type { ResolvedOptions } from "../options/client-options.ts";
+import type { CacheSynchronizer } from "../sync/cache-synchronizer.ts";
+import type { CallOptions, GetCall, Transport } from "../transport/transport.ts";
+import type { Validator } from "../validation/validator.ts";
+import type { RequestOptions } from "./mutation-options.ts";
+import { expectedOwner, type OwnerCondition } from "./owner.ts";
 
 /** The options that narrow a call but accept an explicit `undefined`, and its effect. */
 const IF_UNDEFINED = {

@@ -1,15 +1,15 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
-import { systemClock } from "../base/clock.js";
-import { toSessionAuthorityError } from "../base/errors.js";
-import type { Logger } from "../base/logger.js";
-import { readText } from "../base/read-text.js";
-import { name, withMethods, numberInRange } from "../options/option-validators.js";
-import { readArgument, readOptions, type Schema } from "../options/read-options.js";
-import type { SessionClient } from "../session-client.js";
-import { type Failure, verifyLogoutToken } from "./logout-token.js";
-import { providerKeys } from "./provider-keys.js";
-import { refusalReporter } from "./refusal-reporter.js";
+import { systemClock } from "../base/clock.ts";
+import { toSessionAuthorityError } from "../base/errors.ts";
+import type { Logger } from "../base/logger.ts";
+import { readText } from "../base/read-text.ts";
+import { name, withMethods, numberInRange } from "../options/option-validators.ts";
+import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
+import type { SessionClient } from "../session-client.ts";
+import { type Failure, verifyLogoutToken } from "./logout-token.ts";
+import { providerKeys } from "./provider-keys.ts";
+import { refusalReporter } from "./refusal-reporter.ts";
 
 /** The options of {@link backChannelLogout}. */
 export interface BackChannelLogoutOptions {

@@ -1,9 +1,9 @@
 import { errors, type JWTPayload, jwtVerify, type JWTVerifyGetKey } from "jose";
 
-import { systemClock } from "../base/clock.js";
-import type { ProviderLogin } from "../base/session.js";
-import { isPlainObject } from "../options/option-validators.js";
-import { KeysUnavailableError } from "./provider-keys.js";
+import { systemClock } from "../base/clock.ts";
+import type { ProviderLogin } from "../base/session.ts";
+import { isPlainObject } from "../options/option-validators.ts";
+import { KeysUnavailableError } from "./provider-keys.ts";
 
 const LOGOUT_EVENT = "http://schemas.openid.net/event/backchannel-logout";
 

@@ -1,9 +1,9 @@
 import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from "jose";
 
-import { sleep, systemClock } from "../base/clock.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
-import { readText } from "../base/read-text.js";
-import { isPlainObject } from "../options/option-validators.js";
+import { sleep, systemClock } from "../base/clock.ts";
+import { InvalidArgumentError } from "../base/invalid-argument.ts";
+import { readText } from "../base/read-text.ts";
+import { isPlainObject } from "../options/option-validators.ts";
 
 const KEYS_MAX_AGE_MS = 600_000;
 /** The minimum time between two fetches, because any sender can name an unknown key id. */

@@ -1,6 +1,6 @@
-import { wrongValue } from "../base/invalid-argument.js";
-import type { ProviderLogin } from "../base/session.js";
-import { name } from "../options/option-validators.js";
+import { wrongValue } from "../base/invalid-argument.ts";
+import type { ProviderLogin } from "../base/session.ts";
+import { name } from "../options/option-validators.ts";
 
 /** The claims of a verified ID token that {@link providerLogin} reads. */
 export interface IdTokenClaims {

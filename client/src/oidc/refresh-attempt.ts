@@ -1,10 +1,10 @@
-import { type Clock, sleep, type Timer } from "../base/clock.js";
-import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
-import { wrongValue } from "../base/invalid-argument.js";
-import { systemRandomness } from "../base/random.js";
-import type { Session } from "../base/session.js";
-import { isPlainObject, stringMap } from "../options/option-validators.js";
-import { findSuccessor, type Sessions } from "./successor.js";
+import { type Clock, sleep, type Timer } from "../base/clock.ts";
+import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.ts";
+import { wrongValue } from "../base/invalid-argument.ts";
+import { systemRandomness } from "../base/random.ts";
+import type { Session } from "../base/session.ts";
+import { isPlainObject, stringMap } from "../options/option-validators.ts";
+import { findSuccessor, type Sessions } from "./successor.ts";
 
 type Secrets = ReadonlyMap<string, string>;
 /** The secrets after a refresh, unless a login has brought its own tokens and dropped the lease. */

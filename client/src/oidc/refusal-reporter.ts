@@ -1,6 +1,6 @@
-import type { Clock } from "../base/clock.js";
-import type { Logger } from "../base/logger.js";
-import type { Failure } from "./logout-token.js";
+import type { Clock } from "../base/clock.ts";
+import type { Logger } from "../base/logger.ts";
+import type { Failure } from "./logout-token.ts";
 
 const MESSAGE = "could not apply an OpenID Connect back-channel logout";
 const WINDOW_MS = 60_000;

@@ -1,5 +1,5 @@
-import { pollSessions } from "../poll-sessions.js";
-import type { TenantSessions } from "../session-client.js";
+import { pollSessions } from "../poll-sessions.ts";
+import type { TenantSessions } from "../session-client.ts";
 
 /** The methods that a refresher uses. */
 export type Sessions = Pick<TenantSessions, "get" | "getPrivate" | "update" | "list">;

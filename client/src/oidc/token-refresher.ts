@@ -1,9 +1,9 @@
-import { type Clock, systemClock } from "../base/clock.js";
-import type { Session } from "../base/session.js";
-import { callback, integer, name, signal, withMethods } from "../options/option-validators.js";
-import { readArgument, readOptions, type Schema } from "../options/read-options.js";
-import type { TenantSessions } from "../session-client.js";
-import { RefreshAttempt, within } from "./refresh-attempt.js";
+import { type Clock, systemClock } from "../base/clock.ts";
+import type { Session } from "../base/session.ts";
+import { callback, integer, name, signal, withMethods } from "../options/option-validators.ts";
+import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
+import type { TenantSessions } from "../session-client.ts";
+import { RefreshAttempt, within } from "./refresh-attempt.ts";
 
 /** The options of {@link tokenRefresher}. */
 export interface TokenRefresherOptions {

@@ -1,23 +1,23 @@
 import type { MeterProvider, Tracer, TracerProvider } from "@opentelemetry/api";
 
-import { systemClock, type Clock } from "../base/clock.js";
-import type { Tenants } from "../base/event.js";
+import { systemClock, type Clock } from "../base/clock.ts";
+import type { Tenants } from "../base/event.ts";
 import {
   argumentError,
   describeValue,
   InvalidArgumentError,
   wrongValue,
-} from "../base/invalid-argument.js";
-import type { Logger } from "../base/logger.js";
-import { systemRandomness, type Randomness } from "../base/random.js";
-import type { CacheLimits } from "../cache/validation-cache.js";
-import { backgroundClock, callService } from "../tracing/background.js";
+} from "../base/invalid-argument.ts";
+import type { Logger } from "../base/logger.ts";
+import { systemRandomness, type Randomness } from "../base/random.ts";
+import type { CacheLimits } from "../cache/validation-cache.ts";
+import { backgroundClock, callService } from "../tracing/background.ts";
 import {
   type ClientCredentials,
   type ServiceKey,
   toServiceKey,
   type TlsCredentials,
-} from "../transport/channel-options.js";
+} from "../transport/channel-options.ts";
 import {
   buffer,
   bytes,
@@ -28,8 +28,8 @@ import {
   integer,
   numberInRange,
   withMethods,
-} from "./option-validators.js";
-import { nested, readOptions, type Schema } from "./read-options.js";
+} from "./option-validators.ts";
+import { nested, readOptions, type Schema } from "./read-options.ts";
 
 /** The options of {@link SessionClient.ready}. */
 export interface ReadyOptions {

@@ -1,7 +1,7 @@
 import { types } from "node:util";
 
-import { describeValue, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
-import { Token, type TokenLike } from "../base/token.js";
+import { describeValue, InvalidArgumentError, wrongValue } from "../base/invalid-argument.ts";
+import { Token, type TokenLike } from "../base/token.ts";
 
 /**
  * A validator for one argument or option. It reads the value once and copies anything that the

@@ -1,5 +1,5 @@
-import { argumentError, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
-import { isPlainObject, type OptionValidator } from "./option-validators.js";
+import { argumentError, InvalidArgumentError, wrongValue } from "../base/invalid-argument.ts";
+import { isPlainObject, type OptionValidator } from "./option-validators.ts";
 
 /*
  * Validates the arguments of every public function before they are used.

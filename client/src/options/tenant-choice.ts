@@ -1,5 +1,5 @@
-import { argumentError } from "../base/invalid-argument.js";
-import { CLIENT } from "./client-options.js";
+import { argumentError } from "../base/invalid-argument.ts";
+import { CLIENT } from "./client-options.ts";
 
 /**
  * Returns the tenant of a call: the one it names, or else the client's only tenant. An empty

@@ -1,4 +1,4 @@
-import type { Randomness } from "../base/random.js";
+import type { Randomness } from "../base/random.ts";
 
 const DELAY_MIN_MS = 50;
 const DELAY_MAX_MS = 2_000;

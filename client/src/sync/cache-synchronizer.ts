@@ -1,19 +1,19 @@
-import type { Clock } from "../base/clock.js";
-import { SessionAuthorityError, type FailureDetails } from "../base/errors.js";
-import { type Instant, instantOf } from "../base/instant.js";
-import type { Logger } from "../base/logger.js";
-import type { Randomness } from "../base/random.js";
-import { PARTITION_COUNT } from "../base/revision.js";
-import type { LogChanges } from "../cache/log-follower.js";
-import { leaseHolds, type PartitionState } from "../cache/partition-state.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import { inBackground } from "../tracing/background.js";
-import type { Transport, WatchCall } from "../transport/transport.js";
-import { Coverage } from "./coverage.js";
-import { FailureTracker, type NotedFailure } from "./failure-tracker.js";
-import { StreamLoop } from "./stream-loop.js";
-import type { SyncContext, SyncCounters, LogSource } from "./sync-context.js";
-import { SyncLoop, type StaleAcceptReport } from "./sync-loop.js";
+import type { Clock } from "../base/clock.ts";
+import { SessionAuthorityError, type FailureDetails } from "../base/errors.ts";
+import { type Instant, instantOf } from "../base/instant.ts";
+import type { Logger } from "../base/logger.ts";
+import type { Randomness } from "../base/random.ts";
+import { PARTITION_COUNT } from "../base/revision.ts";
+import type { LogChanges } from "../cache/log-follower.ts";
+import { leaseHolds, type PartitionState } from "../cache/partition-state.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import { inBackground } from "../tracing/background.ts";
+import type { Transport, WatchCall } from "../transport/transport.ts";
+import { Coverage } from "./coverage.ts";
+import { FailureTracker, type NotedFailure } from "./failure-tracker.ts";
+import { StreamLoop } from "./stream-loop.ts";
+import type { SyncContext, SyncCounters, LogSource } from "./sync-context.ts";
+import { SyncLoop, type StaleAcceptReport } from "./sync-loop.ts";
 
 interface CacheSynchronizerOptions {
   readonly transport: Transport;

@@ -1,4 +1,4 @@
-import type { Tenants } from "../base/event.js";
+import type { Tenants } from "../base/event.ts";
 
 /**
  * The tenants for which the client has received every event up to its log position. A lease is

@@ -1,7 +1,7 @@
-import type { Clock } from "../base/clock.js";
-import type { ConnectionFailure, FailureReason, SessionAuthorityError } from "../base/errors.js";
-import { instantOf, type Instant } from "../base/instant.js";
-import type { Logger } from "../base/logger.js";
+import type { Clock } from "../base/clock.ts";
+import type { ConnectionFailure, FailureReason, SessionAuthorityError } from "../base/errors.ts";
+import { instantOf, type Instant } from "../base/instant.ts";
+import type { Logger } from "../base/logger.ts";
 
 /**
  * The cause of a failed Sync request or watch stream: a {@link ConnectionFailure} if the connection

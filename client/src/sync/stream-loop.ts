@@ -1,11 +1,11 @@
-import type { Timer } from "../base/clock.js";
-import { retryAfterMsOf, type SessionAuthorityError } from "../base/errors.js";
-import type { WatchMessage } from "../base/event.js";
-import { instantOf } from "../base/instant.js";
-import { proxyFaultOf } from "../transport/proxy-failure.js";
-import type { WatchStream } from "../transport/transport.js";
-import { Backoff, startOverPauseMs, STABLE_STREAM_MS } from "./backoff.js";
-import { isPositionRefused, type SyncContext } from "./sync-context.js";
+import type { Timer } from "../base/clock.ts";
+import { retryAfterMsOf, type SessionAuthorityError } from "../base/errors.ts";
+import type { WatchMessage } from "../base/event.ts";
+import { instantOf } from "../base/instant.ts";
+import { proxyFaultOf } from "../transport/proxy-failure.ts";
+import type { WatchStream } from "../transport/transport.ts";
+import { Backoff, startOverPauseMs, STABLE_STREAM_MS } from "./backoff.ts";
+import { isPositionRefused, type SyncContext } from "./sync-context.ts";
 
 /**
  * After a full proxy has refused the stream, the next one waits between this and twice this, in ms.

@@ -1,12 +1,12 @@
-import type { Clock } from "../base/clock.js";
-import type { SessionAuthorityError } from "../base/errors.js";
-import type { SyncReply } from "../base/event.js";
-import type { Logger } from "../base/logger.js";
-import type { Randomness } from "../base/random.js";
-import type { LogChanges } from "../cache/log-follower.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import type { Transport, WatchCall } from "../transport/transport.js";
-import type { FailureTracker } from "./failure-tracker.js";
+import type { Clock } from "../base/clock.ts";
+import type { SessionAuthorityError } from "../base/errors.ts";
+import type { SyncReply } from "../base/event.ts";
+import type { Logger } from "../base/logger.ts";
+import type { Randomness } from "../base/random.ts";
+import type { LogChanges } from "../cache/log-follower.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import type { Transport, WatchCall } from "../transport/transport.ts";
+import type { FailureTracker } from "./failure-tracker.ts";
 
 /** The numbers of Syncs, streams and resets so far, for `status` and metrics. */
 export interface SyncCounters {

@@ -1,11 +1,11 @@
-import type { Timer } from "../base/clock.js";
-import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import type { SyncReply } from "../base/event.js";
-import { instantOf } from "../base/instant.js";
-import type { Revision } from "../base/revision.js";
-import type { PendingSync } from "../cache/log-follower.js";
-import { Backoff, startOverPauseMs } from "./backoff.js";
-import { isPositionRefused, type SyncContext } from "./sync-context.js";
+import type { Timer } from "../base/clock.ts";
+import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.ts";
+import type { SyncReply } from "../base/event.ts";
+import { instantOf } from "../base/instant.ts";
+import type { Revision } from "../base/revision.ts";
+import type { PendingSync } from "../cache/log-follower.ts";
+import { Backoff, startOverPauseMs } from "./backoff.ts";
+import { isPositionRefused, type SyncContext } from "./sync-context.ts";
 
 const INTERVAL_JITTER_FRACTION = 0.1;
 const DEADLINE_MIN_MS = 200;

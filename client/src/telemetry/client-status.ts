@@ -1,13 +1,13 @@
-import { ageMs, type Instant } from "../base/instant.js";
-import type { Revision } from "../base/revision.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
+import { ageMs, type Instant } from "../base/instant.ts";
+import type { Revision } from "../base/revision.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
 import {
   type Freshness,
   partitionFreshness,
   type CacheSynchronizer,
-} from "../sync/cache-synchronizer.js";
-import type { NotedFailure } from "../sync/failure-tracker.js";
-import type { ValidationCounters } from "../validation/validation-counters.js";
+} from "../sync/cache-synchronizer.ts";
+import type { NotedFailure } from "../sync/failure-tracker.ts";
+import type { ValidationCounters } from "../validation/validation-counters.ts";
 
 /** A snapshot of a client's state and counters, for health checks and tests. */
 export interface ClientStatus {

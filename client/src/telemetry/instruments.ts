@@ -1,4 +1,4 @@
-import type { ClientStatus } from "./client-status.js";
+import type { ClientStatus } from "./client-status.ts";
 
 /*
  * The list of all SDK metrics. docs/reference/metrics.md is generated from it, and a test compares

@@ -1,6 +1,6 @@
-import { errorClassOf } from "../base/errors.js";
-import type { Logger } from "../base/logger.js";
-import { callService } from "../tracing/background.js";
+import { errorClassOf } from "../base/errors.ts";
+import type { Logger } from "../base/logger.ts";
+import { callService } from "../tracing/background.ts";
 
 type Listener<Event> = (event: Event) => unknown;
 

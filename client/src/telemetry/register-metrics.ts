@@ -1,7 +1,7 @@
 import type { BatchObservableResult, MeterProvider, Observable } from "@opentelemetry/api";
 
-import type { ClientStatus } from "./client-status.js";
-import { INSTRUMENTS, type Instrument } from "./instruments.js";
+import type { ClientStatus } from "./client-status.ts";
+import { INSTRUMENTS, type Instrument } from "./instruments.ts";
 
 /*
  * Exposes the numbers in `status()` as OpenTelemetry metrics. The instruments read those numbers at

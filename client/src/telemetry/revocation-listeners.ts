@@ -1,9 +1,9 @@
-import type { Clock } from "../base/clock.js";
-import type { GapReason, RevocationEvent, RevocationGap } from "../base/event.js";
-import type { Logger } from "../base/logger.js";
-import type { Revision } from "../base/revision.js";
-import type { LogChanges } from "../cache/log-follower.js";
-import { Listeners } from "./listeners.js";
+import type { Clock } from "../base/clock.ts";
+import type { GapReason, RevocationEvent, RevocationGap } from "../base/event.ts";
+import type { Logger } from "../base/logger.ts";
+import type { Revision } from "../base/revision.ts";
+import type { LogChanges } from "../cache/log-follower.ts";
+import { Listeners } from "./listeners.ts";
 
 type ResetCause = LogChanges["resets"][number]["cause"];
 

@@ -3,9 +3,9 @@
  * global `setImmediate` and `process.nextTick`, so the SDK cannot work while they are frozen. Fake
  * timers that advance, by themselves or through the test, do work and are left alone.
  */
-import { type Clock, realClock } from "../base/clock.js";
-import { SessionAuthorityError } from "../base/errors.js";
-import { CacheSynchronizer } from "../sync/cache-synchronizer.js";
+import { type Clock, realClock } from "../base/clock.ts";
+import { SessionAuthorityError } from "../base/errors.ts";
+import { CacheSynchronizer } from "../sync/cache-synchronizer.ts";
 
 /**
  * Timers count as frozen after two such waits, because a busy process can miss one. Fake timers

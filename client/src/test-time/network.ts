@@ -3,12 +3,12 @@
  * age of sessions and leases, but the network is real. On the manual clock, a retry would never
  * start, and a call in flight would time out at each advance.
  */
-import { type Clock, realClock } from "../base/clock.js";
-import type { ResolvedOptions } from "../options/client-options.js";
-import { backgroundClock } from "../tracing/background.js";
-import { createGrpcTransport } from "../transport/grpc-transport.js";
-import type { Transport } from "../transport/transport.js";
-import { failIfFrozen } from "./fake-timers.js";
+import { type Clock, realClock } from "../base/clock.ts";
+import type { ResolvedOptions } from "../options/client-options.ts";
+import { backgroundClock } from "../tracing/background.ts";
+import { createGrpcTransport } from "../transport/grpc-transport.ts";
+import type { Transport } from "../transport/transport.ts";
+import { failIfFrozen } from "./fake-timers.ts";
 
 export interface Network {
   readonly transport: Transport;

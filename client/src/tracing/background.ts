@@ -9,7 +9,7 @@ import { AsyncResource } from "node:async_hooks";
 
 import { type Context, context, createContextKey, ROOT_CONTEXT } from "@opentelemetry/api";
 
-import type { Clock } from "../base/clock.js";
+import type { Clock } from "../base/clock.ts";
 
 const RESOURCE_TYPE = "CoatcheckBackground";
 

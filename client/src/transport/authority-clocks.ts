@@ -6,7 +6,7 @@ import {
 } from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata } from "@grpc/grpc-js";
 
-import type { Clock } from "../base/clock.js";
+import type { Clock } from "../base/clock.ts";
 
 /** A unary call that is not a write asks for a reading only if the newest is this old, in ms. */
 const REFRESH_AFTER_MS = 1_000;

@@ -12,7 +12,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 
-import { inBackground } from "../tracing/background.js";
+import { inBackground } from "../tracing/background.ts";
 
 /**
  * The certificates with which the client verifies the authority and, for mutual TLS, identifies

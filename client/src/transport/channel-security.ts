@@ -11,9 +11,9 @@ import {
   type ServiceKey,
   type TlsCredentials,
   toChannelCredentials,
-} from "./channel-options.js";
-import { openIdentity, openRoots, openServiceKey } from "./credential-files.js";
-import type { ReloadableFiles, ReloadContext } from "./reloadable-files.js";
+} from "./channel-options.ts";
+import { openIdentity, openRoots, openServiceKey } from "./credential-files.ts";
+import type { ReloadableFiles, ReloadContext } from "./reloadable-files.ts";
 
 /** The options with which a client and the authority authenticate each other. */
 export interface SecurityOptions extends ReloadContext {

@@ -1,9 +1,9 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 
-import type { Clock } from "../base/clock.js";
-import { type TlsCredentials, toServiceKey } from "./channel-options.js";
-import { ReloadableFiles, OptionFile } from "./reloadable-files.js";
+import type { Clock } from "../base/clock.ts";
+import { type TlsCredentials, toServiceKey } from "./channel-options.ts";
+import { ReloadableFiles, OptionFile } from "./reloadable-files.ts";
 
 /** A certificate chain and its key. */
 type Identity = Required<Pick<TlsCredentials, "certificateChain" | "privateKey">>;

@@ -9,11 +9,11 @@ import {
   type ValidateSessionResponse,
 } from "@coatcheck/proto";
 
-import type { ValidationReply } from "../base/session.js";
-import { sliceSessionId } from "../base/token.js";
-import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
-import { fromExpiriesResponse } from "./revocation-messages.js";
-import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
+import type { ValidationReply } from "../base/session.ts";
+import { sliceSessionId } from "../base/token.ts";
+import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.ts";
+import { fromExpiriesResponse } from "./revocation-messages.ts";
+import { openRoutes, type RouteOptions, type Routes } from "./routes.ts";
 import {
   fromImportResponse,
   fromListResponse,
@@ -38,12 +38,12 @@ import {
   toUpdateRequest,
   toUpdateSubjectRequest,
   toValidateRequest,
-} from "./session-messages.js";
-import { delegationStream, METHODS, validationStream, writeStream } from "./streamed-calls.js";
-import { SyncStreams } from "./sync-stream.js";
-import type { CallOptions, GetCall, Transport, ValidateCall } from "./transport.js";
-import { type CallContext, callOnce, callWithRetries } from "./unary-call.js";
-import { fromHistory, fromPrivate, fromSession } from "./wire-session.js";
+} from "./session-messages.ts";
+import { delegationStream, METHODS, validationStream, writeStream } from "./streamed-calls.ts";
+import { SyncStreams } from "./sync-stream.ts";
+import type { CallOptions, GetCall, Transport, ValidateCall } from "./transport.ts";
+import { type CallContext, callOnce, callWithRetries } from "./unary-call.ts";
+import { fromHistory, fromPrivate, fromSession } from "./wire-session.ts";
 
 /** Builds the transport. It connects when the first call is made. */
 export function createGrpcTransport(

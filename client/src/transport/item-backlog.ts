@@ -1,9 +1,9 @@
 import type { Span } from "@opentelemetry/api";
 
-import { SessionAuthorityError } from "../base/errors.js";
-import { PARTITION_COUNT } from "../base/revision.js";
-import { withAppliedUnknown } from "./retry.js";
-import type { CallOptions } from "./transport.js";
+import { SessionAuthorityError } from "../base/errors.ts";
+import { PARTITION_COUNT } from "../base/revision.ts";
+import { withAppliedUnknown } from "./retry.ts";
+import type { CallOptions } from "./transport.ts";
 
 /** Stands for the partition of a request that has no session id, such as a login. */
 export const UNKNOWN_PARTITION = PARTITION_COUNT;

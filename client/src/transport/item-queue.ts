@@ -2,25 +2,25 @@ import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import { status as Code } from "@grpc/grpc-js";
 import type { Span } from "@opentelemetry/api";
 
-import type { Clock, Timer } from "../base/clock.js";
+import type { Clock, Timer } from "../base/clock.ts";
 import {
   type FailureReason,
   isShed,
   retryAfterMsOf,
   SessionAuthorityError,
   toSessionAuthorityError,
-} from "../base/errors.js";
-import { inBackground } from "../tracing/background.js";
-import { activeSpans } from "../tracing/spans.js";
+} from "../base/errors.ts";
+import { inBackground } from "../tracing/background.ts";
+import { activeSpans } from "../tracing/spans.ts";
 import {
   expiredInQueue,
   ItemBacklog,
   type OutgoingItem,
   type PendingItem,
-} from "./item-backlog.js";
-import { ITEM_BYTES_MAX, ItemStream, type StreamContext, type StreamEnd } from "./item-stream.js";
-import { isStoreFailure, planRetry, withAppliedUnknown, withRetries } from "./retry.js";
-import { closedError } from "./unary-call.js";
+} from "./item-backlog.ts";
+import { ITEM_BYTES_MAX, ItemStream, type StreamContext, type StreamEnd } from "./item-stream.ts";
+import { isStoreFailure, planRetry, withAppliedUnknown, withRetries } from "./retry.ts";
+import { closedError } from "./unary-call.ts";
 
 /** The failure reasons of a proxy with a method allowlist. */
 const STREAM_UNSUPPORTED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([

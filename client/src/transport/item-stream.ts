@@ -10,18 +10,18 @@ import {
 import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import { status as Code, type ClientDuplexStream, type ServiceError } from "@grpc/grpc-js";
 
-import type { Timer } from "../base/clock.js";
+import type { Timer } from "../base/clock.ts";
 import {
   type SessionAuthorityError,
   toSessionAuthorityError,
   unusableReply,
-} from "../base/errors.js";
-import { startCallSpan } from "../tracing/spans.js";
-import { expiredInQueue, type ItemBacklog, type PendingItem, QUEUE_COUNT } from "./item-backlog.js";
-import { withAppliedUnknown } from "./retry.js";
-import { connectionLost } from "./revocation-calls.js";
-import { fromItemStatus, neverConnected } from "./service-error.js";
-import { type CallContext, timeoutError, toCallError } from "./unary-call.js";
+} from "../base/errors.ts";
+import { startCallSpan } from "../tracing/spans.ts";
+import { expiredInQueue, type ItemBacklog, type PendingItem, QUEUE_COUNT } from "./item-backlog.ts";
+import { withAppliedUnknown } from "./retry.ts";
+import { connectionLost } from "./revocation-calls.ts";
+import { fromItemStatus, neverConnected } from "./service-error.ts";
+import { type CallContext, timeoutError, toCallError } from "./unary-call.ts";
 
 const SERVICE = "coatcheck.v1.SessionService";
 

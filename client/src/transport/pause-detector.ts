@@ -8,9 +8,9 @@
  * A step of the wall clock looks like a pause. That costs only new connections, because the calls
  * in flight complete on the old ones.
  */
-import { realClock, type Timer } from "../base/clock.js";
-import { elapsedMs, type Instant, instantOf } from "../base/instant.js";
-import { backgroundClock } from "../tracing/background.js";
+import { realClock, type Timer } from "../base/clock.ts";
+import { elapsedMs, type Instant, instantOf } from "../base/instant.ts";
+import { backgroundClock } from "../tracing/background.ts";
 
 const HEARTBEAT_MS = 2_000;
 /** The shortest pause after which a keepalive ping can have timed out. */

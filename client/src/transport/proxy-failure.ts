@@ -9,7 +9,7 @@ import {
   type StatusObject,
 } from "@grpc/grpc-js";
 
-import { SessionAuthorityError } from "../base/errors.js";
+import { SessionAuthorityError } from "../base/errors.ts";
 
 /** `full`: the proxy is at a limit. `instance-lost`: the instance that it chose is gone. */
 type ProxyFault = "full" | "instance-lost";

@@ -1,9 +1,9 @@
 import { connectivityState, type ServiceError, status as Code } from "@grpc/grpc-js";
 
-import { realClock } from "../base/clock.js";
-import { inBackground } from "../tracing/background.js";
-import type { ConnectionOwner, OwnedChannel, Role, Trial } from "./owner/connection-owner.js";
-import type { ScheduledChannel } from "./scheduled-channel.js";
+import { realClock } from "../base/clock.ts";
+import { inBackground } from "../tracing/background.ts";
+import type { ConnectionOwner, OwnedChannel, Role, Trial } from "./owner/connection-owner.ts";
+import type { ScheduledChannel } from "./scheduled-channel.ts";
 
 type Single = Parameters<OwnedChannel["openTrial"]>[0];
 

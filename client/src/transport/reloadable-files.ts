@@ -4,9 +4,9 @@ import { isDeepStrictEqual } from "node:util";
 
 import { legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
 
-import type { Clock, Timer } from "../base/clock.js";
-import { argumentError, type InvalidArgumentError } from "../base/invalid-argument.js";
-import type { Logger } from "../base/logger.js";
+import type { Clock, Timer } from "../base/clock.ts";
+import { argumentError, type InvalidArgumentError } from "../base/invalid-argument.ts";
+import type { Logger } from "../base/logger.ts";
 
 const POLL_MS = 1_000;
 /** The time for which the files must be unchanged, because one written in place is briefly short. */

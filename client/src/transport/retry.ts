@@ -1,9 +1,9 @@
-import { type Clock, sleep } from "../base/clock.js";
-import { retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
-import type { Randomness } from "../base/random.js";
-import type { Outcome } from "./owner/connection-owner.js";
-import { proxyFaultOf } from "./proxy-failure.js";
-import { displacedCalls } from "./service-error.js";
+import { type Clock, sleep } from "../base/clock.ts";
+import { retryAfterMsOf, SessionAuthorityError } from "../base/errors.ts";
+import type { Randomness } from "../base/random.ts";
+import type { Outcome } from "./owner/connection-owner.ts";
+import { proxyFaultOf } from "./proxy-failure.ts";
+import { displacedCalls } from "./service-error.ts";
 
 const ATTEMPTS_MAX = 3;
 /** Behind a proxy with one failing instance of two, each attempt has an even chance. */

@@ -1,20 +1,20 @@
 import { type RevocationServiceClient, type WatchRevocationsResponse } from "@coatcheck/proto";
 import type { ServiceError } from "@grpc/grpc-js";
 
-import { sleep } from "../base/clock.js";
-import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import type { SyncReply } from "../base/event.js";
-import type { PauseDetector } from "./pause-detector.js";
-import { awaitHealthyInstance, isStoreFailure, type RetryContext } from "./retry.js";
+import { sleep } from "../base/clock.ts";
+import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.ts";
+import type { SyncReply } from "../base/event.ts";
+import type { PauseDetector } from "./pause-detector.ts";
+import { awaitHealthyInstance, isStoreFailure, type RetryContext } from "./retry.ts";
 import {
   fromSyncResponse,
   fromWatchResponse,
   toSyncRequest,
   toWatchRequest,
-} from "./revocation-messages.js";
-import type { SyncStreams } from "./sync-stream.js";
-import type { SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.js";
-import { type CallContext, callOnce, toCallError } from "./unary-call.js";
+} from "./revocation-messages.ts";
+import type { SyncStreams } from "./sync-stream.ts";
+import type { SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.ts";
+import { type CallContext, callOnce, toCallError } from "./unary-call.ts";
 
 /** The message for a call that was ended because its connection stopped responding. */
 const DEAD_CONNECTION_MESSAGE =

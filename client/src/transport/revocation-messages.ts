@@ -11,10 +11,10 @@ import type {
   SyncReply,
   Tenants,
   WatchMessage,
-} from "../base/event.js";
-import { Token } from "../base/token.js";
-import type { ExpiryPage, SyncCall, WatchCall } from "./transport.js";
-import { fromEntity, fromReason, fromTrigger } from "./wire-enums.js";
+} from "../base/event.ts";
+import { Token } from "../base/token.ts";
+import type { ExpiryPage, SyncCall, WatchCall } from "./transport.ts";
+import { fromEntity, fromReason, fromTrigger } from "./wire-enums.ts";
 import {
   fromDuration,
   fromOptionalRevision,
@@ -22,7 +22,7 @@ import {
   fromRevision,
   fromTimestamp,
   toRevision,
-} from "./wire-values.js";
+} from "./wire-values.ts";
 
 export function toWatchRequest(call: WatchCall): wire.WatchRevocationsRequest {
   return {

@@ -8,10 +8,10 @@ import type {
 } from "@grpc/grpc-js";
 import type { Tracer } from "@opentelemetry/api";
 
-import { realClock } from "../base/clock.js";
-import type { Randomness } from "../base/random.js";
-import { backgroundClock, inBackground } from "../tracing/background.js";
-import { AuthorityClocks } from "./authority-clocks.js";
+import { realClock } from "../base/clock.ts";
+import type { Randomness } from "../base/random.ts";
+import { backgroundClock, inBackground } from "../tracing/background.ts";
+import { AuthorityClocks } from "./authority-clocks.ts";
 import {
   dedicatedChannel,
   directChannel,
@@ -21,17 +21,17 @@ import {
   SINGLE_CHANNEL,
   START_IN_BACKGROUND,
   WIDE_WINDOW,
-} from "./channel-options.js";
-import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
-import { ConnectionOwner, type OnReplaced, type Role } from "./owner/connection-owner.js";
-import { PauseDetector } from "./pause-detector.js";
-import { reportFullProxy } from "./proxy-failure.js";
-import { RedialingChannel } from "./redialing-channel.js";
-import { RetryBudget } from "./retry.js";
-import { ScheduledChannel } from "./scheduled-channel.js";
-import { probeInstances } from "./store-probe.js";
-import { Subset } from "./subset.js";
-import { type CallContext, OpenCalls } from "./unary-call.js";
+} from "./channel-options.ts";
+import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.ts";
+import { ConnectionOwner, type OnReplaced, type Role } from "./owner/connection-owner.ts";
+import { PauseDetector } from "./pause-detector.ts";
+import { reportFullProxy } from "./proxy-failure.ts";
+import { RedialingChannel } from "./redialing-channel.ts";
+import { RetryBudget } from "./retry.ts";
+import { ScheduledChannel } from "./scheduled-channel.ts";
+import { probeInstances } from "./store-probe.ts";
+import { Subset } from "./subset.ts";
+import { type CallContext, OpenCalls } from "./unary-call.ts";
 
 /** The address of the authority, and the clock and randomness of the transport. */
 export interface RouteOptions extends SecurityOptions {

@@ -18,11 +18,11 @@ import {
   status,
 } from "@grpc/grpc-js";
 
-import { realClock } from "../base/clock.js";
-import type { Logger } from "../base/logger.js";
-import { inBackground } from "../tracing/background.js";
-import type { AttemptListener, Dial } from "./owner/peer.js";
-import { CHANNEL_CLOSED } from "./service-error.js";
+import { realClock } from "../base/clock.ts";
+import type { Logger } from "../base/logger.ts";
+import { inBackground } from "../tracing/background.ts";
+import type { AttemptListener, Dial } from "./owner/peer.ts";
+import { CHANNEL_CLOSED } from "./service-error.ts";
 
 /** A connection that ends this soon after its handshake was dropped by the peer, in ms. */
 const DROPPED_WITHIN_MS = 1_000;

@@ -10,10 +10,10 @@ import {
   SessionAuthorityError,
   type ConnectionFailure,
   type FailureReason,
-} from "../base/errors.js";
-import { RECEIVE_BYTES_MAX } from "./channel-options.js";
-import { fromProxyFailure, MAYBE_FULL_PROXY } from "./proxy-failure.js";
-import { fromDuration } from "./wire-values.js";
+} from "../base/errors.ts";
+import { RECEIVE_BYTES_MAX } from "./channel-options.ts";
+import { fromProxyFailure, MAYBE_FULL_PROXY } from "./proxy-failure.ts";
+import { fromDuration } from "./wire-values.ts";
 
 /**
  * Maps the gRPC API's error reasons to the SDK's. `applied` is `no` if the API guarantees that the

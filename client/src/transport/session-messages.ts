@@ -1,11 +1,11 @@
 import * as wire from "@coatcheck/proto";
 import { hasSignedSessionShape } from "@coatcheck/proto/internal/signed-session";
 
-import { unusableReply } from "../base/errors.js";
-import { isSameRevision } from "../base/revision.js";
-import type { ImportOutcome, ValidationReply } from "../base/session.js";
-import { Token } from "../base/token.js";
-import { fromItemStatus } from "./service-error.js";
+import { unusableReply } from "../base/errors.ts";
+import { isSameRevision } from "../base/revision.ts";
+import type { ImportOutcome, ValidationReply } from "../base/session.ts";
+import { Token } from "../base/token.ts";
+import { fromItemStatus } from "./service-error.ts";
 import type {
   ValidateCall,
   CreateCall,
@@ -36,7 +36,7 @@ import type {
   RevokeSubjectReply,
   RevokeTenantCall,
   RevokeTenantReply,
-} from "./transport.js";
+} from "./transport.ts";
 import {
   fromOutcome,
   OUTCOMES,
@@ -45,8 +45,8 @@ import {
   fromPropagation,
   PROPAGATIONS,
   REASONS,
-} from "./wire-enums.js";
-import { fromSession, fromSessionEnd, toProvider } from "./wire-session.js";
+} from "./wire-enums.ts";
+import { fromSession, fromSessionEnd, toProvider } from "./wire-session.ts";
 import {
   fromDuration,
   fromOptionalRevision,
@@ -54,7 +54,7 @@ import {
   toRevision,
   toTimestamp,
   fromRevision,
-} from "./wire-values.js";
+} from "./wire-values.ts";
 
 const NO_BYTES = Buffer.alloc(0);
 

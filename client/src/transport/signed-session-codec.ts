@@ -7,9 +7,9 @@ import {
   recipientOf,
 } from "@coatcheck/proto/internal/signed-session";
 
-import type { SignedSessionKey } from "../base/event.js";
-import type { ValidationReply } from "../base/session.js";
-import { fromValidateResponse } from "./session-messages.js";
+import type { SignedSessionKey } from "../base/event.ts";
+import type { ValidationReply } from "../base/session.ts";
+import { fromValidateResponse } from "./session-messages.ts";
 
 export interface NamedReader extends Reader {
   /** The delegation key's name in Sync responses. */

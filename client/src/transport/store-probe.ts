@@ -1,7 +1,7 @@
 import type { Client, Metadata } from "@grpc/grpc-js";
 
-import type { Clock } from "../base/clock.js";
-import type { InstanceSurvey } from "./owner/connection-owner.js";
+import type { Clock } from "../base/clock.ts";
+import type { InstanceSurvey } from "./owner/connection-owner.ts";
 
 const CHECK_PATH = "/grpc.health.v1.Health/Check";
 /** An encoded `HealthCheckRequest` for the service name `store`. */

@@ -2,13 +2,13 @@ import * as wire from "@coatcheck/proto";
 import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import type { ClientUnaryCall } from "@grpc/grpc-js";
 
-import { toSessionAuthorityError } from "../base/errors.js";
-import { partitionOf } from "../base/revision.js";
-import type { ValidationReply } from "../base/session.js";
-import { sliceSessionId } from "../base/token.js";
-import { activeSpans } from "../tracing/spans.js";
-import { type ItemMethod, itemMethod, UNKNOWN_PARTITION } from "./item-backlog.js";
-import { ItemQueue } from "./item-queue.js";
+import { toSessionAuthorityError } from "../base/errors.ts";
+import { partitionOf } from "../base/revision.ts";
+import type { ValidationReply } from "../base/session.ts";
+import { sliceSessionId } from "../base/token.ts";
+import { activeSpans } from "../tracing/spans.ts";
+import { type ItemMethod, itemMethod, UNKNOWN_PARTITION } from "./item-backlog.ts";
+import { ItemQueue } from "./item-queue.ts";
 import {
   fromCreateResponse,
   fromDelegateResponse,
@@ -19,11 +19,11 @@ import {
   fromValidateResponse,
   toDelegateRequest,
   toValidateRequest,
-} from "./session-messages.js";
-import type { CallOptions, OutgoingValidation, Transport, ValidateCall } from "./transport.js";
-import { type CallContext, callOnce, callWithRetries, type SendArguments } from "./unary-call.js";
-import { fromOutcome } from "./wire-enums.js";
-import { fromDuration } from "./wire-values.js";
+} from "./session-messages.ts";
+import type { CallOptions, OutgoingValidation, Transport, ValidateCall } from "./transport.ts";
+import { type CallContext, callOnce, callWithRetries, type SendArguments } from "./unary-call.ts";
+import { fromOutcome } from "./wire-enums.ts";
+import { fromDuration } from "./wire-values.ts";
 
 /*
  * Turns validations, exchanges and writes into the items of their streams.

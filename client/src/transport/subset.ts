@@ -14,7 +14,7 @@ import { createHash, randomUUID } from "node:crypto";
 
 import { type ChannelOptions, connectivityState, experimental } from "@grpc/grpc-js";
 
-import type { Clock, Timer } from "../base/clock.js";
+import type { Clock, Timer } from "../base/clock.ts";
 
 /** An address that has not completed a handshake within this time is down, in ms. */
 const HANDSHAKE_MS = 2_000;

@@ -7,12 +7,12 @@ import {
   type ResultFrame,
 } from "@coatcheck/proto/internal/item-frames";
 
-import { unusableReply } from "../base/errors.js";
-import type { SyncReply } from "../base/event.js";
-import { isSameRevision, type Revision } from "../base/revision.js";
-import { fromSyncResponse, toSyncRequest } from "./revocation-messages.js";
-import { fromItemStatus } from "./service-error.js";
-import type { SyncCall } from "./transport.js";
+import { unusableReply } from "../base/errors.ts";
+import type { SyncReply } from "../base/event.ts";
+import { isSameRevision, type Revision } from "../base/revision.ts";
+import { fromSyncResponse, toSyncRequest } from "./revocation-messages.ts";
+import { fromItemStatus } from "./service-error.ts";
+import type { SyncCall } from "./transport.ts";
 
 /** The fields that the short form of a request leaves out. */
 const OMITTED = { tenantIds: [], deploymentId: "", clientName: "", instanceId: "", sdkVersion: "" };

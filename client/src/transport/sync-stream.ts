@@ -8,12 +8,12 @@ import {
 } from "@coatcheck/proto/internal/item-frames";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 
-import type { Timer } from "../base/clock.js";
-import { type SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import type { SyncReply } from "../base/event.js";
-import { SyncItems } from "./sync-items.js";
-import type { SyncCall } from "./transport.js";
-import { type CallContext, timeoutError } from "./unary-call.js";
+import type { Timer } from "../base/clock.ts";
+import { type SessionAuthorityError, toSessionAuthorityError } from "../base/errors.ts";
+import type { SyncReply } from "../base/event.ts";
+import { SyncItems } from "./sync-items.ts";
+import type { SyncCall } from "./transport.ts";
+import { type CallContext, timeoutError } from "./unary-call.ts";
 
 /*
  * Carries Syncs on a stream while all is well (P-128).

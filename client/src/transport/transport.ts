@@ -1,8 +1,8 @@
 import type { Span } from "@opentelemetry/api";
 
-import type { SessionAuthorityError } from "../base/errors.js";
-import type { GapReason, SyncReply, WatchMessage } from "../base/event.js";
-import type { Revision } from "../base/revision.js";
+import type { SessionAuthorityError } from "../base/errors.ts";
+import type { GapReason, SyncReply, WatchMessage } from "../base/event.ts";
+import type { Revision } from "../base/revision.ts";
 import type {
   AttributeVersion,
   BindingField,
@@ -17,8 +17,8 @@ import type {
   SessionEnd,
   ValidationOutcome,
   ValidationReply,
-} from "../base/session.js";
-import type { Token } from "../base/token.js";
+} from "../base/session.ts";
+import type { Token } from "../base/token.ts";
 
 /** The deadline of a call, and the signal that may end it sooner. */
 export interface CallOptions {

@@ -9,15 +9,15 @@ import {
 } from "@grpc/grpc-js";
 import type { Tracer } from "@opentelemetry/api";
 
-import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import type { Logger } from "../base/logger.js";
-import { activeSpans, startCallSpan } from "../tracing/spans.js";
-import type { AuthorityClocks } from "./authority-clocks.js";
-import { MAYBE_FULL_PROXY, REFUSED_STREAM, unwrapReset } from "./proxy-failure.js";
-import type { RedialingChannel } from "./redialing-channel.js";
-import { withAppliedUnknown, withRetries, type RetryContext } from "./retry.js";
-import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";
-import type { CallOptions } from "./transport.js";
+import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.ts";
+import type { Logger } from "../base/logger.ts";
+import { activeSpans, startCallSpan } from "../tracing/spans.ts";
+import type { AuthorityClocks } from "./authority-clocks.ts";
+import { MAYBE_FULL_PROXY, REFUSED_STREAM, unwrapReset } from "./proxy-failure.ts";
+import type { RedialingChannel } from "./redialing-channel.ts";
+import { withAppliedUnknown, withRetries, type RetryContext } from "./retry.ts";
+import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.ts";
+import type { CallOptions } from "./transport.ts";
 
 /**
  * Tracks the calls in flight, so that closing the client can cancel them. Each holds a timer and a

@@ -1,6 +1,6 @@
 import * as wire from "@coatcheck/proto";
 
-import { unusableReply } from "../base/errors.js";
+import { unusableReply } from "../base/errors.ts";
 import type {
   BindingMode,
   InitiatingEntity,
@@ -9,7 +9,7 @@ import type {
   RotationTrigger,
   Session,
   ValidationOutcome,
-} from "../base/session.js";
+} from "../base/session.ts";
 
 export const OUTCOMES = {
   valid: wire.ValidationOutcome.VALID,

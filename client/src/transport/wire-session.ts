@@ -1,6 +1,6 @@
 import type * as wire from "@coatcheck/proto";
 
-import { unusableReply } from "../base/errors.js";
+import { unusableReply } from "../base/errors.ts";
 import type {
   AttributeVersion,
   BindingPolicy,
@@ -8,9 +8,9 @@ import type {
   ProviderLogin,
   Session,
   SessionEnd,
-} from "../base/session.js";
-import { fromBindingMode, fromEntity, fromReason, fromState } from "./wire-enums.js";
-import { fromDuration, fromTimestamp, toTimestamp } from "./wire-values.js";
+} from "../base/session.ts";
+import { fromBindingMode, fromEntity, fromReason, fromState } from "./wire-enums.ts";
+import { fromDuration, fromTimestamp, toTimestamp } from "./wire-values.ts";
 
 /** Decodes when and why a session ended; undefined if it is live. */
 export function fromSessionEnd(end: wire.SessionEnd | undefined): SessionEnd | undefined {

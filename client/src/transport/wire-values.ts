@@ -1,7 +1,7 @@
 import type * as wire from "@coatcheck/proto";
 
-import { unusableReply } from "../base/errors.js";
-import { PARTITION_COUNT, type Revision, type RevisionRange } from "../base/revision.js";
+import { unusableReply } from "../base/errors.ts";
+import { PARTITION_COUNT, type Revision, type RevisionRange } from "../base/revision.ts";
 
 const REVISION_PART_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 

@@ -1,9 +1,9 @@
 import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 
-import { storableAddress, storableUserAgent } from "../base/device-limits.js";
-import type { BindingField, BindingMode, ValidationOutcome } from "../base/session.js";
-import type { SessionSnapshot } from "../cache/entry-table.js";
-import type { PresentedBinding } from "./validate-options.js";
+import { storableAddress, storableUserAgent } from "../base/device-limits.ts";
+import type { BindingField, BindingMode, ValidationOutcome } from "../base/session.ts";
+import type { SessionSnapshot } from "../cache/entry-table.ts";
+import type { PresentedBinding } from "./validate-options.ts";
 
 /** The conditions of a call with every default filled in. */
 export interface ResolvedConditions {

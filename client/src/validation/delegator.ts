@@ -1,31 +1,31 @@
-import { BoundedMap } from "../base/bounded-map.js";
+import { BoundedMap } from "../base/bounded-map.ts";
 import {
   type FailureReason,
   SessionAuthorityError,
   toSessionAuthorityError,
-} from "../base/errors.js";
-import { ageMs, instantOf } from "../base/instant.js";
-import type { Session } from "../base/session.js";
-import { Token } from "../base/token.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import { KEY_TRUST_MS, type KeyUse } from "../cache/verification.js";
-import type { ResolvedOptions } from "../options/client-options.js";
-import { listOf, name, numberInRange } from "../options/option-validators.js";
-import { readArgument, readOptions, type Schema } from "../options/read-options.js";
-import { inBackground } from "../tracing/background.js";
-import type { DelegateCall, Transport } from "../transport/transport.js";
-import { RetryAfterGate } from "./retry-after-gate.js";
-import { SignedSessionCopy } from "./signed-session-copy.js";
-import { TOKEN_PROOFS } from "./token-proofs.js";
+} from "../base/errors.ts";
+import { ageMs, instantOf } from "../base/instant.ts";
+import type { Session } from "../base/session.ts";
+import { Token } from "../base/token.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import { KEY_TRUST_MS, type KeyUse } from "../cache/verification.ts";
+import type { ResolvedOptions } from "../options/client-options.ts";
+import { listOf, name, numberInRange } from "../options/option-validators.ts";
+import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
+import { inBackground } from "../tracing/background.ts";
+import type { DelegateCall, Transport } from "../transport/transport.ts";
+import { RetryAfterGate } from "./retry-after-gate.ts";
+import { SignedSessionCopy } from "./signed-session-copy.ts";
+import { TOKEN_PROOFS } from "./token-proofs.ts";
 import {
   type AdapterValidateOptions,
   type Conditions,
   OUTAGE_MAX_MS,
   TOKEN_PROOF,
   VALIDATE,
-} from "./validate-options.js";
-import type { Validation, ValidationResult } from "./validation.js";
-import { STALE_ALLOWED_REASONS, type Validator } from "./validator.js";
+} from "./validate-options.ts";
+import type { Validation, ValidationResult } from "./validation.ts";
+import { STALE_ALLOWED_REASONS, type Validator } from "./validator.ts";
 
 /** Where and for how long a delegation token works. */
 export interface DelegationTerms {

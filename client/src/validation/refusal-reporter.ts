@@ -1,18 +1,18 @@
-import type { Clock, Timer } from "../base/clock.js";
+import type { Clock, Timer } from "../base/clock.ts";
 import {
   retryAfterMsOf,
   type SessionAuthorityError,
   toSessionAuthorityError,
-} from "../base/errors.js";
-import type { BindingField } from "../base/session.js";
-import { inBackground } from "../tracing/background.js";
+} from "../base/errors.ts";
+import type { BindingField } from "../base/session.ts";
+import { inBackground } from "../tracing/background.ts";
 import type {
   FoundRefusal,
   ReportCall,
   RoutineRefusal,
   Transport,
-} from "../transport/transport.js";
-import type { ValidationCounters } from "./validation-counters.js";
+} from "../transport/transport.ts";
+import type { ValidationCounters } from "./validation-counters.ts";
 
 /**
  * The authority's limit on sessions per report. Mismatches of further sessions are only counted.

@@ -1,6 +1,6 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Clock } from "../base/clock.js";
-import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Clock } from "../base/clock.ts";
+import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.ts";
 
 /** The failure reasons that an immediate retry for the same token would get again. */
 const THROTTLED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([

@@ -1,8 +1,8 @@
-import { ageMs, type Instant } from "../base/instant.js";
-import type { Session } from "../base/session.js";
-import type { Token } from "../base/token.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import type { SignedSessionReply } from "../transport/transport.js";
+import { ageMs, type Instant } from "../base/instant.ts";
+import type { Session } from "../base/session.ts";
+import type { Token } from "../base/token.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import type { SignedSessionReply } from "../transport/transport.ts";
 
 /** A receiver overestimates a signed session's age by the latency of its Sync, in ms. */
 const EXPIRY_MARGIN_MS = 1_000;

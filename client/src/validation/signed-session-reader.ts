@@ -1,20 +1,20 @@
-import type { Clock } from "../base/clock.js";
-import type { SignedSessionKey } from "../base/event.js";
-import { instantOf } from "../base/instant.js";
-import type { ValidationReply } from "../base/session.js";
-import type { SignedRefusal } from "../cache/signed-entry.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import { isServed } from "../options/tenant-choice.js";
-import type { Coverage } from "../sync/coverage.js";
+import type { Clock } from "../base/clock.ts";
+import type { SignedSessionKey } from "../base/event.ts";
+import { instantOf } from "../base/instant.ts";
+import type { ValidationReply } from "../base/session.ts";
+import type { SignedRefusal } from "../cache/signed-entry.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import { isServed } from "../options/tenant-choice.ts";
+import type { Coverage } from "../sync/coverage.ts";
 import {
   decodeSignedSession,
   importReaders,
   type NamedReader,
-} from "../transport/signed-session-codec.js";
-import { passProofOn } from "./token-proofs.js";
-import { countOne, type ValidationCounters } from "./validation-counters.js";
-import { isOtherTenant, type ValidationInput } from "./validation-input.js";
-import type { SourceEntry } from "./validation.js";
+} from "../transport/signed-session-codec.ts";
+import { passProofOn } from "./token-proofs.ts";
+import { countOne, type ValidationCounters } from "./validation-counters.ts";
+import { isOtherTenant, type ValidationInput } from "./validation-input.ts";
+import type { SourceEntry } from "./validation.ts";
 
 /** docs/operations/runbook.md explains each cause. */
 type IgnoredCause = SignedRefusal | "no-key" | "other-tenant" | "old-version";

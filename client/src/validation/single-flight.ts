@@ -1,6 +1,6 @@
-import { type FailureReason, SessionAuthorityError } from "../base/errors.js";
-import type { ValidationReply } from "../base/session.js";
-import type { PendingValidation } from "../cache/verdict.js";
+import { type FailureReason, SessionAuthorityError } from "../base/errors.ts";
+import type { ValidationReply } from "../base/session.ts";
+import type { PendingValidation } from "../cache/verdict.ts";
 
 /** A validation's key, and the request as it was last passed to the transport (P-112). */
 export interface SendState {

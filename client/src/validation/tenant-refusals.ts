@@ -1,5 +1,5 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import { RefusalReporter, type RefusalReporterOptions } from "./refusal-reporter.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import { RefusalReporter, type RefusalReporterOptions } from "./refusal-reporter.ts";
 
 /**
  * The number of tenants that can have a reporter, each with a timer. Beyond that, the oldest is

@@ -1,4 +1,4 @@
-import type { Session, ValidationReply } from "../base/session.js";
+import type { Session, ValidationReply } from "../base/session.ts";
 
 /**
  * The authority's proof for the token with which a session object was validated (P-154). A request

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from "../base/clock.js";
-import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.js";
+import type { Clock, Timer } from "../base/clock.ts";
+import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.ts";
 import {
   ageMs,
   copyInstant,
@@ -7,14 +7,14 @@ import {
   overwriteInstant,
   type Instant,
   type MutableInstant,
-} from "../base/instant.js";
-import type { Randomness } from "../base/random.js";
-import type { Session } from "../base/session.js";
-import { toHexDigest } from "../base/token.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import { inBackground } from "../tracing/background.js";
-import type { SessionUse, Transport } from "../transport/transport.js";
-import type { ValidationCounters } from "./validation-counters.js";
+} from "../base/instant.ts";
+import type { Randomness } from "../base/random.ts";
+import type { Session } from "../base/session.ts";
+import { toHexDigest } from "../base/token.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import { inBackground } from "../tracing/background.ts";
+import type { SessionUse, Transport } from "../transport/transport.ts";
+import type { ValidationCounters } from "./validation-counters.ts";
 
 const TOUCHES_PER_CALL_MAX = 1_000;
 

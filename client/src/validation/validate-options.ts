@@ -1,5 +1,5 @@
-import type { Awaitable } from "../base/awaitable.js";
-import type { Revision } from "../base/revision.js";
+import type { Awaitable } from "../base/awaitable.ts";
+import type { Revision } from "../base/revision.ts";
 import {
   flag,
   authMethods,
@@ -10,9 +10,9 @@ import {
   stringList,
   integer,
   numberInRange,
-} from "../options/option-validators.js";
-import { nested, type Schema } from "../options/read-options.js";
-import type { Validation } from "./validation.js";
+} from "../options/option-validators.ts";
+import { nested, type Schema } from "../options/read-options.ts";
+import type { Validation } from "./validation.ts";
 
 /** The upper limit of `maxStaleOnErrorMs` (S-22). */
 const STALE_MAX_MS = 30_000;

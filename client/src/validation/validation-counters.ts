@@ -1,4 +1,4 @@
-import type { FillRefusal } from "../cache/verdict.js";
+import type { FillRefusal } from "../cache/verdict.ts";
 
 /** The totals of validations and reports since the client was created. */
 export interface ValidationCounters {

@@ -1,16 +1,16 @@
-import type { Revision } from "../base/revision.js";
-import type { Session } from "../base/session.js";
+import type { Revision } from "../base/revision.ts";
+import type { Session } from "../base/session.ts";
 import {
   binaryTokenDigest,
   isDelegationToken,
   sessionIdOfDelegation,
   sliceSessionId,
   Token,
-} from "../base/token.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import { readOptions } from "../options/read-options.js";
-import { chooseTenant } from "../options/tenant-choice.js";
-import type { ResolvedConditions } from "./conditions.js";
+} from "../base/token.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import { readOptions } from "../options/read-options.ts";
+import { chooseTenant } from "../options/tenant-choice.ts";
+import type { ResolvedConditions } from "./conditions.ts";
 import {
   type AdapterValidateOptions,
   type Conditions,
@@ -18,8 +18,8 @@ import {
   TOKEN_PROOF,
   VALIDATE,
   type ValidateOptions,
-} from "./validate-options.js";
-import type { Validation } from "./validation.js";
+} from "./validate-options.ts";
+import type { Validation } from "./validation.ts";
 
 /** A followed session as it was last returned, and the token family to validate. */
 export interface FollowTarget {

@@ -1,7 +1,7 @@
-import type { FailureReason } from "../base/errors.js";
-import type { Instant } from "../base/instant.js";
-import type { BindingField, Session, SessionEnd, ValidationOutcome } from "../base/session.js";
-import type { SessionSnapshot } from "../cache/entry-table.js";
+import type { FailureReason } from "../base/errors.ts";
+import type { Instant } from "../base/instant.ts";
+import type { BindingField, Session, SessionEnd, ValidationOutcome } from "../base/session.ts";
+import type { SessionSnapshot } from "../cache/entry-table.ts";
 
 /**
  * The result of validating a token.

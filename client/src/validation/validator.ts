@@ -1,24 +1,24 @@
-import type { Clock } from "../base/clock.js";
+import type { Clock } from "../base/clock.ts";
 import {
   toSessionAuthorityError,
   type FailureReason,
   type SessionAuthorityError,
-} from "../base/errors.js";
-import { ageMs, instantOf, type Instant } from "../base/instant.js";
-import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
-import type { ValidationReply } from "../base/session.js";
-import type { CacheEntry, SessionSnapshot } from "../cache/entry-table.js";
-import { SIGNED_SEQUENCE } from "../cache/mutation-order.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import type { LookupResult, PendingValidation } from "../cache/verdict.js";
-import type { ResolvedOptions } from "../options/client-options.js";
-import { isServed } from "../options/tenant-choice.js";
-import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
-import { traceMiss } from "../tracing/spans.js";
-import type { OutgoingValidation, ValidateCall, Transport } from "../transport/transport.js";
-import { checkConditions, type ConditionVerdict } from "./conditions.js";
-import { RetryAfterGate } from "./retry-after-gate.js";
-import { SignedSessionReader } from "./signed-session-reader.js";
+} from "../base/errors.ts";
+import { ageMs, instantOf, type Instant } from "../base/instant.ts";
+import { compareRevisions, partitionOf, type Revision } from "../base/revision.ts";
+import type { ValidationReply } from "../base/session.ts";
+import type { CacheEntry, SessionSnapshot } from "../cache/entry-table.ts";
+import { SIGNED_SEQUENCE } from "../cache/mutation-order.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import type { LookupResult, PendingValidation } from "../cache/verdict.ts";
+import type { ResolvedOptions } from "../options/client-options.ts";
+import { isServed } from "../options/tenant-choice.ts";
+import type { CacheSynchronizer } from "../sync/cache-synchronizer.ts";
+import { traceMiss } from "../tracing/spans.ts";
+import type { OutgoingValidation, ValidateCall, Transport } from "../transport/transport.ts";
+import { checkConditions, type ConditionVerdict } from "./conditions.ts";
+import { RetryAfterGate } from "./retry-after-gate.ts";
+import { SignedSessionReader } from "./signed-session-reader.ts";
 import {
   type RequestAndReply,
   type InFlightValidation,
@@ -27,12 +27,12 @@ import {
   SingleFlight,
   waitUnlessAborted,
   unusableResponsesError,
-} from "./single-flight.js";
-import type { TenantRefusals } from "./tenant-refusals.js";
-import { passProofOn, TOKEN_PROOFS } from "./token-proofs.js";
-import type { TouchReporter } from "./touch-reporter.js";
-import type { AdapterValidateOptions } from "./validate-options.js";
-import { countOne, type ValidationCounters } from "./validation-counters.js";
+} from "./single-flight.ts";
+import type { TenantRefusals } from "./tenant-refusals.ts";
+import { passProofOn, TOKEN_PROOFS } from "./token-proofs.ts";
+import type { TouchReporter } from "./touch-reporter.ts";
+import type { AdapterValidateOptions } from "./validate-options.ts";
+import { countOne, type ValidationCounters } from "./validation-counters.ts";
 import {
   followedInput,
   isOtherTenant,
@@ -41,9 +41,9 @@ import {
   type ValidationInput,
   type FollowTarget,
   type TenantScope,
-} from "./validation-input.js";
-import type { SourceEntry, ValidationResult } from "./validation.js";
-import { VersionHintValidator } from "./version-hint.js";
+} from "./validation-input.ts";
+import type { SourceEntry, ValidationResult } from "./validation.ts";
+import { VersionHintValidator } from "./version-hint.ts";
 
 /** The maximum number of requests for one validation whose responses keep being discarded. */
 const REQUESTS_PER_VALIDATION_MAX = 3;

@@ -1,9 +1,9 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Clock } from "../base/clock.js";
-import { ageMs, instantOf } from "../base/instant.js";
-import { type SingleFlight, waitUnlessAborted } from "./single-flight.js";
-import { keyOf, type ValidationInput } from "./validation-input.js";
-import type { ValidationResult } from "./validation.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Clock } from "../base/clock.ts";
+import { ageMs, instantOf } from "../base/instant.ts";
+import { type SingleFlight, waitUnlessAborted } from "./single-flight.ts";
+import { keyOf, type ValidationInput } from "./validation-input.ts";
+import type { ValidationResult } from "./validation.ts";
 
 /** How many rereads of one session may be in vain before the rate limit applies. */
 const WASTED_BURST = 3;

@@ -1,10 +1,10 @@
 import { hash } from "node:crypto";
 
-import { argumentError, describeValue, wrongValue } from "../base/invalid-argument.js";
-import { PARTITION_COUNT, partitionOf, type Revision } from "../base/revision.js";
-import { isSessionId } from "../base/token.js";
-import { text } from "../options/option-validators.js";
-import { readArgument } from "../options/read-options.js";
+import { argumentError, describeValue, wrongValue } from "../base/invalid-argument.ts";
+import { PARTITION_COUNT, partitionOf, type Revision } from "../base/revision.ts";
+import { isSessionId } from "../base/token.ts";
+import { text } from "../options/option-validators.ts";
+import { readArgument } from "../options/read-options.ts";
 
 /*
  * Applications store checkpoints, so every later release must read this format:

@@ -1,12 +1,12 @@
-import type { Timer } from "../base/clock.js";
-import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.js";
-import { Backoff } from "../sync/backoff.js";
-import { causeOf, PERSISTENT_CAUSES, PERSISTENT_FAILURES_MIN } from "../sync/failure-tracker.js";
-import { inBackground } from "../tracing/background.js";
-import type { ExpiryPage } from "../transport/transport.js";
-import type { LogCursor } from "./log-cursor.js";
-import { LogReader, type ReaderContext, type ReaderSink } from "./log-reader.js";
-import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
+import type { Timer } from "../base/clock.ts";
+import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.ts";
+import { Backoff } from "../sync/backoff.ts";
+import { causeOf, PERSISTENT_CAUSES, PERSISTENT_FAILURES_MIN } from "../sync/failure-tracker.ts";
+import { inBackground } from "../tracing/background.ts";
+import type { ExpiryPage } from "../transport/transport.ts";
+import type { LogCursor } from "./log-cursor.ts";
+import { LogReader, type ReaderContext, type ReaderSink } from "./log-reader.ts";
+import type { ExpiredEvent, WatchEvent } from "./watch-event.ts";
 
 /** The pause after a poll that has caught up. The authority records expiries about as often. */
 const POLL_INTERVAL_MS = 1_000;

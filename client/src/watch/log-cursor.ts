@@ -1,14 +1,14 @@
-import type { GapReason, RevocationEvent, WatchMessage } from "../base/event.js";
+import type { GapReason, RevocationEvent, WatchMessage } from "../base/event.ts";
 import {
   compareRevisions,
   isSameRevision,
   PARTITION_COUNT,
   type Revision,
   type RevisionRange,
-} from "../base/revision.js";
-import type { ExpiriesCall, ExpiryPage, WatchCall } from "../transport/transport.js";
-import { type Checkpoint, formatCheckpoint, shortDigest } from "./checkpoint.js";
-import type { ExpiredEvent, GapEvent, LogEvent, ProgressEvent } from "./watch-event.js";
+} from "../base/revision.ts";
+import type { ExpiriesCall, ExpiryPage, WatchCall } from "../transport/transport.ts";
+import { type Checkpoint, formatCheckpoint, shortDigest } from "./checkpoint.ts";
+import type { ExpiredEvent, GapEvent, LogEvent, ProgressEvent } from "./watch-event.ts";
 
 type CursorEvent = LogEvent | GapEvent;
 

@@ -1,14 +1,14 @@
-import { type Clock, type Timer, TIMER_MAX_MS } from "../base/clock.js";
-import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import type { WatchMessage } from "../base/event.js";
-import type { Randomness } from "../base/random.js";
-import { Backoff, STABLE_STREAM_MS } from "../sync/backoff.js";
-import { causeOf, PERSISTENT_FAILURES_MIN, PERSISTENT_CAUSES } from "../sync/failure-tracker.js";
-import { isPositionRefused } from "../sync/sync-context.js";
-import { inBackground } from "../tracing/background.js";
-import type { Transport, WatchCall, WatchStream } from "../transport/transport.js";
-import type { LogCursor } from "./log-cursor.js";
-import type { WatchEvent } from "./watch-event.js";
+import { type Clock, type Timer, TIMER_MAX_MS } from "../base/clock.ts";
+import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.ts";
+import type { WatchMessage } from "../base/event.ts";
+import type { Randomness } from "../base/random.ts";
+import { Backoff, STABLE_STREAM_MS } from "../sync/backoff.ts";
+import { causeOf, PERSISTENT_FAILURES_MIN, PERSISTENT_CAUSES } from "../sync/failure-tracker.ts";
+import { isPositionRefused } from "../sync/sync-context.ts";
+import { inBackground } from "../tracing/background.ts";
+import type { Transport, WatchCall, WatchStream } from "../transport/transport.ts";
+import type { LogCursor } from "./log-cursor.ts";
+import type { WatchEvent } from "./watch-event.ts";
 
 /** The dependencies that all watchers of a client share. */
 export interface ReaderContext {

@@ -1,6 +1,6 @@
-import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
-import type { Session } from "../base/session.js";
-import type { ExpiredEvent, GapEvent, LogEvent, WatchEvent } from "./watch-event.js";
+import { compareRevisions, partitionOf, type Revision } from "../base/revision.ts";
+import type { Session } from "../base/session.ts";
+import type { ExpiredEvent, GapEvent, LogEvent, WatchEvent } from "./watch-event.ts";
 
 /** The result of {@link effectOnSession}. */
 export type SessionEffect =

@@ -1,5 +1,5 @@
-import type { SessionAuthorityError } from "../base/errors.js";
-import type { RevocationEvent, RevocationGap } from "../base/event.js";
+import type { SessionAuthorityError } from "../base/errors.ts";
+import type { RevocationEvent, RevocationGap } from "../base/event.ts";
 
 /** The member that every {@link WatchEvent} has. */
 export interface Checkpointed {

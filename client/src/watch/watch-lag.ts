@@ -1,6 +1,6 @@
-import type { Clock, Timer } from "../base/clock.js";
-import type { Logger } from "../base/logger.js";
-import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
+import type { Clock, Timer } from "../base/clock.ts";
+import type { Logger } from "../base/logger.ts";
+import type { ExpiredEvent, WatchEvent } from "./watch-event.ts";
 
 const WARNING_LAG_MS = 30_000;
 const CHECK_INTERVAL_MS = 5_000;

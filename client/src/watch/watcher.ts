@@ -1,7 +1,7 @@
-import type { SessionAuthorityError } from "../base/errors.js";
-import type { ReaderSink } from "./log-reader.js";
-import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
-import type { WatchLag } from "./watch-lag.js";
+import type { SessionAuthorityError } from "../base/errors.ts";
+import type { ReaderSink } from "./log-reader.ts";
+import type { ExpiredEvent, WatchEvent } from "./watch-event.ts";
+import type { WatchLag } from "./watch-lag.ts";
 
 /** The stream is closed once this many events await the consumer. One message can add 800 more. */
 const BUFFERED_MAX = 1_024;

@@ -1,18 +1,18 @@
 import { setMaxListeners } from "node:events";
 
-import type { RevocationGap } from "../base/event.js";
-import type { ValidationReply } from "../base/session.js";
-import type { ValidationCache } from "../cache/validation-cache.js";
-import { callback, flag, signal, text } from "../options/option-validators.js";
-import { readOptions, type Schema } from "../options/read-options.js";
-import { parseCheckpoint } from "./checkpoint.js";
-import { ExpiryReader } from "./expiry-reader.js";
-import { LogCursor } from "./log-cursor.js";
-import { LogReader, type ReaderContext } from "./log-reader.js";
-import { recordValid } from "./session-effect.js";
-import type { ExpiredEvent, WatchEvent } from "./watch-event.js";
-import type { WatchLag } from "./watch-lag.js";
-import { Watcher } from "./watcher.js";
+import type { RevocationGap } from "../base/event.ts";
+import type { ValidationReply } from "../base/session.ts";
+import type { ValidationCache } from "../cache/validation-cache.ts";
+import { callback, flag, signal, text } from "../options/option-validators.ts";
+import { readOptions, type Schema } from "../options/read-options.ts";
+import { parseCheckpoint } from "./checkpoint.ts";
+import { ExpiryReader } from "./expiry-reader.ts";
+import { LogCursor } from "./log-cursor.ts";
+import { LogReader, type ReaderContext } from "./log-reader.ts";
+import { recordValid } from "./session-effect.ts";
+import type { ExpiredEvent, WatchEvent } from "./watch-event.ts";
+import type { WatchLag } from "./watch-lag.ts";
+import { Watcher } from "./watcher.ts";
 
 /** The options of {@link SessionClient.watch}. */
 export interface WatchOptions {

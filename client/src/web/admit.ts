@@ -1,11 +1,11 @@
-import { andThen, type Awaitable } from "../base/awaitable.js";
-import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
-import { countOn } from "../validation/validation-counters.js";
-import { isSocket } from "./cookie-reach.js";
-import { isCrossOrigin, isSafeMethod } from "./csrf.js";
-import type { GateContext } from "./gate-context.js";
-import { SessionRefusal } from "./refusal.js";
-import { NO_TOKEN, type VisitState } from "./visit-state.js";
+import { andThen, type Awaitable } from "../base/awaitable.ts";
+import { type FailureReason, toSessionAuthorityError } from "../base/errors.ts";
+import { countOn } from "../validation/validation-counters.ts";
+import { isSocket } from "./cookie-reach.ts";
+import { isCrossOrigin, isSafeMethod } from "./csrf.ts";
+import type { GateContext } from "./gate-context.ts";
+import { SessionRefusal } from "./refusal.ts";
+import { NO_TOKEN, type VisitState } from "./visit-state.ts";
 
 /**
  * Runs the steps before a handler: origin check, login marker, exchange of an imported cookie,

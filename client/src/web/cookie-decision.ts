@@ -1,4 +1,4 @@
-import type { Validation } from "../validation/validation.js";
+import type { Validation } from "../validation/validation.ts";
 
 /**
  * How soon after its validation a response must be sent to clear a cookie that no handler asked to

@@ -1,6 +1,6 @@
-import { isCrossOrigin, isSafeMethod } from "./csrf.js";
-import type { GateRequest } from "./gate-context.js";
-import type { GateOptions } from "./gate-options.js";
+import { isCrossOrigin, isSafeMethod } from "./csrf.ts";
+import type { GateRequest } from "./gate-context.ts";
+import type { GateOptions } from "./gate-options.ts";
 
 /**
  * Whether a request and its response can carry the session cookie.

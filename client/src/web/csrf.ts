@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 
-import { bytes, type OptionValidator, listOf } from "../options/option-validators.js";
-import { isSigned, sign } from "./signatures.js";
+import { bytes, type OptionValidator, listOf } from "../options/option-validators.ts";
+import { isSigned, sign } from "./signatures.ts";
 
 /*
  * The two defences against cross-site request forgery (S-61). The first checks the browser's origin

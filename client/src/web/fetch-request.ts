@@ -1,9 +1,9 @@
-import { headerReader, peekForm } from "./fetch-messages.js";
-import { copyResponse } from "./fetch-response.js";
-import type { GateRequest } from "./gate-context.js";
-import { nodeAddressOf, onNodeEnd } from "./node-http.js";
-import { RequestEnd } from "./request-end.js";
-import type { Visit } from "./session-gate.js";
+import { headerReader, peekForm } from "./fetch-messages.ts";
+import { copyResponse } from "./fetch-response.ts";
+import type { GateRequest } from "./gate-context.ts";
+import { nodeAddressOf, onNodeEnd } from "./node-http.ts";
+import { RequestEnd } from "./request-end.ts";
+import type { Visit } from "./session-gate.ts";
 
 /** A Fetch API request as a `GateRequest`. It ends when the response body has been sent. */
 export class FetchRequest implements GateRequest<Request> {

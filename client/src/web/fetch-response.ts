@@ -1,5 +1,5 @@
-import { hasHeader, isHeaderRecord, withHeadersOf } from "./header-record.js";
-import type { Visit } from "./session-gate.js";
+import { hasHeader, isHeaderRecord, withHeadersOf } from "./header-record.ts";
+import type { Visit } from "./session-gate.ts";
 
 /** The key under which Node's web streams have the promise of their end, for `stream.finished`. */
 const CLOSED = Symbol.for("nodejs.webstream.isClosedPromise");

@@ -1,11 +1,11 @@
 import { setMaxListeners } from "node:events";
 import { Readable } from "node:stream";
 
-import type { Validation } from "../validation/validation.js";
-import type { GateRequest } from "./gate-context.js";
-import type { SessionRefusal } from "./refusal.js";
-import type { RequestSession } from "./request-session.js";
-import { SessionActions } from "./session-actions.js";
+import type { Validation } from "../validation/validation.ts";
+import type { GateRequest } from "./gate-context.ts";
+import type { SessionRefusal } from "./refusal.ts";
+import type { RequestSession } from "./request-session.ts";
+import { SessionActions } from "./session-actions.ts";
 
 /** The refusal that interrupted a request's followed streams. */
 export const interruptions = new WeakMap<RequestSession, SessionRefusal>();

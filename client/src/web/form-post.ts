@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 
-import { isCrossOrigin } from "./csrf.js";
-import type { GateRequest } from "./gate-context.js";
-import { SessionRefusal } from "./refusal.js";
+import { isCrossOrigin } from "./csrf.ts";
+import type { GateRequest } from "./gate-context.ts";
+import { SessionRefusal } from "./refusal.ts";
 
 /*
  * A cross-site POST carries no SameSite=Lax or Strict cookie. The relay page repeats the POST from

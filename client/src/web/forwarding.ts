@@ -1,5 +1,5 @@
-import { storableAddress, storableUserAgent } from "../base/device-limits.js";
-import type { PresentedBinding } from "../validation/validate-options.js";
+import { storableAddress, storableUserAgent } from "../base/device-limits.ts";
+import type { PresentedBinding } from "../validation/validate-options.ts";
 
 /** The header in which one service passes a user's device data and session version to another. */
 export const FORWARDED_HEADER = "coatcheck-forwarded";

@@ -1,10 +1,10 @@
-import type { Clock } from "../base/clock.js";
-import type { SessionClient } from "../session-client.js";
-import type { CsrfTokens } from "./csrf.js";
-import type { GateOptions } from "./gate-options.js";
-import type { Reporter } from "./reporter.js";
-import type { RotationSchedule } from "./rotation-schedule.js";
-import type { SessionCookies } from "./session-cookies.js";
+import type { Clock } from "../base/clock.ts";
+import type { SessionClient } from "../session-client.ts";
+import type { CsrfTokens } from "./csrf.ts";
+import type { GateOptions } from "./gate-options.ts";
+import type { Reporter } from "./reporter.ts";
+import type { RotationSchedule } from "./rotation-schedule.ts";
+import type { SessionCookies } from "./session-cookies.ts";
 
 /**
  * A framework-independent description of a request, which an adapter passes to `SessionGate.open`.

@@ -1,5 +1,5 @@
-import type { Clock } from "../base/clock.js";
-import type { Logger } from "../base/logger.js";
+import type { Clock } from "../base/clock.ts";
+import type { Logger } from "../base/logger.ts";
 import {
   callback,
   flag,
@@ -11,17 +11,17 @@ import {
   numberInRange,
   type OptionValidator,
   withMethods,
-} from "../options/option-validators.js";
-import { withRequired, nested, readOptions, type Schema } from "../options/read-options.js";
+} from "../options/option-validators.ts";
+import { withRequired, nested, readOptions, type Schema } from "../options/read-options.ts";
 import {
   type PresentedBinding,
   type Requirements,
   REQUIREMENTS,
   VALIDATE,
-} from "../validation/validate-options.js";
-import { csrfSecrets } from "./csrf.js";
-import type { ImportedCookie } from "./imported-cookie.js";
-import { COOKIE, cookieName, type CookieOptions } from "./session-cookies.js";
+} from "../validation/validate-options.ts";
+import { csrfSecrets } from "./csrf.ts";
+import type { ImportedCookie } from "./imported-cookie.ts";
+import { COOKIE, cookieName, type CookieOptions } from "./session-cookies.ts";
 
 /** The options that all web adapters share. `Native` is the framework's request type. */
 export interface GateOptions<Native> {

@@ -1,4 +1,4 @@
-import type { Visit } from "./session-gate.js";
+import type { Visit } from "./session-gate.ts";
 
 /** Headers as an object, which servers send at a fraction of the cost of their header classes. */
 type HeaderRecord = Record<string, unknown>;

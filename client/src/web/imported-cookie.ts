@@ -1,8 +1,8 @@
 import { stringifySetCookie } from "cookie";
 
-import { listOf, name } from "../options/option-validators.js";
-import type { CookieOptions } from "./session-cookies.js";
-import { isSigned, type Secret } from "./signatures.js";
+import { listOf, name } from "../options/option-validators.ts";
+import type { CookieOptions } from "./session-cookies.ts";
+import { isSigned, type Secret } from "./signatures.ts";
 
 /** Describes the cookie of the session store that you are migrating from. */
 export interface ImportedCookie {

@@ -1,9 +1,9 @@
 import { parseSetCookie } from "cookie";
 
-import type { Awaitable } from "../base/awaitable.js";
-import { FetchRequest } from "./fetch-request.js";
-import type { RequestSession } from "./request-session.js";
-import type { Visit } from "./session-gate.js";
+import type { Awaitable } from "../base/awaitable.ts";
+import { FetchRequest } from "./fetch-request.ts";
+import type { RequestSession } from "./request-session.ts";
+import type { Visit } from "./session-gate.ts";
 
 /** The functions of `next/headers`. */
 export interface NextHeaders {

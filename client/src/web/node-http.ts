@@ -5,11 +5,11 @@ import { type Duplex, Readable } from "node:stream";
 
 import onHeaders from "on-headers";
 
-import { wrongValue } from "../base/invalid-argument.js";
-import { needsRelay, relayResponse } from "./form-post.js";
-import type { GateRequest, ResponseHeaders } from "./gate-context.js";
-import type { SessionRefusal } from "./refusal.js";
-import type { Visit } from "./session-gate.js";
+import { wrongValue } from "../base/invalid-argument.ts";
+import { needsRelay, relayResponse } from "./form-post.ts";
+import type { GateRequest, ResponseHeaders } from "./gate-context.ts";
+import type { SessionRefusal } from "./refusal.ts";
+import type { Visit } from "./session-gate.ts";
 
 /** A Node request as a `GateRequest`. It is a class for the same reason as `OpenVisit`. */
 class NodeRequest<Native> implements GateRequest<Native> {

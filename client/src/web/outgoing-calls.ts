@@ -1,24 +1,24 @@
 import { hasSignedSessionShape } from "@coatcheck/proto/internal/signed-session";
 
-import { SessionAuthorityError } from "../base/errors.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
-import type { Token } from "../base/token.js";
+import { SessionAuthorityError } from "../base/errors.ts";
+import { InvalidArgumentError } from "../base/invalid-argument.ts";
+import type { Token } from "../base/token.ts";
 import {
   ADAPTER_REQUEST,
   type AdapterRequest,
   type DelegationTerms,
   mayBeRetired,
-} from "../validation/delegator.js";
+} from "../validation/delegator.ts";
 import {
   encodeForwarded,
   type Forwarded,
   FORWARDED_HEADER,
   SIGNED_SESSION_HEADER,
-} from "./forwarding.js";
-import { SessionRefusal } from "./refusal.js";
-import type { RequestSession } from "./request-session.js";
-import { SessionActions } from "./session-actions.js";
-import { orUnavailable, type VisitState } from "./visit-state.js";
+} from "./forwarding.ts";
+import { SessionRefusal } from "./refusal.ts";
+import type { RequestSession } from "./request-session.ts";
+import { SessionActions } from "./session-actions.ts";
+import { orUnavailable, type VisitState } from "./visit-state.ts";
 
 /**
  * Exchanges the request's token for a delegation token, for example to put it into a job. Rejects

@@ -1,5 +1,5 @@
-import type { SessionEnd } from "../base/session.js";
-import type { Validation } from "../validation/validation.js";
+import type { SessionEnd } from "../base/session.ts";
+import type { Validation } from "../validation/validation.ts";
 
 /**
  * The reason why an adapter refused a request. It is either the outcome of a failed validation or

@@ -1,6 +1,6 @@
-import type { Session } from "../base/session.js";
-import type { FollowOptions } from "../follow/attribute-listener.js";
-import type { Follow } from "../follow/followers.js";
+import type { Session } from "../base/session.ts";
+import type { FollowOptions } from "../follow/attribute-listener.ts";
+import type { Follow } from "../follow/followers.ts";
 import type {
   AuthenticationFacts,
   CreateDetails,
@@ -9,10 +9,10 @@ import type {
   RotateOptions,
   SessionData,
   UpdateOptions,
-} from "../mutations/mutation-options.js";
-import type { CreatedSession } from "../mutations/mutation-results.js";
-import type { Validation } from "../validation/validation.js";
-import type { Rule } from "./gate-options.js";
+} from "../mutations/mutation-options.ts";
+import type { CreatedSession } from "../mutations/mutation-results.ts";
+import type { Validation } from "../validation/validation.ts";
+import type { Rule } from "./gate-options.ts";
 
 /**
  * A session and its new tokens. The adapter sets the cookie itself, so you need `token` only for

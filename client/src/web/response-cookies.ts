@@ -1,12 +1,12 @@
-import type { Session } from "../base/session.js";
-import type { Follow } from "../follow/followers.js";
-import type { TenantSessions } from "../session-client.js";
-import type { Validation } from "../validation/validation.js";
-import { type CookieInputs, decideCookie } from "./cookie-decision.js";
-import type { GateContext, GateRequest } from "./gate-context.js";
-import { clearImported } from "./imported-cookie.js";
-import type { Issued } from "./request-session.js";
-import { readCookie } from "./session-cookies.js";
+import type { Session } from "../base/session.ts";
+import type { Follow } from "../follow/followers.ts";
+import type { TenantSessions } from "../session-client.ts";
+import type { Validation } from "../validation/validation.ts";
+import { type CookieInputs, decideCookie } from "./cookie-decision.ts";
+import type { GateContext, GateRequest } from "./gate-context.ts";
+import { clearImported } from "./imported-cookie.ts";
+import type { Issued } from "./request-session.ts";
+import { readCookie } from "./session-cookies.ts";
 
 /** The request's token and its validation when the response is sent. */
 interface TokenState {

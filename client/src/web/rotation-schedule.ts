@@ -1,7 +1,7 @@
-import { BoundedMap } from "../base/bounded-map.js";
-import type { Clock } from "../base/clock.js";
-import type { Session } from "../base/session.js";
-import { tokenDigest } from "../base/token.js";
+import { BoundedMap } from "../base/bounded-map.ts";
+import type { Clock } from "../base/clock.ts";
+import type { Session } from "../base/session.ts";
+import { tokenDigest } from "../base/token.ts";
 
 /**
  * The number of tokens to track, equal to the default cache size. An evicted token rotates later

@@ -1,12 +1,12 @@
 // The parts that the gRPC and Connect interceptors share.
 
-import type { Awaitable } from "../base/awaitable.js";
-import { InvalidArgumentError } from "../base/invalid-argument.js";
-import { inCallerTrace } from "../tracing/spans.js";
-import { readRule, type Rule } from "./gate-options.js";
-import type { SessionRefusal } from "./refusal.js";
-import type { RequestSession } from "./request-session.js";
-import { SessionActions } from "./session-actions.js";
+import type { Awaitable } from "../base/awaitable.ts";
+import { InvalidArgumentError } from "../base/invalid-argument.ts";
+import { inCallerTrace } from "../tracing/spans.ts";
+import { readRule, type Rule } from "./gate-options.ts";
+import type { SessionRefusal } from "./refusal.ts";
+import type { RequestSession } from "./request-session.ts";
+import { SessionActions } from "./session-actions.ts";
 
 const ANY_USER: Rule = {};
 const ANY_SESSION: Rule = { allowAnonymous: true };

@@ -1,32 +1,32 @@
-import { andThen, type Awaitable } from "../base/awaitable.js";
-import { SessionAuthorityError } from "../base/errors.js";
-import type { Session } from "../base/session.js";
-import { sessionIdOfRecoveryToken, sessionIdOf } from "../base/token.js";
-import type { FollowOptions } from "../follow/attribute-listener.js";
-import type { Follow } from "../follow/followers.js";
+import { andThen, type Awaitable } from "../base/awaitable.ts";
+import { SessionAuthorityError } from "../base/errors.ts";
+import type { Session } from "../base/session.ts";
+import { sessionIdOfRecoveryToken, sessionIdOf } from "../base/token.ts";
+import type { FollowOptions } from "../follow/attribute-listener.ts";
+import type { Follow } from "../follow/followers.ts";
 import type {
   CreateOptions,
   DeviceOptions,
   GuardedLogin,
   RevocationOptions,
   UpdateOptions,
-} from "../mutations/mutation-options.js";
-import type { UpdatedSession } from "../mutations/mutation-results.js";
-import { ROTATE, SESSION_DATA } from "../mutations/mutation-schemas.js";
-import { name } from "../options/option-validators.js";
-import { readArgument, readOptions, type Schema } from "../options/read-options.js";
-import { type Requirements, REQUIREMENTS } from "../validation/validate-options.js";
-import type { Validation } from "../validation/validation.js";
-import { isSocket } from "./cookie-reach.js";
-import { readRule, type Rule } from "./gate-options.js";
+} from "../mutations/mutation-options.ts";
+import type { UpdatedSession } from "../mutations/mutation-results.ts";
+import { ROTATE, SESSION_DATA } from "../mutations/mutation-schemas.ts";
+import { name } from "../options/option-validators.ts";
+import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
+import { type Requirements, REQUIREMENTS } from "../validation/validate-options.ts";
+import type { Validation } from "../validation/validation.ts";
+import { isSocket } from "./cookie-reach.ts";
+import { readRule, type Rule } from "./gate-options.ts";
 import type {
   Issued,
   LoginOptions,
   RenewOptions,
   RequestSession,
   StartOptions,
-} from "./request-session.js";
-import { type VisitState, abortedFollow, orUnavailable } from "./visit-state.js";
+} from "./request-session.ts";
+import { type VisitState, abortedFollow, orUnavailable } from "./visit-state.ts";
 
 const LOGIN: Schema<LoginOptions> = {
   subject: name,

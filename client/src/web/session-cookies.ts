@@ -1,16 +1,16 @@
 import { parseCookie, type SetCookie, stringifySetCookie } from "cookie";
 
-import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
-import type { Session } from "../base/session.js";
-import { sessionIdOf, Token, type TokenLike } from "../base/token.js";
+import { argumentError, InvalidArgumentError } from "../base/invalid-argument.ts";
+import type { Session } from "../base/session.ts";
+import { sessionIdOf, Token, type TokenLike } from "../base/token.ts";
 import {
   callback,
   flag,
   type OptionValidator,
   matching,
   oneOf,
-} from "../options/option-validators.js";
-import { readOptions, type Schema } from "../options/read-options.js";
+} from "../options/option-validators.ts";
+import { readOptions, type Schema } from "../options/read-options.ts";
 
 /**
  * The options of the session cookie and its companions. The session cookie always has `HttpOnly`

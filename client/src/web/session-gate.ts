@@ -1,19 +1,19 @@
-import { andThen, type Awaitable, recover } from "../base/awaitable.js";
-import { systemClock } from "../base/clock.js";
-import { withMethods } from "../options/option-validators.js";
-import { readArgument, readOptions } from "../options/read-options.js";
-import type { SessionClient } from "../session-client.js";
-import { admit } from "./admit.js";
-import { CsrfTokens } from "./csrf.js";
-import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.js";
-import { type GateOptions, gateOptionSchema, type Rule } from "./gate-options.js";
-import { SessionRefusal } from "./refusal.js";
-import { Reporter } from "./reporter.js";
-import type { RequestSession } from "./request-session.js";
-import { RotationSchedule } from "./rotation-schedule.js";
-import { SessionActions } from "./session-actions.js";
-import { SessionCookies } from "./session-cookies.js";
-import { VisitState } from "./visit-state.js";
+import { andThen, type Awaitable, recover } from "../base/awaitable.ts";
+import { systemClock } from "../base/clock.ts";
+import { withMethods } from "../options/option-validators.ts";
+import { readArgument, readOptions } from "../options/read-options.ts";
+import type { SessionClient } from "../session-client.ts";
+import { admit } from "./admit.ts";
+import { CsrfTokens } from "./csrf.ts";
+import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.ts";
+import { type GateOptions, gateOptionSchema, type Rule } from "./gate-options.ts";
+import { SessionRefusal } from "./refusal.ts";
+import { Reporter } from "./reporter.ts";
+import type { RequestSession } from "./request-session.ts";
+import { RotationSchedule } from "./rotation-schedule.ts";
+import { SessionActions } from "./session-actions.ts";
+import { SessionCookies } from "./session-cookies.ts";
+import { VisitState } from "./visit-state.ts";
 
 /**
  * The headers that a CDN or proxy obeys instead of `Cache-Control`, each with the value that

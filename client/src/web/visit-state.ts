@@ -1,33 +1,33 @@
-import { andThen, type Awaitable } from "../base/awaitable.js";
+import { andThen, type Awaitable } from "../base/awaitable.ts";
 import {
   type FailureReason,
   SessionAuthorityError,
   toSessionAuthorityError,
-} from "../base/errors.js";
-import { ageMs, type Instant, instantOf } from "../base/instant.js";
-import type { Session } from "../base/session.js";
-import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.js";
-import type { FollowOptions } from "../follow/attribute-listener.js";
-import type { Follow } from "../follow/followers.js";
-import { untrustedString } from "../options/option-validators.js";
-import type { TenantSessions } from "../session-client.js";
-import type { Admission } from "../validation/delegator.js";
+} from "../base/errors.ts";
+import { ageMs, type Instant, instantOf } from "../base/instant.ts";
+import type { Session } from "../base/session.ts";
+import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.ts";
+import type { FollowOptions } from "../follow/attribute-listener.ts";
+import type { Follow } from "../follow/followers.ts";
+import { untrustedString } from "../options/option-validators.ts";
+import type { TenantSessions } from "../session-client.ts";
+import type { Admission } from "../validation/delegator.ts";
 import {
   type AdapterValidateOptions,
   OUTAGE_MAX_MS,
   type PresentedBinding,
   type Requirements,
   VALIDATE_BODIES,
-} from "../validation/validate-options.js";
-import type { Validation } from "../validation/validation.js";
-import { type CookieReach, cookieReach, reachBySite } from "./cookie-reach.js";
-import { decodeForwarded, FORWARDED_HEADER, SIGNED_SESSION_HEADER } from "./forwarding.js";
-import type { GateContext, GateRequest } from "./gate-context.js";
-import { staleLimit } from "./gate-options.js";
-import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
-import type { Issued } from "./request-session.js";
-import { ResponseCookies } from "./response-cookies.js";
-import { readBearer, readBearerToken, readCookie } from "./session-cookies.js";
+} from "../validation/validate-options.ts";
+import type { Validation } from "../validation/validation.ts";
+import { type CookieReach, cookieReach, reachBySite } from "./cookie-reach.ts";
+import { decodeForwarded, FORWARDED_HEADER, SIGNED_SESSION_HEADER } from "./forwarding.ts";
+import type { GateContext, GateRequest } from "./gate-context.ts";
+import { staleLimit } from "./gate-options.ts";
+import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.ts";
+import type { Issued } from "./request-session.ts";
+import { ResponseCookies } from "./response-cookies.ts";
+import { readBearer, readBearerToken, readCookie } from "./session-cookies.ts";
 
 /**
  * The temporary failures, which become a 503 refusal. Other errors are passed on to the handler.

@@ -2,8 +2,8 @@
 
 import type * as grpc from "@grpc/grpc-js";
 
-import type { ClientClass, MessageFns, PartialMessage, ServiceMethod } from "../contract-support.js";
-import * as messages from "./messages.js";
+import type { ClientClass, MessageFns, PartialMessage, ServiceMethod } from "../contract-support.ts";
+import * as messages from "./messages.ts";
 
 /**
  * A position in one partition's revocation log.
@@ -291,7 +291,7 @@ export interface Session {
 }
 export const Session = messages.Session as MessageFns<Session>;
 
-export { Session_AttributesEntry } from "./messages.js";
+export { Session_AttributesEntry } from "./messages.ts";
 
 /**
  * The claims of an OpenID Connect ID token or logout token that identify a login at the provider.
@@ -359,22 +359,22 @@ export interface SessionEnd {
 }
 export const SessionEnd = messages.SessionEnd as MessageFns<SessionEnd>;
 
-import { SessionState } from "./messages.js";
+import { SessionState } from "./messages.ts";
 export { SessionState };
 
-import { BindingMode } from "./messages.js";
+import { BindingMode } from "./messages.ts";
 export { BindingMode };
 
-import { ValidationOutcome } from "./messages.js";
+import { ValidationOutcome } from "./messages.ts";
 export { ValidationOutcome };
 
-import { RevocationReason } from "./messages.js";
+import { RevocationReason } from "./messages.ts";
 export { RevocationReason };
 
-import { InitiatingEntity } from "./messages.js";
+import { InitiatingEntity } from "./messages.ts";
 export { InitiatingEntity };
 
-import { RotationTrigger } from "./messages.js";
+import { RotationTrigger } from "./messages.ts";
 export { RotationTrigger };
 
 /**
@@ -554,9 +554,9 @@ export interface CreateSessionRequest {
 }
 export const CreateSessionRequest = messages.CreateSessionRequest as MessageFns<CreateSessionRequest>;
 
-export { CreateSessionRequest_AttributesEntry } from "./messages.js";
+export { CreateSessionRequest_AttributesEntry } from "./messages.ts";
 
-export { CreateSessionRequest_PrivateAttributesEntry } from "./messages.js";
+export { CreateSessionRequest_PrivateAttributesEntry } from "./messages.ts";
 
 /**
  * A session of the same tenant and subject that was just revoked with the reason REPLACED and the
@@ -1301,7 +1301,7 @@ export interface PrivateAttributes {
 }
 export const PrivateAttributes = messages.PrivateAttributes as MessageFns<PrivateAttributes>;
 
-export { PrivateAttributes_EntriesEntry } from "./messages.js";
+export { PrivateAttributes_EntriesEntry } from "./messages.ts";
 
 /** How long and how often a session was used. */
 export interface SessionUsage {
@@ -1333,7 +1333,7 @@ export interface AttributeHistory_Entry {
 }
 export const AttributeHistory_Entry = messages.AttributeHistory_Entry as MessageFns<AttributeHistory_Entry>;
 
-export { AttributeHistory_Entry_AttributesEntry } from "./messages.js";
+export { AttributeHistory_Entry_AttributesEntry } from "./messages.ts";
 
 /** The subject whose sessions to list. */
 export interface ListSessionsRequest {
@@ -1440,9 +1440,9 @@ export interface UpdateSessionRequest {
 }
 export const UpdateSessionRequest = messages.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 
-export { UpdateSessionRequest_SetEntry } from "./messages.js";
+export { UpdateSessionRequest_SetEntry } from "./messages.ts";
 
-export { UpdateSessionRequest_SetPrivateEntry } from "./messages.js";
+export { UpdateSessionRequest_SetPrivateEntry } from "./messages.ts";
 
 /** The updated session. */
 export interface UpdateSessionResponse {
@@ -1486,7 +1486,7 @@ export interface UpdateSubjectSessionsRequest {
 }
 export const UpdateSubjectSessionsRequest = messages.UpdateSubjectSessionsRequest as MessageFns<UpdateSubjectSessionsRequest>;
 
-export { UpdateSubjectSessionsRequest_SetEntry } from "./messages.js";
+export { UpdateSubjectSessionsRequest_SetEntry } from "./messages.ts";
 
 /** The result of changing a subject's sessions. */
 export interface UpdateSubjectSessionsResponse {
@@ -1558,9 +1558,9 @@ export interface RotateSessionRequest {
 }
 export const RotateSessionRequest = messages.RotateSessionRequest as MessageFns<RotateSessionRequest>;
 
-export { RotateSessionRequest_AttributesEntry } from "./messages.js";
+export { RotateSessionRequest_AttributesEntry } from "./messages.ts";
 
-export { RotateSessionRequest_PrivateAttributesEntry } from "./messages.js";
+export { RotateSessionRequest_PrivateAttributesEntry } from "./messages.ts";
 
 /** The result of a token rotation. */
 export interface RotateSessionResponse {
@@ -1937,13 +1937,13 @@ export interface RevokeImportedSessionResponse {
 }
 export const RevokeImportedSessionResponse = messages.RevokeImportedSessionResponse as MessageFns<RevokeImportedSessionResponse>;
 
-import { Propagation } from "./messages.js";
+import { Propagation } from "./messages.ts";
 export { Propagation };
 
-import { TouchMode } from "./messages.js";
+import { TouchMode } from "./messages.ts";
 export { TouchMode };
 
-import { ImportOutcome } from "./messages.js";
+import { ImportOutcome } from "./messages.ts";
 export { ImportOutcome };
 
 export type SessionServiceService = {
@@ -2849,7 +2849,7 @@ export interface AdminServiceClient extends grpc.Client {
 }
 export const AdminServiceClient = messages.AdminServiceClient as ClientClass<AdminServiceClient, AdminServiceService>;
 
-import { ErrorReason } from "./messages.js";
+import { ErrorReason } from "./messages.ts";
 export { ErrorReason };
 
 /** Selects the stream's starting position and tenants. */
@@ -3279,13 +3279,13 @@ export interface Expiry {
 }
 export const Expiry = messages.Expiry as MessageFns<Expiry>;
 
-import { ResetReason } from "./messages.js";
+import { ResetReason } from "./messages.ts";
 export { ResetReason };
 
-import { RevocationEventKind } from "./messages.js";
+import { RevocationEventKind } from "./messages.ts";
 export { RevocationEventKind };
 
-import { ExpiryGap } from "./messages.js";
+import { ExpiryGap } from "./messages.ts";
 export { ExpiryGap };
 
 export type RevocationServiceService = {
@@ -3404,7 +3404,7 @@ export interface ErrorInfo {
 }
 export const ErrorInfo = messages.ErrorInfo as MessageFns<ErrorInfo>;
 
-export { ErrorInfo_MetadataEntry } from "./messages.js";
+export { ErrorInfo_MetadataEntry } from "./messages.ts";
 
 /**
  * Describes when the clients can retry a failed request. Clients could ignore

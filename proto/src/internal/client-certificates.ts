@@ -10,8 +10,8 @@ import {
   CLIENT_CERTIFICATE_EXPIRED,
   type ConnectionFailure,
   connectionFailureOf,
-} from "./connection-failure.js";
-import { checkGrpcInternals } from "./grpc-internals.js";
+} from "./connection-failure.ts";
+import { checkGrpcInternals } from "./grpc-internals.ts";
 
 /**
  * Returns TLS credentials that call `current` for every new connection. Open connections and their

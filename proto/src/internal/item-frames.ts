@@ -6,7 +6,7 @@
 
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 
-import type { MessageFns, PartialMessage } from "../contract-support.js";
+import type { MessageFns, PartialMessage } from "../contract-support.ts";
 
 /** An item of a request message. */
 export interface RequestFrame {

@@ -1,4 +1,4 @@
-import type { GetSessionRequest } from "../gen/contract.js";
+import type { GetSessionRequest } from "../gen/contract.ts";
 
 /** Filters attributes by a GetSession request's keys and prefix. Returns all if it sets neither. */
 export function selectAttributes(

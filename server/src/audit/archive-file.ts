@@ -1,8 +1,8 @@
-import { PARTITION_COUNT } from "../session/partition.js";
-import type { ArchiveStep } from "../store/archive.js";
-import type { Store } from "../store/store.js";
-import { formatEnded } from "./archive-line.js";
-import { type Claim, FileSink, type LineBatch, type SinkFile } from "./file-sink.js";
+import { PARTITION_COUNT } from "../session/partition.ts";
+import type { ArchiveStep } from "../store/archive.ts";
+import type { Store } from "../store/store.ts";
+import { formatEnded } from "./archive-line.ts";
+import { type Claim, FileSink, type LineBatch, type SinkFile } from "./file-sink.ts";
 
 /** The maximum number of sessions per archive batch. Redis also ends a batch after 1 MiB. */
 const ARCHIVE_BATCH_MAX = 100;

@@ -1,10 +1,10 @@
 import { Session } from "@coatcheck/proto";
 import { z } from "zod";
 
-import type { Keyring } from "../session/cipher.js";
-import { decryptSessionData, keyIdOf } from "../store/codec/encrypted-data.js";
-import type { SessionRecord } from "../store/commands/session-record.js";
-import { toSnakeCase } from "./audit-file.js";
+import type { Keyring } from "../session/cipher.ts";
+import { decryptSessionData, keyIdOf } from "../store/codec/encrypted-data.ts";
+import type { SessionRecord } from "../store/commands/session-record.ts";
+import { toSnakeCase } from "./audit-file.ts";
 
 const LINE = z.looseObject({ session_id: z.string().optional(), encrypted: z.string().optional() });
 

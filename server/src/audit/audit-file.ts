@@ -1,13 +1,13 @@
 import { status as GrpcCode } from "@grpc/grpc-js";
 
-import { PARTITION_COUNT } from "../session/partition.js";
+import { PARTITION_COUNT } from "../session/partition.ts";
 import {
   AUDIT_STREAMS,
   type AuditEntry,
   type AuditTrail,
   type ExportStep,
-} from "../store/audit-trail.js";
-import { type Claim, FileSink, type LineBatch, type SinkFile } from "./file-sink.js";
+} from "../store/audit-trail.ts";
+import { type Claim, FileSink, type LineBatch, type SinkFile } from "./file-sink.ts";
 
 /** The maximum number of audit entries per exported batch, which is about 200 kB. */
 const BATCH_MAX = 500;

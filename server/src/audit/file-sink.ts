@@ -1,8 +1,8 @@
-import type { Clock, Timer } from "../base/clock.js";
-import type { Log } from "../base/log.js";
-import { randomBase62 } from "../base/random.js";
-import { StateReporter } from "../base/state-reporter.js";
-import { LineFile } from "./line-file.js";
+import type { Clock, Timer } from "../base/clock.ts";
+import type { Log } from "../base/log.ts";
+import { randomBase62 } from "../base/random.ts";
+import { StateReporter } from "../base/state-reporter.ts";
+import { LineFile } from "./line-file.ts";
 
 /** The interval at which the store is polled for new entries, in ms. */
 const INTERVAL_MS = 1_000;

@@ -1,9 +1,9 @@
 import { type FileHandle, open, realpath, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 
-import { syncDirectory } from "../base/files.js";
-import { printableJson } from "../base/sanitize.js";
-import { LinePipe } from "./line-pipe.js";
+import { syncDirectory } from "../base/files.ts";
+import { printableJson } from "../base/sanitize.ts";
+import { LinePipe } from "./line-pipe.ts";
 
 const LINE_END = 0x0a;
 

@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 
-import { sleep, systemClock } from "../base/clock.js";
+import { sleep, systemClock } from "../base/clock.ts";
 
 /** How long a reader may take nothing before the write fails, in ms. */
 const STALL_MAX_MS = 5_000;

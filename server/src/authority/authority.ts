@@ -1,14 +1,14 @@
-import type { ListenAddress } from "../base/address.js";
-import type { Clock } from "../base/clock.js";
-import type { Log } from "../base/log.js";
-import type { LimitOverrides } from "../configuration/limits.js";
-import type { PolicyOverrides } from "../configuration/policies.js";
-import type { WatchOptions } from "../revocations/log/watch-options.js";
-import type { AuthorityStats } from "../rpc/admin/admin-service.js";
-import type { Store, StoreOptions } from "../store/store.js";
-import type { OtlpSettings } from "../telemetry/otlp-export.js";
-import type { TlsFiles } from "../transport/certificate-files.js";
-import type { ConnectionLimits } from "./grpc-options.js";
+import type { ListenAddress } from "../base/address.ts";
+import type { Clock } from "../base/clock.ts";
+import type { Log } from "../base/log.ts";
+import type { LimitOverrides } from "../configuration/limits.ts";
+import type { PolicyOverrides } from "../configuration/policies.ts";
+import type { WatchOptions } from "../revocations/log/watch-options.ts";
+import type { AuthorityStats } from "../rpc/admin/admin-service.ts";
+import type { Store, StoreOptions } from "../store/store.ts";
+import type { OtlpSettings } from "../telemetry/otlp-export.ts";
+import type { TlsFiles } from "../transport/certificate-files.ts";
+import type { ConnectionLimits } from "./grpc-options.ts";
 
 /**
  * The options of an authority instance. All are optional, and the defaults expose only loopback.

@@ -1,11 +1,11 @@
 import { styleText } from "node:util";
 
-import { isLoopback } from "../base/address.js";
-import type { Log } from "../base/log.js";
-import { quoteForShell, sanitizeLine } from "../base/sanitize.js";
-import { evictionNotice } from "../configuration/environment/eviction-notice.js";
-import type { EnvironmentSettings } from "../configuration/environment/read-environment.js";
-import { VARIABLES } from "../configuration/environment/variables.js";
+import { isLoopback } from "../base/address.ts";
+import type { Log } from "../base/log.ts";
+import { quoteForShell, sanitizeLine } from "../base/sanitize.ts";
+import { evictionNotice } from "../configuration/environment/eviction-notice.ts";
+import type { EnvironmentSettings } from "../configuration/environment/read-environment.ts";
+import { VARIABLES } from "../configuration/environment/variables.ts";
 
 /** The description of a started authority, from which the start-up output is made. */
 interface BannerInfo {
@@ -142,7 +142,7 @@ function program({ address, isFromSource }: BannerInfo, colorize: Colorize): str
           "dim",
           "# Create and validate a session with the SDK. Run this in the same directory:",
         ),
-        "node --conditions=@coatcheck/source --import=tsx --input-type=module <<'END'",
+        "node --conditions=@coatcheck/source --input-type=module <<'END'",
         ...lines,
         "END",
       ]

@@ -1,44 +1,44 @@
 import { trace } from "@opentelemetry/api";
 
-import { createArchiveFile } from "../audit/archive-file.js";
-import { createAuditFile } from "../audit/audit-file.js";
-import type { FileSink } from "../audit/file-sink.js";
-import { type Clock, systemClock } from "../base/clock.js";
-import { type Log, silentLog } from "../base/log.js";
-import type { Reloadable } from "../base/reloadable.js";
-import type { Limits } from "../configuration/limits.js";
-import { openSettings } from "../configuration/live-settings.js";
-import { limitsOf, type Settings } from "../configuration/settings.js";
-import { OverloadControl } from "../overload/overload-control.js";
-import { IncidentTracker } from "../revocations/log/incident-tracker.js";
-import { RevocationHub } from "../revocations/log/revocation-hub.js";
-import { POLLS_PER_BOUND, resolveWatchOptions } from "../revocations/log/watch-options.js";
-import { WatcherRegistry } from "../revocations/stream/watcher-registry.js";
-import { SyncClientRegistry } from "../revocations/sync/sync-client-registry.js";
-import { Authentication } from "../rpc/auth/authentication.js";
-import { DeniedCallAuditor, REPORTED_MISMATCH_CAPACITY } from "../rpc/auth/denied-call-auditor.js";
-import { StreamReauthorizer } from "../rpc/auth/stream-reauthorizer.js";
-import { PropagationWaiter } from "../rpc/common/propagation.js";
-import { HealthService } from "../rpc/health/health-service.js";
-import { AdmissionControl } from "../rpc/pipeline/admission-control.js";
-import { CallTracer } from "../rpc/pipeline/call-tracer.js";
-import { ItemStreamRegistry } from "../rpc/pipeline/item-stream-registry.js";
-import type { PipelineContext } from "../rpc/pipeline/pipeline-context.js";
-import type { RevocationCounters } from "../rpc/revocation/revocation-context.js";
-import { codecWithCurrentBound } from "../rpc/wire/event-codec.js";
-import type { ValidationOutcome } from "../session/outcome.js";
-import { MAX_STALENESS_MS } from "../session/policy.js";
+import { createArchiveFile } from "../audit/archive-file.ts";
+import { createAuditFile } from "../audit/audit-file.ts";
+import type { FileSink } from "../audit/file-sink.ts";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { type Log, silentLog } from "../base/log.ts";
+import type { Reloadable } from "../base/reloadable.ts";
+import type { Limits } from "../configuration/limits.ts";
+import { openSettings } from "../configuration/live-settings.ts";
+import { limitsOf, type Settings } from "../configuration/settings.ts";
+import { OverloadControl } from "../overload/overload-control.ts";
+import { IncidentTracker } from "../revocations/log/incident-tracker.ts";
+import { RevocationHub } from "../revocations/log/revocation-hub.ts";
+import { POLLS_PER_BOUND, resolveWatchOptions } from "../revocations/log/watch-options.ts";
+import { WatcherRegistry } from "../revocations/stream/watcher-registry.ts";
+import { SyncClientRegistry } from "../revocations/sync/sync-client-registry.ts";
+import { Authentication } from "../rpc/auth/authentication.ts";
+import { DeniedCallAuditor, REPORTED_MISMATCH_CAPACITY } from "../rpc/auth/denied-call-auditor.ts";
+import { StreamReauthorizer } from "../rpc/auth/stream-reauthorizer.ts";
+import { PropagationWaiter } from "../rpc/common/propagation.ts";
+import { HealthService } from "../rpc/health/health-service.ts";
+import { AdmissionControl } from "../rpc/pipeline/admission-control.ts";
+import { CallTracer } from "../rpc/pipeline/call-tracer.ts";
+import { ItemStreamRegistry } from "../rpc/pipeline/item-stream-registry.ts";
+import type { PipelineContext } from "../rpc/pipeline/pipeline-context.ts";
+import type { RevocationCounters } from "../rpc/revocation/revocation-context.ts";
+import { codecWithCurrentBound } from "../rpc/wire/event-codec.ts";
+import type { ValidationOutcome } from "../session/outcome.ts";
+import { MAX_STALENESS_MS } from "../session/policy.ts";
 import {
   createMemoryStore,
   type MemoryStore,
   type MemoryStoreOptions,
-} from "../store/memory/memory-store.js";
-import type { Store } from "../store/store.js";
-import { CallStatistics } from "../telemetry/call-statistics.js";
-import { Counters } from "../telemetry/counters.js";
-import { Durations } from "../telemetry/durations.js";
-import { CertificateFiles } from "../transport/certificate-files.js";
-import type { AuthorityOptions, InternalOptions } from "./authority.js";
+} from "../store/memory/memory-store.ts";
+import type { Store } from "../store/store.ts";
+import { CallStatistics } from "../telemetry/call-statistics.ts";
+import { Counters } from "../telemetry/counters.ts";
+import { Durations } from "../telemetry/durations.ts";
+import { CertificateFiles } from "../transport/certificate-files.ts";
+import type { AuthorityOptions, InternalOptions } from "./authority.ts";
 import {
   POLL_MAX_MS,
   POLL_MIN_MS,
@@ -46,7 +46,7 @@ import {
   READY_WITHIN_MS,
   REVOCATION_WAITS_MAX,
   WATCH_AGE_MAX_MS,
-} from "./fixed-limits.js";
+} from "./fixed-limits.ts";
 
 /*
  * Constructs and connects the components of an authority instance, without starting them.

@@ -1,7 +1,7 @@
-import type { InternalOptions } from "./authority.js";
-import { RunningAuthority } from "./running-authority.js";
+import type { InternalOptions } from "./authority.ts";
+import { RunningAuthority } from "./running-authority.ts";
 
-export type { Authority, AuthorityOptions } from "./authority.js";
+export type { Authority, AuthorityOptions } from "./authority.ts";
 
 /** Creates and starts an authority instance. Rejects if it cannot listen on the address. */
 export async function createAuthority(options: InternalOptions = {}): Promise<RunningAuthority> {

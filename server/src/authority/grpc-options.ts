@@ -1,6 +1,6 @@
 import type { ServerOptions } from "@grpc/grpc-js";
 
-import type { Limits } from "../configuration/limits.js";
+import type { Limits } from "../configuration/limits.ts";
 import {
   CONNECTION_AGE_GRACE_MS,
   CONNECTION_AGE_MS,
@@ -8,7 +8,7 @@ import {
   KEEPALIVE_MS,
   KEEPALIVE_TIMEOUT_MS,
   SEND_BYTES_MAX,
-} from "./fixed-limits.js";
+} from "./fixed-limits.ts";
 
 /** The maximum age of a client connection. */
 export interface ConnectionLimits {

@@ -2,33 +2,33 @@ import { AdminServiceService, RevocationServiceService } from "@coatcheck/proto"
 import { Server } from "@grpc/grpc-js";
 import { service as healthService } from "grpc-health-check";
 
-import { KeyedMutex } from "../base/keyed-mutex.js";
-import { HEADER_LIST_BYTES_MAX } from "../overload/limits/metadata-limit.js";
-import type { ListenerContext } from "../overload/listener-guards.js";
-import { callKinds } from "../overload/shedding/call-kinds.js";
-import { createAdminService } from "../rpc/admin/admin-service.js";
-import { addReflection } from "../rpc/health/reflection.js";
-import { createMigrationHandlers } from "../rpc/migration/migration-handlers.js";
-import { refuseLargeMetadata, shedQueued } from "../rpc/pipeline/refuse-early.js";
-import { refuseUnauthenticated } from "../rpc/pipeline/refuse-unauthenticated.js";
-import type { RevocationContext } from "../rpc/revocation/revocation-context.js";
+import { KeyedMutex } from "../base/keyed-mutex.ts";
+import { HEADER_LIST_BYTES_MAX } from "../overload/limits/metadata-limit.ts";
+import type { ListenerContext } from "../overload/listener-guards.ts";
+import { callKinds } from "../overload/shedding/call-kinds.ts";
+import { createAdminService } from "../rpc/admin/admin-service.ts";
+import { addReflection } from "../rpc/health/reflection.ts";
+import { createMigrationHandlers } from "../rpc/migration/migration-handlers.ts";
+import { refuseLargeMetadata, shedQueued } from "../rpc/pipeline/refuse-early.ts";
+import { refuseUnauthenticated } from "../rpc/pipeline/refuse-unauthenticated.ts";
+import type { RevocationContext } from "../rpc/revocation/revocation-context.ts";
 import {
   createRevocationService,
   revocationServiceDefinition,
-} from "../rpc/revocation/revocation-service.js";
-import { DelegationSigner } from "../rpc/session/delegation-signer.js";
-import { LoginMarkers } from "../rpc/session/login-markers.js";
-import type { SessionContext } from "../rpc/session/session-context.js";
-import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
-import { SessionSigner } from "../rpc/session/session-signer.js";
-import { SignedSessionKeyring } from "../rpc/session/signed-session-keyring.js";
-import { createStreamMethods } from "../rpc/session/stream-methods.js";
-import { catchDecodeErrors } from "../rpc/validation/decode-errors.js";
-import { encryptingStore } from "../store/codec/encrypting-store.js";
-import type { AuthorityOptions, InternalOptions } from "./authority.js";
-import type { AuthorityContext } from "./context.js";
-import { grpcOptions } from "./grpc-options.js";
-import { readFreshStats } from "./stats.js";
+} from "../rpc/revocation/revocation-service.ts";
+import { DelegationSigner } from "../rpc/session/delegation-signer.ts";
+import { LoginMarkers } from "../rpc/session/login-markers.ts";
+import type { SessionContext } from "../rpc/session/session-context.ts";
+import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.ts";
+import { SessionSigner } from "../rpc/session/session-signer.ts";
+import { SignedSessionKeyring } from "../rpc/session/signed-session-keyring.ts";
+import { createStreamMethods } from "../rpc/session/stream-methods.ts";
+import { catchDecodeErrors } from "../rpc/validation/decode-errors.ts";
+import { encryptingStore } from "../store/codec/encrypting-store.ts";
+import type { AuthorityOptions, InternalOptions } from "./authority.ts";
+import type { AuthorityContext } from "./context.ts";
+import { grpcOptions } from "./grpc-options.ts";
+import { readFreshStats } from "./stats.ts";
 
 /** Creates the gRPC server and registers all services. The server does not listen yet. */
 export function createGrpcServer(context: AuthorityContext, options: InternalOptions): Server {

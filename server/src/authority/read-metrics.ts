@@ -1,12 +1,12 @@
-import { SERVER_VERSION } from "../base/version.js";
+import { SERVER_VERSION } from "../base/version.ts";
 import type {
   Counts,
   MetricsSnapshot,
   MetricsSource,
   PartitionFeed,
-} from "../telemetry/metrics-snapshot.js";
-import { stderr } from "../telemetry/output.js";
-import type { AuthorityContext } from "./context.js";
+} from "../telemetry/metrics-snapshot.ts";
+import { stderr } from "../telemetry/output.ts";
+import type { AuthorityContext } from "./context.ts";
 
 /** Creates a source that collects metric values from the components of an authority instance. */
 export function createMetricsSource(context: AuthorityContext): MetricsSource {

@@ -1,18 +1,18 @@
 import type { Server } from "@grpc/grpc-js";
 
-import type { ListenAddress } from "../base/address.js";
-import { sleep, systemClock, waitWithDeadline } from "../base/clock.js";
-import { installListenerGuards } from "../overload/listener-guards.js";
-import type { AuthorityStats } from "../rpc/admin/admin-service.js";
-import { callerExpiryCheck } from "../rpc/auth/caller-expiry.js";
-import type { OtlpExport } from "../telemetry/otlp-export.js";
-import { bind, serverCredentials } from "../transport/bind.js";
-import { refuseExposure } from "../transport/exposure.js";
-import { startHealthListener } from "../transport/health-listener.js";
-import type { Listener } from "../transport/http-listener.js";
-import { listenersOf } from "../transport/internals/grpc-server.js";
-import type { Authority, AuthorityOptions, InternalOptions } from "./authority.js";
-import { type AuthorityContext, createAuthorityContext } from "./context.js";
+import type { ListenAddress } from "../base/address.ts";
+import { sleep, systemClock, waitWithDeadline } from "../base/clock.ts";
+import { installListenerGuards } from "../overload/listener-guards.ts";
+import type { AuthorityStats } from "../rpc/admin/admin-service.ts";
+import { callerExpiryCheck } from "../rpc/auth/caller-expiry.ts";
+import type { OtlpExport } from "../telemetry/otlp-export.ts";
+import { bind, serverCredentials } from "../transport/bind.ts";
+import { refuseExposure } from "../transport/exposure.ts";
+import { startHealthListener } from "../transport/health-listener.ts";
+import type { Listener } from "../transport/http-listener.ts";
+import { listenersOf } from "../transport/internals/grpc-server.ts";
+import type { Authority, AuthorityOptions, InternalOptions } from "./authority.ts";
+import { type AuthorityContext, createAuthorityContext } from "./context.ts";
 import {
   AUDIT_GRACE_MS,
   DRAIN_MS_MAX,
@@ -21,10 +21,10 @@ import {
   RESPONSE_GRACE_MS,
   START_GRACE_MS,
   STATUS_GRACE_MS,
-} from "./fixed-limits.js";
-import { createGrpcServer, listenerContext } from "./grpc-server.js";
-import { exportTelemetry, serveMetrics } from "./serve-metrics.js";
-import { readStats } from "./stats.js";
+} from "./fixed-limits.ts";
+import { createGrpcServer, listenerContext } from "./grpc-server.ts";
+import { exportTelemetry, serveMetrics } from "./serve-metrics.ts";
+import { readStats } from "./stats.ts";
 
 /*
  * Starts and stops the components of an authority instance in the right order.

@@ -1,11 +1,11 @@
-import { startMetricsServer } from "../telemetry/metrics-server.js";
-import { createMetrics } from "../telemetry/metrics.js";
-import type { OtlpExport } from "../telemetry/otlp-export.js";
-import { isMetricsTls } from "../transport/exposure.js";
-import type { Listener } from "../transport/http-listener.js";
-import type { AuthorityOptions } from "./authority.js";
-import type { AuthorityContext } from "./context.js";
-import { createMetricsSource } from "./read-metrics.js";
+import { startMetricsServer } from "../telemetry/metrics-server.ts";
+import { createMetrics } from "../telemetry/metrics.ts";
+import type { OtlpExport } from "../telemetry/otlp-export.ts";
+import { isMetricsTls } from "../transport/exposure.ts";
+import type { Listener } from "../transport/http-listener.ts";
+import type { AuthorityOptions } from "./authority.ts";
+import type { AuthorityContext } from "./context.ts";
+import { createMetricsSource } from "./read-metrics.ts";
 
 /**
  * Starts the Prometheus endpoint if `metricsListen` is set. Rejects if that would expose the
@@ -39,7 +39,7 @@ export async function exportTelemetry(
   { otlp }: AuthorityOptions,
 ): Promise<OtlpExport | undefined> {
   if (otlp === undefined) return undefined;
-  const { startOtlpExport } = await import("../telemetry/otlp-export.js");
+  const { startOtlpExport } = await import("../telemetry/otlp-export.ts");
   const source = createMetricsSource(context);
   try {
     return startOtlpExport(otlp, source, context.log);

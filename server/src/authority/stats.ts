@@ -1,7 +1,7 @@
-import { systemClock } from "../base/clock.js";
-import { SERVER_VERSION } from "../base/version.js";
-import type { AuthorityStats } from "../rpc/admin/admin-service.js";
-import type { AuthorityContext } from "./context.js";
+import { systemClock } from "../base/clock.ts";
+import { SERVER_VERSION } from "../base/version.ts";
+import type { AuthorityStats } from "../rpc/admin/admin-service.ts";
+import type { AuthorityContext } from "./context.ts";
 
 /**
  * Refreshes the deployment id and returns the stats. If the store is unreachable, the last id is

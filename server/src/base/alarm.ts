@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "./clock.js";
+import type { Clock, Timer } from "./clock.ts";
 
 /** A single timer that serves many deadlines. It fires at the earliest time that was set. */
 export class Alarm {

@@ -1,7 +1,7 @@
 import type { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 
-import { printable } from "./sanitize.js";
+import { printable } from "./sanitize.ts";
 
 const crypto = process.getBuiltinModule("node:crypto");
 

@@ -1,8 +1,8 @@
 import type { Socket } from "node:net";
 
-import { type Chain, expiryWarning } from "./certificate-expiry.js";
-import type { Clock, Timer } from "./clock.js";
-import type { Log } from "./log.js";
+import { type Chain, expiryWarning } from "./certificate-expiry.ts";
+import type { Clock, Timer } from "./clock.ts";
+import type { Log } from "./log.ts";
 
 /** The interval between checks, in ms. A certificate for one hour gets two in its last third. */
 const CHECK_MS = 600_000;

@@ -1,5 +1,5 @@
-import { UnreadableFileError } from "./files.js";
-import { decodeText } from "./text.js";
+import { UnreadableFileError } from "./files.ts";
+import { decodeText } from "./text.ts";
 
 /**
  * The error for a file that does not contain the expected PEM. `why` completes a sentence that

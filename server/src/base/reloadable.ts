@@ -1,4 +1,4 @@
-import { systemClock, type Timer } from "./clock.js";
+import { systemClock, type Timer } from "./clock.ts";
 
 const { statSync } = process.getBuiltinModule("node:fs");
 

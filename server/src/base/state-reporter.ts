@@ -1,5 +1,5 @@
-import { Alarm } from "./alarm.js";
-import type { Clock } from "./clock.js";
+import { Alarm } from "./alarm.ts";
+import type { Clock } from "./clock.ts";
 
 /** The number of reports that may be made in a burst before the rate limit applies. */
 const BURST = 5;

@@ -1,8 +1,8 @@
 // eslint-disable-next-line no-restricted-imports -- only the types; the package is loaded on demand
 import type * as Encoding from "@exodus/bytes/encoding-lite.js";
 
-import { readSmallFile, UnreadableFileError } from "./files.js";
-import { require } from "./require.js";
+import { readSmallFile, UnreadableFileError } from "./files.ts";
+import { require } from "./require.ts";
 
 /** Loads the WHATWG's Encoding Standard, which a command that reads no text does not need. */
 export function encodingStandard(): typeof Encoding {

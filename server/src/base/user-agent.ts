@@ -1,6 +1,6 @@
 import type Bowser from "bowser";
 
-import { require } from "./require.js";
+import { require } from "./require.ts";
 
 /**
  * Summarizes a user agent, as in "Safari 17 on iOS (mobile)". An unrecognised one is returned

@@ -4,7 +4,7 @@ import {
   SessionServiceService,
 } from "@coatcheck/proto";
 
-import type { Role } from "../configuration/callers/caller.js";
+import type { Role } from "../configuration/callers/caller.ts";
 
 /*
  * The admission rules of every RPC method: roles and tenant scope (authorization.ts), shedding

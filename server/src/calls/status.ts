@@ -10,16 +10,16 @@ import {
 } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
 
-import { safeStackTrace } from "../base/error-trace.js";
-import type { Log } from "../base/log.js";
-import { millisToDuration } from "../session/codec/convert.js";
+import { safeStackTrace } from "../base/error-trace.ts";
+import type { Log } from "../base/log.ts";
+import { millisToDuration } from "../session/codec/convert.ts";
 import {
   StoreBehindError,
   StoreFullError,
   StoreUnavailableError,
   UnsupportedSchemaError,
   KeyUnavailableError,
-} from "../store/store-error.js";
+} from "../store/store-error.ts";
 
 /*
  * The only module that converts errors to gRPC statuses.

@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 // The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
-import { exitOnUnhandledSignals, leaveProcessOne } from "../base/process-one.js";
-import { DESCRIPTIONS } from "./summaries.js";
+import { exitOnUnhandledSignals, leaveProcessOne } from "../base/process-one.ts";
+import { DESCRIPTIONS } from "./summaries.ts";
 
 const args = process.argv.slice(2);
 const command = args.find((word) => Object.hasOwn(DESCRIPTIONS, word));
@@ -20,7 +20,7 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 const isServer = args.includes("serve") || args.includes("edge");
 // A server starts rarely, and writes only the files that its configuration names.
 if (!isServer) enableCompileCache();
-const { runCommandLine } = await import("./program.js");
+const { runCommandLine } = await import("./program.ts");
 process.exitCode = await runCommandLine(args);
 // A failed write reports its error later. After that, exit without the garbage collection that Node
 // would first finish, which can add a tenth to a short command.

@@ -2,10 +2,10 @@ import { omitIpServerName } from "@coatcheck/proto";
 import { type ChannelCredentials, Client, credentials, Metadata, status } from "@grpc/grpc-js";
 import { service as healthService } from "grpc-health-check";
 
-import { systemClock } from "../base/clock.js";
-import { readEnvironment } from "../configuration/environment/read-environment.js";
-import { readPemFile, type TlsFiles } from "../transport/certificate-files.js";
-import { HEALTH_DEADLINE_MS } from "./common/deadlines.js";
+import { systemClock } from "../base/clock.ts";
+import { readEnvironment } from "../configuration/environment/read-environment.ts";
+import { readPemFile, type TlsFiles } from "../transport/certificate-files.ts";
+import { HEALTH_DEADLINE_MS } from "./common/deadlines.ts";
 
 const MUTUAL_TLS_HINT =
   "\nWith mutual TLS, this check presents the authority's own certificate, which fails unless " +

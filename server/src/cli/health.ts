@@ -15,11 +15,11 @@ import {
   type ListenAddress,
   parseAddress,
   withDefaultHost,
-} from "../base/address.js";
-import { systemClock } from "../base/clock.js";
-import { exitOnUnhandledSignals } from "../base/process-one.js";
-import { readHealthVariables } from "../configuration/environment/health-variables.js";
-import { HEALTH_DEADLINE_MS } from "./common/deadlines.js";
+} from "../base/address.ts";
+import { systemClock } from "../base/clock.ts";
+import { exitOnUnhandledSignals } from "../base/process-one.ts";
+import { readHealthVariables } from "../configuration/environment/health-variables.ts";
+import { HEALTH_DEADLINE_MS } from "./common/deadlines.ts";
 
 const HTTP_PATHS = new Map([
   ["", "/readyz"],
@@ -47,7 +47,7 @@ async function check([service = "", target]: readonly string[]): Promise<string>
     await handshake(address, hasTls);
     return "SERVING";
   }
-  const { checkGrpcHealth } = await import("./grpc-health.js");
+  const { checkGrpcHealth } = await import("./grpc-health.ts");
   return await checkGrpcHealth(grpcTarget, service);
 }
 

@@ -1,16 +1,16 @@
 import { Command, CommanderError, Option } from "commander";
 
-import { SERVER_VERSION } from "../base/version.js";
-import { flattenQuotedValues } from "../configuration/environment/command-variables.js";
-import { DEFAULT_ADDRESS } from "../configuration/environment/health-variables.js";
-import { writeFatal } from "../telemetry/output.js";
-import type { Runner } from "./common/connection.js";
-import type { ConnectionOptions } from "./common/credentials.js";
-import { environmentFileOption } from "./common/environment-file.js";
-import { CommandError, EXIT, type ExitCode } from "./common/exit.js";
-import { HELP_FORMAT, paragraphs } from "./common/help.js";
-import { createPrinter, nonBlockingPrinter, type Printer } from "./common/print.js";
-import { DESCRIPTIONS, SUMMARIES } from "./summaries.js";
+import { SERVER_VERSION } from "../base/version.ts";
+import { flattenQuotedValues } from "../configuration/environment/command-variables.ts";
+import { DEFAULT_ADDRESS } from "../configuration/environment/health-variables.ts";
+import { writeFatal } from "../telemetry/output.ts";
+import type { Runner } from "./common/connection.ts";
+import type { ConnectionOptions } from "./common/credentials.ts";
+import { environmentFileOption } from "./common/environment-file.ts";
+import { CommandError, EXIT, type ExitCode } from "./common/exit.ts";
+import { HELP_FORMAT, paragraphs } from "./common/help.ts";
+import { createPrinter, nonBlockingPrinter, type Printer } from "./common/print.ts";
+import { DESCRIPTIONS, SUMMARIES } from "./summaries.ts";
 
 /*
  * The `coatcheck` command line. Most commands call the authority's gRPC API and print the result as
@@ -168,7 +168,7 @@ async function addCommands(program: Command, args?: readonly string[]): Promise<
     return createPrinter(program.opts<GlobalOptions>().json === true);
   }
   const run: Runner = async (work) => {
-    const { call, connect } = await import("./common/connection.js");
+    const { call, connect } = await import("./common/connection.ts");
     const connection = connect(authority());
     try {
       await work({ call: (name, request) => call(connection, name, request), print: printer() });
@@ -183,36 +183,36 @@ async function addCommands(program: Command, args?: readonly string[]): Promise<
       print: nonBlockingPrinter(printer()),
     };
   }
-  if (wants("init")) (await import("./commands/init.js")).addInitCommand(program, printer);
+  if (wants("init")) (await import("./commands/init.ts")).addInitCommand(program, printer);
   if (wants("certificates"))
-    (await import("./commands/certificates.js")).addCertificateCommands(program, printer);
-  if (wants("serve")) (await import("./commands/serve.js")).addServeCommand(program);
-  if (wants("edge")) (await import("./commands/edge.js")).addEdgeCommand(program, authority);
+    (await import("./commands/certificates.ts")).addCertificateCommands(program, printer);
+  if (wants("serve")) (await import("./commands/serve.ts")).addServeCommand(program);
+  if (wants("edge")) (await import("./commands/edge.ts")).addEdgeCommand(program, authority);
   if (wants("sessions")) {
-    const sessions = (await import("./commands/sessions.js")).addSessionCommands(program, run);
+    const sessions = (await import("./commands/sessions.ts")).addSessionCommands(program, run);
     // The subcommands that are defined so far need none of their siblings.
     const next = args?.includes("help") === false ? args[args.indexOf("sessions") + 1] : "";
     if (!sessions.commands.some((command) => command.name() === next)) {
-      (await import("./commands/sessions-create.js")).addCreateSessionCommand(sessions, run);
-      (await import("./commands/sessions-bulk.js")).addBulkSessionCommands(sessions, run);
+      (await import("./commands/sessions-create.ts")).addCreateSessionCommand(sessions, run);
+      (await import("./commands/sessions-bulk.ts")).addBulkSessionCommands(sessions, run);
     }
   }
-  if (wants("subjects")) (await import("./commands/subjects.js")).addSubjectCommands(program, run);
-  if (wants("import")) (await import("./commands/import.js")).addImportCommand(program, run);
+  if (wants("subjects")) (await import("./commands/subjects.ts")).addSubjectCommands(program, run);
+  if (wants("import")) (await import("./commands/import.ts")).addImportCommand(program, run);
   if (wants("watch"))
-    (await import("./commands/watch.js")).addWatchCommand(program, authority, printer);
+    (await import("./commands/watch.ts")).addWatchCommand(program, authority, printer);
   if (wants("stats", "reap", "watchers"))
-    (await import("./commands/admin.js")).addAdminCommands(program, run);
-  if (wants("incident")) (await import("./commands/incident.js")).addIncidentCommands(program, run);
-  if (wants("audit")) (await import("./commands/audit.js")).addAuditCommand(program, run);
+    (await import("./commands/admin.ts")).addAdminCommands(program, run);
+  if (wants("incident")) (await import("./commands/incident.ts")).addIncidentCommands(program, run);
+  if (wants("audit")) (await import("./commands/audit.ts")).addAuditCommand(program, run);
   if (wants("doctor", "restore"))
-    (await import("./commands/redis.js")).addRedisCommands(program, printer);
+    (await import("./commands/redis.ts")).addRedisCommands(program, printer);
   if (wants("probe"))
-    (await import("./commands/probe.js")).addProbeCommand(program, allAuthorities);
+    (await import("./commands/probe.ts")).addProbeCommand(program, allAuthorities);
   if (wants("console"))
-    (await import("./commands/console.js")).addConsoleCommand(program, allAuthorities);
+    (await import("./commands/console.ts")).addConsoleCommand(program, allAuthorities);
   if (wants("load-test"))
-    (await import("./commands/load-test.js")).addLoadTestCommand(program, authority, printer);
+    (await import("./commands/load-test.ts")).addLoadTestCommand(program, authority, printer);
   if (wants("config", "archive"))
-    (await import("./commands/config.js")).addConfigurationCommands(program, printer);
+    (await import("./commands/config.ts")).addConfigurationCommands(program, printer);
 }

@@ -3,11 +3,11 @@ import { dirname, resolve } from "node:path";
 
 import { z } from "zod";
 
-import { UnreadableFileError } from "../base/files.js";
-import { readSecretFile } from "../base/text.js";
-import { type Keyring, NO_KEYS } from "../session/cipher.js";
-import type { DelegationLifetimes } from "../session/delegation-token.js";
-import { duration, name } from "./fields.js";
+import { UnreadableFileError } from "../base/files.ts";
+import { readSecretFile } from "../base/text.ts";
+import { type Keyring, NO_KEYS } from "../session/cipher.ts";
+import type { DelegationLifetimes } from "../session/delegation-token.ts";
+import { duration, name } from "./fields.ts";
 
 /** The maximum number of keys. It allows a monthly rotation over the longest session lifetime. */
 const ENCRYPTION_KEYS_MAX = 16;

@@ -1,7 +1,7 @@
 import { z } from "zod";
 
-import { formatDuration, parseDuration } from "../base/duration.js";
-import { isTenantId, TENANT_ID_BOUND } from "./values.js";
+import { formatDuration, parseDuration } from "../base/duration.ts";
+import { isTenantId, TENANT_ID_BOUND } from "./values.ts";
 
 /*
  * The value types of the configuration file. Each describes its allowed values in a phrase that

@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { duration, wholeNumber } from "./fields.js";
+import { duration, wholeNumber } from "./fields.ts";
 import {
   fileKeyOf,
   isDuration,
@@ -8,7 +8,7 @@ import {
   type LimitName,
   type LimitOverrides,
   LIMITS,
-} from "./limits.js";
+} from "./limits.ts";
 
 /**
  * The `limits` section of the configuration file. It lists only the limits that it overrides, and

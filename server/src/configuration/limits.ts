@@ -1,4 +1,4 @@
-import { formatDuration } from "../base/duration.js";
+import { formatDuration } from "../base/duration.ts";
 
 /*
  * The limits that an operator can set in the `limits` section of the configuration file. The file's

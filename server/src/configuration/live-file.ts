@@ -1,11 +1,11 @@
 import { createHash } from "node:crypto";
 
-import { readSmallFile, UnreadableFileError } from "../base/files.js";
-import type { Log } from "../base/log.js";
-import { Reloadable, stateOf } from "../base/reloadable.js";
-import { readTextFile } from "../base/text.js";
-import { isBlank } from "./parse-yaml.js";
-import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
+import { readSmallFile, UnreadableFileError } from "../base/files.ts";
+import type { Log } from "../base/log.ts";
+import { Reloadable, stateOf } from "../base/reloadable.ts";
+import { readTextFile } from "../base/text.ts";
+import { isBlank } from "./parse-yaml.ts";
+import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.ts";
 
 interface LiveFileOptions<Settings> {
   readonly path: string;

@@ -1,13 +1,13 @@
 import { isDeepStrictEqual } from "node:util";
 
-import type { Log } from "../base/log.js";
-import { Reloadable } from "../base/reloadable.js";
-import { keyFilesOf } from "./encryption.js";
-import { openLiveFile } from "./live-file.js";
-import type { PolicyOverrides } from "./policies.js";
-import { parseConfigurationFile } from "./read-file.js";
-import { buildSettings, defaultSettings, type Settings } from "./settings.js";
-import { noticesOf, warningsOf } from "./warnings.js";
+import type { Log } from "../base/log.ts";
+import { Reloadable } from "../base/reloadable.ts";
+import { keyFilesOf } from "./encryption.ts";
+import { openLiveFile } from "./live-file.ts";
+import type { PolicyOverrides } from "./policies.ts";
+import { parseConfigurationFile } from "./read-file.ts";
+import { buildSettings, defaultSettings, type Settings } from "./settings.ts";
+import { noticesOf, warningsOf } from "./warnings.ts";
 
 /**
  * The maximum number of warnings that one load of the file logs. `config check` lists all of them.

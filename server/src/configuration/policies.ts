@@ -8,9 +8,9 @@ import {
   LIMIT_ACTIONS,
   PRIVATE_ATTRIBUTE_BYTES_MAX,
   type SessionPolicy,
-} from "../session/policy.js";
-import { EXPRESS_SESSION_POLICY_NAME, SHIPPED_POLICIES } from "../session/shipped-policies.js";
-import type { Bounds, DurationBounds } from "./fields.js";
+} from "../session/policy.ts";
+import { EXPRESS_SESSION_POLICY_NAME, SHIPPED_POLICIES } from "../session/shipped-policies.ts";
+import type { Bounds, DurationBounds } from "./fields.ts";
 
 const SECOND_MS = 1000;
 const MINUTE_MS = 60 * SECOND_MS;

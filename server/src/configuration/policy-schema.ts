@@ -1,7 +1,7 @@
 import { z } from "zod";
 
-import { BINDING_MODES, LIMIT_ACTIONS } from "../session/policy.js";
-import { duration, name, wholeNumber } from "./fields.js";
+import { BINDING_MODES, LIMIT_ACTIONS } from "../session/policy.ts";
+import { duration, name, wholeNumber } from "./fields.ts";
 import {
   ASSURANCE_LEVEL,
   ATTRIBUTE_BYTES,
@@ -14,7 +14,7 @@ import {
   PRIVATE_ATTRIBUTE_BYTES,
   SESSIONS_PER_DEVICE,
   SESSIONS_PER_SUBJECT,
-} from "./policies.js";
+} from "./policies.ts";
 
 /** A policy in the configuration file. `completePolicy` supplies the values of omitted keys. */
 export const policySchema = z.strictObject({

@@ -1,10 +1,10 @@
 import type { z } from "zod";
 
-import { YamlError } from "./parse-yaml.js";
-import { type ConfigurationFile, fileSchema } from "./schema.js";
-import { quoteValue } from "./values.js";
-import { keysAt, toInput } from "./yaml-input.js";
-import { formatPath, lineAt, readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.js";
+import { YamlError } from "./parse-yaml.ts";
+import { type ConfigurationFile, fileSchema } from "./schema.ts";
+import { quoteValue } from "./values.ts";
+import { keysAt, toInput } from "./yaml-input.ts";
+import { formatPath, lineAt, readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.ts";
 
 /** An invalid configuration file. The message is safe to show to the operator. */
 export class ConfigurationFileError extends Error {

@@ -1,15 +1,15 @@
-import { fileChains } from "../base/certificate-expiry.js";
-import type { ExpiryMonitor } from "../base/expiry-monitor.js";
-import { nameOfSecretFile, UnreadableFileError } from "../base/files.js";
-import type { Log } from "../base/log.js";
-import { Reloadable, stateOf } from "../base/reloadable.js";
-import { readSecretFile } from "../base/text.js";
-import type { RedisCredentials } from "../store/redis/connection/login.js";
+import { fileChains } from "../base/certificate-expiry.ts";
+import type { ExpiryMonitor } from "../base/expiry-monitor.ts";
+import { nameOfSecretFile, UnreadableFileError } from "../base/files.ts";
+import type { Log } from "../base/log.ts";
+import { Reloadable, stateOf } from "../base/reloadable.ts";
+import { readSecretFile } from "../base/text.ts";
+import type { RedisCredentials } from "../store/redis/connection/login.ts";
 import {
   CertificateError,
   readCertificates,
   readIdentity,
-} from "../transport/certificate-files.js";
+} from "../transport/certificate-files.ts";
 
 /** The files and names with which to log in to Redis and its Sentinels. */
 export interface RedisCredentialFiles {

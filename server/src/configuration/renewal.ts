@@ -1,6 +1,6 @@
-import { Reloadable } from "../base/reloadable.js";
-import { printable } from "../base/sanitize.js";
-import { stderr } from "../telemetry/output.js";
+import { Reloadable } from "../base/reloadable.ts";
+import { printable } from "../base/sanitize.ts";
+import { stderr } from "../telemetry/output.ts";
 
 /**
  * Reloads credentials after their files have changed, for a command that runs long enough to see a

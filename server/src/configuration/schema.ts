@@ -1,13 +1,13 @@
 import { z } from "zod";
 
-import { lettersOf } from "../session/denied-names.js";
-import { SHIPPED_POLICIES } from "../session/shipped-policies.js";
-import { ROLES } from "./callers/caller.js";
-import { delegationSchema, encryptionSchema } from "./encryption.js";
-import { name, tenantId, wholeNumber } from "./fields.js";
-import { limitsSchema } from "./limits-schema.js";
-import { completePolicy, DEVICE_LIMIT_BOUND, hasUnboundedSearch } from "./policies.js";
-import { type PolicyEntry, policySchema, toPolicyOverride } from "./policy-schema.js";
+import { lettersOf } from "../session/denied-names.ts";
+import { SHIPPED_POLICIES } from "../session/shipped-policies.ts";
+import { ROLES } from "./callers/caller.ts";
+import { delegationSchema, encryptionSchema } from "./encryption.ts";
+import { name, tenantId, wholeNumber } from "./fields.ts";
+import { limitsSchema } from "./limits-schema.ts";
+import { completePolicy, DEVICE_LIMIT_BOUND, hasUnboundedSearch } from "./policies.ts";
+import { type PolicyEntry, policySchema, toPolicyOverride } from "./policy-schema.ts";
 
 /*
  * The schema of the configuration file, which has the structured and the reloadable settings. Keys

@@ -1,14 +1,14 @@
-import { type Keyring, NO_KEYS } from "../session/cipher.js";
-import type { DelegationLifetimes } from "../session/delegation-token.js";
-import { compileDeniedNames, type DeniedNames } from "../session/denied-names.js";
-import type { SessionPolicy, TenantRules } from "../session/policy.js";
-import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.js";
-import { delegationLifetimes, readDelegationKeys, readKeyring } from "./encryption.js";
-import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
-import { type PolicyOverrides, resolvePolicies } from "./policies.js";
-import { toPolicyOverride } from "./policy-schema.js";
-import { ConfigurationFileError } from "./read-file.js";
-import type { CallerEntry, ConfigurationFile } from "./schema.js";
+import { type Keyring, NO_KEYS } from "../session/cipher.ts";
+import type { DelegationLifetimes } from "../session/delegation-token.ts";
+import { compileDeniedNames, type DeniedNames } from "../session/denied-names.ts";
+import type { SessionPolicy, TenantRules } from "../session/policy.ts";
+import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.ts";
+import { delegationLifetimes, readDelegationKeys, readKeyring } from "./encryption.ts";
+import { type LimitOverrides, type Limits, resolveLimits } from "./limits.ts";
+import { type PolicyOverrides, resolvePolicies } from "./policies.ts";
+import { toPolicyOverride } from "./policy-schema.ts";
+import { ConfigurationFileError } from "./read-file.ts";
+import type { CallerEntry, ConfigurationFile } from "./schema.ts";
 
 /** The settings of the configuration file. They are immutable, and a reload replaces them. */
 export interface Settings {

@@ -1,4 +1,4 @@
-import { redact } from "../base/sanitize.js";
+import { redact } from "../base/sanitize.ts";
 
 /** The maximum number of characters of a value that an error message quotes. */
 const SHOWN_CHARS_MAX = 80;

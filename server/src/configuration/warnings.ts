@@ -1,10 +1,10 @@
-import { formatDuration } from "../base/duration.js";
-import type { SessionPolicy } from "../session/policy.js";
-import { fileKeyOf } from "./limits.js";
-import { isBlank } from "./parse-yaml.js";
-import { completePolicy, replacesBuiltIn } from "./policies.js";
-import { toPolicyOverride } from "./policy-schema.js";
-import type { ConfigurationFile } from "./schema.js";
+import { formatDuration } from "../base/duration.ts";
+import type { SessionPolicy } from "../session/policy.ts";
+import { fileKeyOf } from "./limits.ts";
+import { isBlank } from "./parse-yaml.ts";
+import { completePolicy, replacesBuiltIn } from "./policies.ts";
+import { toPolicyOverride } from "./policy-schema.ts";
+import type { ConfigurationFile } from "./schema.ts";
 
 /** Returns a warning for each setting that is valid but probably a mistake. */
 export function warningsOf(file: ConfigurationFile, text: string): readonly string[] {

@@ -1,7 +1,7 @@
 import { z } from "zod";
 
-import { parseBoolean } from "./values.js";
-import { isNull, type YamlValue } from "./yaml-tree.js";
+import { parseBoolean } from "./values.ts";
+import { isNull, type YamlValue } from "./yaml-tree.ts";
 
 /*
  * Makes the input of a schema from YAML. YAML guesses a type from the look of a value, so the

@@ -1,6 +1,6 @@
 import { type Alias, isAlias, isMap, isScalar, isSeq, type ParsedNode, type Scalar } from "yaml";
 
-import { parseDocumentRoot, YamlError } from "./parse-yaml.js";
+import { parseDocumentRoot, YamlError } from "./parse-yaml.ts";
 
 /** A value of a YAML document, with its aliases and merge keys resolved. */
 export type YamlValue = {

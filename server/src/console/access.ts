@@ -1,8 +1,8 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 
-import { randomBase62 } from "../base/random.js";
-import { ConsoleError } from "./failure.js";
+import { randomBase62 } from "../base/random.ts";
+import { ConsoleError } from "./failure.ts";
 
 /** 256 bits. */
 const SECRET_CHARS = 43;

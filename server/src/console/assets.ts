@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
-import { STYLE } from "./style.js";
+import { STYLE } from "./style.ts";
 
 /** A file that the console serves. Assets hold no data, so they need no secret. */
 export interface Asset {
@@ -89,7 +89,7 @@ function readPackageFile(specifier: string): string {
 
 /** Compiles a module of the page in a clone that runs from source. A build has only JavaScript. */
 async function compile(source: string): Promise<string> {
-  // eslint-disable-next-line import-x/no-extraneous-dependencies -- Every clone has esbuild.
+  // eslint-disable-next-line import-x/no-extraneous-dependencies -- `npm run coatcheck` installs it.
   const { transform } = await import("esbuild");
   const options = { loader: "tsx", jsx: "automatic", jsxImportSource: "preact" } as const;
   return (await transform(source, options)).code;

@@ -1,10 +1,10 @@
-import { Access } from "./access.js";
-import { loadAssets } from "./assets.js";
-import { SessionCounts } from "./counts.js";
-import { type FeedSource, RevocationFeed } from "./feed.js";
-import { createListener, createRequestHandler } from "./http-server.js";
-import { Instances } from "./instances.js";
-import { runOperation } from "./operations.js";
+import { Access } from "./access.ts";
+import { loadAssets } from "./assets.ts";
+import { SessionCounts } from "./counts.ts";
+import { type FeedSource, RevocationFeed } from "./feed.ts";
+import { createListener, createRequestHandler } from "./http-server.ts";
+import { Instances } from "./instances.ts";
+import { runOperation } from "./operations.ts";
 
 const HOST = "127.0.0.1";
 

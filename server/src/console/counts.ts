@@ -1,10 +1,10 @@
 import type { GetStatsResponse } from "@coatcheck/proto";
 
-import { systemClock, type Timer } from "../base/clock.js";
-import { ConsoleError } from "./failure.js";
-import type { Instances } from "./instances.js";
-import type { Counts, Sample } from "./page/api.js";
-import { dayRow } from "./rows.js";
+import { systemClock, type Timer } from "../base/clock.ts";
+import { ConsoleError } from "./failure.ts";
+import type { Instances } from "./instances.ts";
+import type { Counts, Sample } from "./page/api.ts";
+import { dayRow } from "./rows.ts";
 
 const SAMPLE_EVERY_MS = 5000;
 /** One hour. */

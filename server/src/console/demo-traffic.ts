@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 
 import type { CreatedSession, SessionClient } from "@coatcheck/client";
 
-import { systemClock, type Timer } from "../base/clock.js";
+import { systemClock, type Timer } from "../base/clock.ts";
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;

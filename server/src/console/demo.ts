@@ -2,10 +2,10 @@ import { createHash } from "node:crypto";
 
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
-import { createAuthority } from "../authority/create-authority.js";
-import { systemClock } from "../base/clock.js";
-import { randomBase62 } from "../base/random.js";
-import { SAMPLE_USERS, SampleTraffic } from "./demo-traffic.js";
+import { createAuthority } from "../authority/create-authority.ts";
+import { systemClock } from "../base/clock.ts";
+import { randomBase62 } from "../base/random.ts";
+import { SAMPLE_USERS, SampleTraffic } from "./demo-traffic.ts";
 
 const TENANT = "acme";
 

@@ -5,7 +5,7 @@ import {
 } from "@coatcheck/proto/internal/connection-failure";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
-import type { Failure } from "./page/api.js";
+import type { Failure } from "./page/api.ts";
 
 /** A failure that is reported to the page. */
 export class ConsoleError extends Error {

@@ -10,10 +10,10 @@ import {
 } from "@coatcheck/client";
 import { describeConnectionFailure } from "@coatcheck/proto/internal/connection-failure";
 
-import { type Clock, systemClock } from "../base/clock.js";
-import { ConsoleError } from "./failure.js";
-import { type Instance, requireReady } from "./instances.js";
-import type { Failure, Feed, FeedRow } from "./page/api.js";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { ConsoleError } from "./failure.ts";
+import { type Instance, requireReady } from "./instances.ts";
+import type { Failure, Feed, FeedRow } from "./page/api.ts";
 
 const ROWS_MAX = 200;
 /** Rows name users, who may be erased. The spare minute lets late timers stay within an hour. */

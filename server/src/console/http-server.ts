@@ -1,11 +1,11 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 
-import { endWithoutReading, isChunked, readBody } from "../transport/http-body.js";
-import { HttpListener } from "../transport/http-listener.js";
-import { type Access, hasLoopbackHost, isSameOrigin } from "./access.js";
-import { type Asset, CONTENT_SECURITY_POLICY } from "./assets.js";
-import { ConsoleError } from "./failure.js";
-import type { Failure } from "./page/api.js";
+import { endWithoutReading, isChunked, readBody } from "../transport/http-body.ts";
+import { HttpListener } from "../transport/http-listener.ts";
+import { type Access, hasLoopbackHost, isSameOrigin } from "./access.ts";
+import { type Asset, CONTENT_SECURITY_POLICY } from "./assets.ts";
+import { ConsoleError } from "./failure.ts";
+import type { Failure } from "./page/api.ts";
 
 const BODY_BYTES_MAX = 16 * 1024;
 const CONNECTIONS_MAX = 64;

@@ -2,15 +2,15 @@ import type { AdminServiceClient, SessionServiceClient } from "@coatcheck/proto"
 import { type Metadata, status } from "@grpc/grpc-js";
 import { service as health } from "grpc-health-check";
 
-import { systemClock } from "../base/clock.js";
+import { systemClock } from "../base/clock.ts";
 import {
   type CallArguments,
   type RequestOf,
   type ResponseOf,
   startUnary,
   type UnaryName,
-} from "../transport/unary-methods.js";
-import { ConsoleError, toConsoleError } from "./failure.js";
+} from "../transport/unary-methods.ts";
+import { ConsoleError, toConsoleError } from "./failure.ts";
 
 const DEADLINE_MS = 10_000;
 const HEALTH_DEADLINE_MS = 3000;

@@ -1,15 +1,15 @@
 import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
 import { z } from "zod";
 
-import { millisToDuration } from "../session/codec/convert.js";
-import type { SessionCounts } from "./counts.js";
-import { ConsoleError } from "./failure.js";
-import type { RevocationFeed } from "./feed.js";
-import type { Instances } from "./instances.js";
-import type { Api, Info } from "./page/api.js";
-import { readAudit, readSession } from "./reads.js";
-import { millis, sessionRow, watcherRow } from "./rows.js";
-import { findByAddress, findEnded, findRecent } from "./searches.js";
+import { millisToDuration } from "../session/codec/convert.ts";
+import type { SessionCounts } from "./counts.ts";
+import { ConsoleError } from "./failure.ts";
+import type { RevocationFeed } from "./feed.ts";
+import type { Instances } from "./instances.ts";
+import type { Api, Info } from "./page/api.ts";
+import { readAudit, readSession } from "./reads.ts";
+import { millis, sessionRow, watcherRow } from "./rows.ts";
+import { findByAddress, findEnded, findRecent } from "./searches.ts";
 
 /* The operations of the page. The authority validates the values and authorizes every call. */
 

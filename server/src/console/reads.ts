@@ -1,10 +1,10 @@
 import { FindSessionsRequest, type ListAuditEventsRequest } from "@coatcheck/proto";
 
-import { systemClock } from "../base/clock.js";
-import { ConsoleError } from "./failure.js";
-import type { Instances } from "./instances.js";
-import type { AuditRow, Page, SessionRow } from "./page/api.js";
-import { auditRow, sessionRow } from "./rows.js";
+import { systemClock } from "../base/clock.ts";
+import { ConsoleError } from "./failure.ts";
+import type { Instances } from "./instances.ts";
+import type { AuditRow, Page, SessionRow } from "./page/api.ts";
+import { auditRow, sessionRow } from "./rows.ts";
 
 /** A scan starts no further call after this time, so that the page does not time out. */
 const SCAN_MS_MAX = 10_000;

@@ -10,9 +10,9 @@ import {
 } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 
-import { describeUserAgent } from "../base/user-agent.js";
-import { floorMillis } from "../session/codec/convert.js";
-import type { AuditRow, Day, SessionRow, WatcherRow } from "./page/api.js";
+import { describeUserAgent } from "../base/user-agent.ts";
+import { floorMillis } from "../session/codec/convert.ts";
+import type { AuditRow, Day, SessionRow, WatcherRow } from "./page/api.ts";
 
 /*
  * Converts messages of the API for the page. Every field is named here, so a field that is added to

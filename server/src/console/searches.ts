@@ -1,6 +1,6 @@
-import { isMalformedRange, RANGE_FORMAT } from "../session/codec/address-search.js";
-import { ConsoleError } from "./failure.js";
-import type { Instances } from "./instances.js";
+import { isMalformedRange, RANGE_FORMAT } from "../session/codec/address-search.ts";
+import { ConsoleError } from "./failure.ts";
+import type { Instances } from "./instances.ts";
 import type {
   Api,
   AuditRow,
@@ -10,9 +10,9 @@ import type {
   Page,
   SessionRow,
   User,
-} from "./page/api.js";
-import { findSessions, readAudit, readSession } from "./reads.js";
-import { expiryText } from "./rows.js";
+} from "./page/api.ts";
+import { findSessions, readAudit, readSession } from "./reads.ts";
+import { expiryText } from "./rows.ts";
 
 /* The searches of the Users view. Each has a bounded cost, and reports if it stopped early. */
 

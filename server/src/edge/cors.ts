@@ -1,4 +1,4 @@
-import type { HeaderReader } from "./proxy-request.js";
+import type { HeaderReader } from "./proxy-request.ts";
 
 /*
  * CORS for the responses that the edge makes itself. The service adds the headers to its own

@@ -8,15 +8,15 @@ import {
 } from "@coatcheck/client/http";
 import type { Counter } from "@opentelemetry/api";
 
-import type { Clock } from "../base/clock.js";
-import { safeStackTrace } from "../base/error-trace.js";
-import type { Log } from "../base/log.js";
-import { corsHeaders, isPreflight } from "./cors.js";
-import { type Identity, identityOf } from "./identity.js";
-import { loginUrlFor } from "./login-redirect.js";
-import type { HeaderReader, ProxyRequest } from "./proxy-request.js";
-import type { EdgeRule, EdgeSettings } from "./settings.js";
-import { type Credentials, credentialsOf, hasUncheckedDelegationToken } from "./strip-token.js";
+import type { Clock } from "../base/clock.ts";
+import { safeStackTrace } from "../base/error-trace.ts";
+import type { Log } from "../base/log.ts";
+import { corsHeaders, isPreflight } from "./cors.ts";
+import { type Identity, identityOf } from "./identity.ts";
+import { loginUrlFor } from "./login-redirect.ts";
+import type { HeaderReader, ProxyRequest } from "./proxy-request.ts";
+import type { EdgeRule, EdgeSettings } from "./settings.ts";
+import { type Credentials, credentialsOf, hasUncheckedDelegationToken } from "./strip-token.ts";
 
 /** The result of a check. The request is allowed if there is no refusal. */
 export interface Decision {

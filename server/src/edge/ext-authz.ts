@@ -3,9 +3,9 @@ import { fileURLToPath } from "node:url";
 import { type handleUnaryCall, Server, status } from "@grpc/grpc-js";
 import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
 
-import type { Decider, Decision } from "./decider.js";
-import { identityHeaders } from "./identity.js";
-import { clientAddress } from "./proxy-request.js";
+import type { Decider, Decision } from "./decider.ts";
+import { identityHeaders } from "./identity.ts";
+import { clientAddress } from "./proxy-request.ts";
 
 /*
  * The gRPC service for Envoy's `ext_authz` filter. `server/edge/proto` defines the fields it uses.

@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 
-import type { Decision } from "./decider.js";
-import { clientAddress, type ProxyRequest } from "./proxy-request.js";
-import type { ProxySettings } from "./settings.js";
-import type { Credentials } from "./strip-token.js";
+import type { Decision } from "./decider.ts";
+import { clientAddress, type ProxyRequest } from "./proxy-request.ts";
+import type { ProxySettings } from "./settings.ts";
+import type { Credentials } from "./strip-token.ts";
 
 /*
  * The headers that the edge exchanges with an HTTP proxy. Proxies also pass on the client's own

@@ -2,9 +2,9 @@ import type { RequestListener } from "node:http";
 
 import type { ClientStatus } from "@coatcheck/client";
 
-import { handleHealthRequest, type Readiness } from "../transport/health-listener.js";
-import { isChunked, isDeclaredTooLarge } from "../transport/http-body.js";
-import type { EdgeSettings } from "./settings.js";
+import { handleHealthRequest, type Readiness } from "../transport/health-listener.ts";
+import { isChunked, isDeclaredTooLarge } from "../transport/http-body.ts";
+import type { EdgeSettings } from "./settings.ts";
 
 /** The shortest outage that makes the edge unready, so that a small bound does not cause flapping. */
 const OUTAGE_MIN_MS = 3_000;

@@ -3,25 +3,25 @@ import type { IncomingMessage, OutgoingHttpHeaders, RequestListener } from "node
 
 import { z } from "zod";
 
-import { decodeText } from "../base/text.js";
+import { decodeText } from "../base/text.ts";
 import {
   BODY_BYTES_MAX,
   endWithoutReading,
   isChunked,
   isDeclaredTooLarge,
   readBody,
-} from "../transport/http-body.js";
-import { isPreflight, preflightHeaders } from "./cors.js";
-import type { Decider, Decision } from "./decider.js";
+} from "../transport/http-body.ts";
+import { isPreflight, preflightHeaders } from "./cors.ts";
+import type { Decider, Decision } from "./decider.ts";
 import {
   credentialHeaders,
   describeForwarded,
   describeOriginalRequest,
   nginxHeaders,
-} from "./forward-auth.js";
-import { identityHeaders } from "./identity.js";
-import { renderOpenApi } from "./openapi-page.js";
-import { credentialsOf } from "./strip-token.js";
+} from "./forward-auth.ts";
+import { identityHeaders } from "./identity.ts";
+import { renderOpenApi } from "./openapi-page.ts";
+import { credentialsOf } from "./strip-token.ts";
 
 /* The edge's HTTP API, which `server/edge/openapi.yaml` specifies. */
 

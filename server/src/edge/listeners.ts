@@ -3,11 +3,11 @@ import type { Socket } from "node:net";
 
 import type { Server } from "@grpc/grpc-js";
 
-import type { ListenAddress } from "../base/address.js";
-import { systemClock, waitWithDeadline } from "../base/clock.js";
-import { bind, serverCredentials } from "../transport/bind.js";
-import type { CertificateFiles } from "../transport/certificate-files.js";
-import { HttpListener, type Listener } from "../transport/http-listener.js";
+import type { ListenAddress } from "../base/address.ts";
+import { systemClock, waitWithDeadline } from "../base/clock.ts";
+import { bind, serverCredentials } from "../transport/bind.ts";
+import type { CertificateFiles } from "../transport/certificate-files.ts";
+import { HttpListener, type Listener } from "../transport/http-listener.ts";
 
 /**
  * The time that requests in flight get to finish at shutdown, in ms. It covers several calls to the

@@ -1,4 +1,4 @@
-import type { ProxyRequest } from "./proxy-request.js";
+import type { ProxyRequest } from "./proxy-request.ts";
 
 /** The page to which a browser without a session is redirected. */
 export interface LoginPage {

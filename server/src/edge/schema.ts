@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { duration, name, tenantId, wholeNumber } from "../configuration/fields.js";
+import { duration, name, tenantId, wholeNumber } from "../configuration/fields.ts";
 
 /* The schema of the edge's YAML file. `docs/reference/edge.md` lists each key. */
 

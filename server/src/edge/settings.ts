@@ -4,15 +4,15 @@ import type { SessionClientOptions } from "@coatcheck/client";
 import { expressSessionCookie, type GateOptions, type Rule } from "@coatcheck/client/http";
 import { legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
 
-import { readSmallFile, UnreadableFileError } from "../base/files.js";
-import { PemError, readPem } from "../base/pem.js";
-import { UNMARKED_UTF16 } from "../base/text.js";
-import { ConfigurationFileError, parseYaml } from "../configuration/read-file.js";
-import type { CorsOrigins } from "./cors.js";
-import type { LoginPage } from "./login-redirect.js";
-import { type EdgeFile, edgeSchema } from "./schema.js";
-import { Signer } from "./signer.js";
-import { TokenStripper } from "./strip-token.js";
+import { readSmallFile, UnreadableFileError } from "../base/files.ts";
+import { PemError, readPem } from "../base/pem.ts";
+import { UNMARKED_UTF16 } from "../base/text.ts";
+import { ConfigurationFileError, parseYaml } from "../configuration/read-file.ts";
+import type { CorsOrigins } from "./cors.ts";
+import type { LoginPage } from "./login-redirect.ts";
+import { type EdgeFile, edgeSchema } from "./schema.ts";
+import { Signer } from "./signer.ts";
+import { TokenStripper } from "./strip-token.ts";
 
 /** A named rule: the session that its routes require, and the data that their services receive. */
 export interface EdgeRule {

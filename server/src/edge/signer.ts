@@ -4,7 +4,7 @@ import type { Session } from "@coatcheck/client";
 import { ASSERTION_TYPE } from "@coatcheck/client/assertions";
 import { calculateJwkThumbprint, exportJWK, type JWK, SignJWT } from "jose";
 
-import type { Identity } from "./identity.js";
+import type { Identity } from "./identity.ts";
 
 /** The content of an assertion. Times are in ms since the Unix epoch. */
 interface AssertionInput {

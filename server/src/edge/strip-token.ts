@@ -1,7 +1,7 @@
 import { SessionCookies } from "@coatcheck/client/cookies";
 import type { GateOptions } from "@coatcheck/client/http";
 
-import type { HeaderReader, ProxyRequest } from "./proxy-request.js";
+import type { HeaderReader, ProxyRequest } from "./proxy-request.ts";
 
 /** The values of the headers that can hold a token. An empty string stands for no header. */
 export type Credentials = Readonly<Record<"cookie" | "authorization", string>>;

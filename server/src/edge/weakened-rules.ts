@@ -1,4 +1,4 @@
-import type { EdgeRule, EdgeSettings } from "./settings.js";
+import type { EdgeRule, EdgeSettings } from "./settings.ts";
 
 /** A rule, with the file's settings that apply to it. */
 type Terms = EdgeRule & EdgeRule["requirements"] & Pick<EdgeSettings, "gateOptions">;

@@ -9,15 +9,15 @@ import { Server as TlsServer } from "node:tls";
 
 import type { Server as GrpcServer } from "@grpc/grpc-js";
 
-import { type Clock, systemClock } from "../base/clock.js";
-import { listenersOf, setBacklog } from "../transport/internals/grpc-server.js";
-import type { Connections } from "./limits/connections.js";
-import type { HeldBytes } from "./limits/held-bytes.js";
-import { Transfer } from "./limits/transfers.js";
-import type { Backpressure } from "./queues/backpressure.js";
-import type { HandshakeQueue } from "./queues/handshake-queue.js";
-import { paceHandshakes } from "./queues/pace-handshakes.js";
-import type { CallKind } from "./queues/stream-limit.js";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { listenersOf, setBacklog } from "../transport/internals/grpc-server.ts";
+import type { Connections } from "./limits/connections.ts";
+import type { HeldBytes } from "./limits/held-bytes.ts";
+import { Transfer } from "./limits/transfers.ts";
+import type { Backpressure } from "./queues/backpressure.ts";
+import type { HandshakeQueue } from "./queues/handshake-queue.ts";
+import { paceHandshakes } from "./queues/pace-handshakes.ts";
+import type { CallKind } from "./queues/stream-limit.ts";
 
 /*
  * Hooks into the listeners of grpc-js, to see each connection before the TLS handshake and each

@@ -1,14 +1,14 @@
-import { type Clock, systemClock } from "../base/clock.js";
-import { ConnectionClaims } from "./limits/connection-claims.js";
-import { type ConnectionLimits, Connections } from "./limits/connections.js";
-import { HeldBytes, type HeldBytesLimits } from "./limits/held-bytes.js";
-import { MetadataLimit } from "./limits/metadata-limit.js";
-import { PeerStreamLimit } from "./limits/peer-stream-limit.js";
-import { type RateLimitSettings, RateLimits } from "./limits/rate-limits.js";
-import { Backpressure, type BackpressureLimits } from "./queues/backpressure.js";
-import { HandshakeQueue } from "./queues/handshake-queue.js";
-import { EventLoopDelay, SustainedDelay } from "./shedding/event-loop-delay.js";
-import { LoadShedder, type SheddingLimits } from "./shedding/load-shedder.js";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { ConnectionClaims } from "./limits/connection-claims.ts";
+import { type ConnectionLimits, Connections } from "./limits/connections.ts";
+import { HeldBytes, type HeldBytesLimits } from "./limits/held-bytes.ts";
+import { MetadataLimit } from "./limits/metadata-limit.ts";
+import { PeerStreamLimit } from "./limits/peer-stream-limit.ts";
+import { type RateLimitSettings, RateLimits } from "./limits/rate-limits.ts";
+import { Backpressure, type BackpressureLimits } from "./queues/backpressure.ts";
+import { HandshakeQueue } from "./queues/handshake-queue.ts";
+import { EventLoopDelay, SustainedDelay } from "./shedding/event-loop-delay.ts";
+import { LoadShedder, type SheddingLimits } from "./shedding/load-shedder.ts";
 
 interface OverloadLimits
   extends BackpressureLimits, SheddingLimits, RateLimitSettings, ConnectionLimits, HeldBytesLimits {

@@ -1,7 +1,7 @@
 import { createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 
-import type { Revision } from "./revision.js";
-import { checksum, encodeSecret, parseSessionId } from "./token.js";
+import type { Revision } from "./revision.ts";
+import { checksum, encodeSecret, parseSessionId } from "./token.ts";
 
 // docs/protocol/delegation.md specifies the format.
 

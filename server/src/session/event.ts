@@ -1,5 +1,5 @@
-import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./outcome.js";
-import type { Revision } from "./revision.js";
+import type { InitiatingEntity, RevocationReason, RotationTrigger } from "./outcome.ts";
+import type { Revision } from "./revision.ts";
 
 /*
  * Defines the events of the revocation log. Both stores write and read them, watch/ distributes

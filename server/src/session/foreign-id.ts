@@ -1,5 +1,5 @@
-import { hashParts, keyDigest, PARTITION_COUNT } from "./partition.js";
-import { encodeSecret } from "./token.js";
+import { hashParts, keyDigest, PARTITION_COUNT } from "./partition.ts";
+import { encodeSecret } from "./token.ts";
 
 /*
  * Derives the values that represent an imported session's id from its previous store. That id is a

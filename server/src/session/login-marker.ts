@@ -1,5 +1,5 @@
-import { PARTITION_COUNT } from "./partition.js";
-import type { Revision } from "./revision.js";
+import { PARTITION_COUNT } from "./partition.ts";
+import type { Revision } from "./revision.ts";
 
 /** A marker: the store's time, and then each partition's generation and sequence, in base 36. */
 export const LOGIN_MARKER = new RegExp(

@@ -1,4 +1,4 @@
-import { keyDigest } from "./partition.js";
+import { keyDigest } from "./partition.ts";
 
 /*
  * A session remembers a digest of the first private value that an update overwrote or removed under

@@ -1,4 +1,4 @@
-import { DEFAULT_POLICY, DEFAULT_POLICY_NAME, type SessionPolicy } from "./policy.js";
+import { DEFAULT_POLICY, DEFAULT_POLICY_NAME, type SessionPolicy } from "./policy.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

@@ -1,8 +1,8 @@
 import { createHmac, hash, randomBytes } from "node:crypto";
 import { crc32 } from "node:zlib";
 
-import { randomBase62 } from "../base/random.js";
-import { PARTITION_COUNT } from "./partition.js";
+import { randomBase62 } from "../base/random.ts";
+import { PARTITION_COUNT } from "./partition.ts";
 
 /*
  * Creates and parses tokens. Only the RPC layer handles tokens; the stores see only their digests.

@@ -1,4 +1,4 @@
-import type { SessionRecord } from "./commands/session-record.js";
+import type { SessionRecord } from "./commands/session-record.ts";
 
 /**
  * How long ended sessions stay queued if no exporter writes the archive, in ms. After a week, the

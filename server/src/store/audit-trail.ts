@@ -1,8 +1,8 @@
 import { hash } from "node:crypto";
 
-import type { InitiatingEntity, RevocationReason } from "../session/outcome.js";
-import type { Revision } from "../session/revision.js";
-import type { AuditOrigin } from "./commands/common.js";
+import type { InitiatingEntity, RevocationReason } from "../session/outcome.ts";
+import type { Revision } from "../session/revision.ts";
+import type { AuditOrigin } from "./commands/common.ts";
 
 /** The default number of entries to retain per stream and partition. */
 export const AUDIT_LENGTH = 20_000;

@@ -1,4 +1,4 @@
-import type { AuditOrigin } from "./commands/common.js";
+import type { AuditOrigin } from "./commands/common.ts";
 
 /** Temporary restrictions that an operator sets for the whole deployment during an incident. */
 export interface IncidentMode {

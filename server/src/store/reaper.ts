@@ -1,4 +1,4 @@
-import type { SessionStore } from "./session-store.js";
+import type { SessionStore } from "./session-store.ts";
 
 /**
  * The time that an audit entry or a revocation event may stay in the store after its retention has

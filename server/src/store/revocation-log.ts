@@ -1,6 +1,6 @@
-import type { RevocationEvent } from "../session/event.js";
-import type { Revision } from "../session/revision.js";
-import type { IncidentMode } from "./incident.js";
+import type { RevocationEvent } from "../session/event.ts";
+import type { Revision } from "../session/revision.ts";
+import type { IncidentMode } from "./incident.ts";
 
 /**
  * Receives a partition that probably has new events. If this instance has just written them,

@@ -1,6 +1,6 @@
-import type { Clock, Timer } from "../base/clock.js";
-import { PARTITION_COUNT } from "../session/partition.js";
-import type { SweepResult } from "./commands/cleanup.js";
+import type { Clock, Timer } from "../base/clock.ts";
+import { PARTITION_COUNT } from "../session/partition.ts";
+import type { SweepResult } from "./commands/cleanup.ts";
 
 /**
  * The sweeper pauses for nine times as long as it worked, which leaves 90 % of the store's time for

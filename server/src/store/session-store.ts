@@ -1,11 +1,11 @@
-import type { EraseResult, SweepResult } from "./commands/cleanup.js";
-import type { Precondition } from "./commands/common.js";
-import type { CreateCommand, CreateResult } from "./commands/create-session.js";
+import type { EraseResult, SweepResult } from "./commands/cleanup.ts";
+import type { Precondition } from "./commands/common.ts";
+import type { CreateCommand, CreateResult } from "./commands/create-session.ts";
 import type {
   ImportMappingCommand,
   ProviderIndexCommand,
   ProviderIndexResult,
-} from "./commands/external-ids.js";
+} from "./commands/external-ids.ts";
 import type {
   FindQuery,
   FindStep,
@@ -14,7 +14,7 @@ import type {
   ListQuery,
   SubjectScanQuery,
   SubjectScanStep,
-} from "./commands/read-sessions.js";
+} from "./commands/read-sessions.ts";
 import type {
   RevokeCommand,
   RevokeDeviceCommand,
@@ -22,15 +22,15 @@ import type {
   RevokeResult,
   RevokeScopeCommand,
   RevokeScopeResult,
-} from "./commands/revoke-sessions.js";
+} from "./commands/revoke-sessions.ts";
 import type {
   ReplaceCommand,
   ReplaceResult,
   RotateCommand,
   RotateResult,
-} from "./commands/rotate-session.js";
-import type { HeldRecord, ReadOptions, SessionRecord } from "./commands/session-record.js";
-import type { SessionTouch, TouchResult } from "./commands/touch-sessions.js";
+} from "./commands/rotate-session.ts";
+import type { HeldRecord, ReadOptions, SessionRecord } from "./commands/session-record.ts";
+import type { SessionTouch, TouchResult } from "./commands/touch-sessions.ts";
 import type {
   AnnounceCommand,
   AnnounceResult,
@@ -38,8 +38,8 @@ import type {
   RewriteResult,
   UpdateCommand,
   UpdateResult,
-} from "./commands/update-session.js";
-import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
+} from "./commands/update-session.ts";
+import type { ValidateCommand, ValidateReply } from "./commands/validate-session.ts";
 
 /**
  * The storage interface for sessions.

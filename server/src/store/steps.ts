@@ -1,14 +1,14 @@
-import { bindTraces } from "../tracing/active-traces.js";
-import type { CreateResult, CreateStep } from "./commands/create-session.js";
-import type { SessionRecord } from "./commands/session-record.js";
-import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
-import type { SessionStore } from "./session-store.js";
+import { bindTraces } from "../tracing/active-traces.ts";
+import type { CreateResult, CreateStep } from "./commands/create-session.ts";
+import type { SessionRecord } from "./commands/session-record.ts";
+import type { ValidateCommand, ValidateReply } from "./commands/validate-session.ts";
+import type { SessionStore } from "./session-store.ts";
 import {
   StoreBehindError,
   StoreFullError,
   StoreUnavailableError,
   UnsupportedSchemaError,
-} from "./store-error.js";
+} from "./store-error.ts";
 
 /** The errors that can tell a caller that nothing was applied. */
 const REFUSALS = [StoreUnavailableError, StoreFullError, StoreBehindError, UnsupportedSchemaError];

@@ -1,5 +1,5 @@
-import type { AuditStream } from "./audit-trail.js";
-import type { Counts } from "./statistics.js";
+import type { AuditStream } from "./audit-trail.ts";
+import type { Counts } from "./statistics.ts";
 
 /**
  * The number of sessions per partition whose idle time is sampled. That takes a fraction of a

@@ -1,12 +1,12 @@
-import type { Keyring } from "../session/cipher.js";
-import type { Revision } from "../session/revision.js";
-import type { ArchiveBatch, ArchiveStep } from "./archive.js";
-import type { AuditTrail } from "./audit-trail.js";
-import type { SetIncidentCommand, SetIncidentResult } from "./incident.js";
-import type { RevocationLog } from "./revocation-log.js";
-import type { SessionStore } from "./session-store.js";
-import type { PartitionStatistics, StatisticsQuery } from "./statistics.js";
-import type { CommandMeter, PartitionSize, StoreHealth } from "./store-metrics.js";
+import type { Keyring } from "../session/cipher.ts";
+import type { Revision } from "../session/revision.ts";
+import type { ArchiveBatch, ArchiveStep } from "./archive.ts";
+import type { AuditTrail } from "./audit-trail.ts";
+import type { SetIncidentCommand, SetIncidentResult } from "./incident.ts";
+import type { RevocationLog } from "./revocation-log.ts";
+import type { SessionStore } from "./session-store.ts";
+import type { PartitionStatistics, StatisticsQuery } from "./statistics.ts";
+import type { CommandMeter, PartitionSize, StoreHealth } from "./store-metrics.ts";
 
 /** A session store with its revocation log and its life-cycle. */
 export interface Store {

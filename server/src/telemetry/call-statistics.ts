@@ -1,6 +1,6 @@
 import { status } from "@grpc/grpc-js";
 
-import { Durations } from "./durations.js";
+import { Durations } from "./durations.ts";
 
 /** A call that has ended, successfully or not. */
 interface FinishedCall {

@@ -1,6 +1,6 @@
-import { ROLLBACK_EVIDENCE } from "../store/store-metrics.js";
-import type { Counts, MetricsSnapshot, Sample } from "./metrics-snapshot.js";
-import { idleBuckets } from "./session-ages.js";
+import { ROLLBACK_EVIDENCE } from "../store/store-metrics.ts";
+import type { Counts, MetricsSnapshot, Sample } from "./metrics-snapshot.ts";
+import { idleBuckets } from "./session-ages.ts";
 
 /*
  * Defines every metric of the authority. The table in docs/reference/metrics.md is generated from

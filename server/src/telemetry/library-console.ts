@@ -1,6 +1,6 @@
 /* eslint-disable no-console -- this file intercepts the console output of libraries */
-import { safeStackTrace } from "../base/error-trace.js";
-import type { Log } from "../base/log.js";
+import { safeStackTrace } from "../base/error-trace.ts";
+import type { Log } from "../base/log.ts";
 
 /** Phrases that ioredis prints if it sends a password to a Redis that requires none. */
 const NO_PASSWORD_WARNINGS = ["does not require a password", "no password is set"];

@@ -1,10 +1,10 @@
 import { type DestinationStream, pino } from "pino";
 
-import { safeStackTrace } from "../base/error-trace.js";
-import type { Log, LogLevel } from "../base/log.js";
-import { printableJson, redact } from "../base/sanitize.js";
-import { captureConsole } from "./library-console.js";
-import { prepareFatalOutput, stderr } from "./output.js";
+import { safeStackTrace } from "../base/error-trace.ts";
+import type { Log, LogLevel } from "../base/log.ts";
+import { printableJson, redact } from "../base/sanitize.ts";
+import { captureConsole } from "./library-console.ts";
+import { prepareFatalOutput, stderr } from "./output.ts";
 
 /**
  * Creates the log of a process, on stderr, and sends the console output of libraries there too.

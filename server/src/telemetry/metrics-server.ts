@@ -1,13 +1,13 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
-import { safeStackTrace } from "../base/error-trace.js";
-import type { Log } from "../base/log.js";
-import type { Listener } from "../transport/http-listener.js";
+import { safeStackTrace } from "../base/error-trace.ts";
+import type { Log } from "../base/log.ts";
+import type { Listener } from "../transport/http-listener.ts";
 import {
   type MonitoringListenerOptions,
   startMonitoringListener,
-} from "../transport/monitoring-listener.js";
-import type { Metrics } from "./exposition.js";
+} from "../transport/monitoring-listener.ts";
+import type { Metrics } from "./exposition.ts";
 
 /*
  * Serves the metrics to Prometheus over HTTP, on a single path. Concurrent requests share one

@@ -3,8 +3,8 @@ import type {
   PartitionSize,
   Redundancy,
   RollbackEvidence,
-} from "../store/store-metrics.js";
-import type { Durations } from "./durations.js";
+} from "../store/store-metrics.ts";
+import type { Durations } from "./durations.ts";
 
 /** A value and its labels, in the order the instrument names them. */
 export type Sample = readonly [value: number, ...labels: readonly string[]];

@@ -11,17 +11,17 @@ import {
   type MetricProducer,
 } from "@opentelemetry/sdk-metrics";
 
-import { systemClock } from "../base/clock.js";
-import { DURATION_BUCKETS, type Durations, type DurationSeries } from "./durations.js";
-import { createExposition, type Metrics } from "./exposition.js";
+import { systemClock } from "../base/clock.ts";
+import { DURATION_BUCKETS, type Durations, type DurationSeries } from "./durations.ts";
+import { createExposition, type Metrics } from "./exposition.ts";
 import {
   HISTOGRAMS,
   type Instrument,
   OBSERVED_INSTRUMENTS,
   type ObservedInstrument,
-} from "./instruments.js";
-import type { MetricsSnapshot, MetricsSource } from "./metrics-snapshot.js";
-import { durationBuckets } from "./session-ages.js";
+} from "./instruments.ts";
+import type { MetricsSnapshot, MetricsSource } from "./metrics-snapshot.ts";
+import { durationBuckets } from "./session-ages.ts";
 
 /*
  * Converts an instance's counters and gauges to metrics for Prometheus and OTLP.

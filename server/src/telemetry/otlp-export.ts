@@ -12,13 +12,13 @@ import { PeriodicExportingMetricReader } from "@opentelemetry/sdk-metrics";
 import { NodeSDK } from "@opentelemetry/sdk-node";
 import { StackContextManager } from "@opentelemetry/sdk-trace";
 
-import { systemClock } from "../base/clock.js";
-import type { Log } from "../base/log.js";
-import { SERVER_VERSION } from "../base/version.js";
-import { omitIpServerNameGlobally } from "../transport/internals/grpc-tls.js";
-import { createMetricExporter, createSpanProcessors } from "./exporters.js";
-import type { MetricsSource } from "./metrics-snapshot.js";
-import { createProducer } from "./metrics.js";
+import { systemClock } from "../base/clock.ts";
+import type { Log } from "../base/log.ts";
+import { SERVER_VERSION } from "../base/version.ts";
+import { omitIpServerNameGlobally } from "../transport/internals/grpc-tls.ts";
+import { createMetricExporter, createSpanProcessors } from "./exporters.ts";
+import type { MetricsSource } from "./metrics-snapshot.ts";
+import { createProducer } from "./metrics.ts";
 
 /*
  * Exports traces and metrics to a collector. The OpenTelemetry SDK is slow to load, so this file is

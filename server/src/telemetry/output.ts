@@ -1,9 +1,9 @@
 import { Writable } from "node:stream";
 
-import { systemClock } from "../base/clock.js";
-import { sanitizeLine } from "../base/sanitize.js";
-import { unpooled } from "../base/unpooled.js";
-import { nativeHandleOf, redirectConsole } from "../transport/internals/node-streams.js";
+import { systemClock } from "../base/clock.ts";
+import { sanitizeLine } from "../base/sanitize.ts";
+import { unpooled } from "../base/unpooled.ts";
+import { nativeHandleOf, redirectConsole } from "../transport/internals/node-streams.ts";
 
 const { writeSync } = process.getBuiltinModule("node:fs");
 
@@ -13,7 +13,7 @@ const { writeSync } = process.getBuiltinModule("node:fs");
  * The usual ways to write can all hang. pino's synchronous mode blocks the event loop, and its
  * asynchronous mode blocks the exit. `process.stderr` buffers without a limit, and blocks on a
  * terminal. It blocks on a pipe too once any process that shares the pipe has started a child, as
- * npm, the launcher and tsx do, because that clears the shared O_NONBLOCK flag.
+ * npm does, because that clears the shared O_NONBLOCK flag.
  */
 
 /** The most bytes that wait for the reader. Further lines are dropped. */

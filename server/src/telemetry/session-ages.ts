@@ -1,9 +1,9 @@
 import type { Histogram } from "@opentelemetry/sdk-metrics";
 
-import { PARTITION_COUNT } from "../session/partition.js";
-import { addCounts, AGE_BOUNDS_SECONDS, LIFETIME_BUCKETS } from "../store/statistics.js";
-import type { PartitionSize } from "../store/store-metrics.js";
-import type { Sample } from "./metrics-snapshot.js";
+import { PARTITION_COUNT } from "../session/partition.ts";
+import { addCounts, AGE_BOUNDS_SECONDS, LIFETIME_BUCKETS } from "../store/statistics.ts";
+import type { PartitionSize } from "../store/store-metrics.ts";
+import type { Sample } from "./metrics-snapshot.ts";
 
 /*
  * Sums the session age statistics over all partitions. If a partition is unreachable, no sum is

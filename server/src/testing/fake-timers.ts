@@ -1,5 +1,5 @@
-import type { Authority } from "../authority/authority.js";
-import { setRealTimer } from "../base/clock.js";
+import type { Authority } from "../authority/authority.ts";
+import { setRealTimer } from "../base/clock.ts";
 
 /**
  * Timers count as frozen after two such waits, because a busy process can miss one. Fake timers

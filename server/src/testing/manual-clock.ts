@@ -1,5 +1,5 @@
-import { type Clock, sleep, systemClock, type Timer } from "../base/clock.js";
-import { Timeline } from "./timeline.js";
+import { type Clock, sleep, systemClock, type Timer } from "../base/clock.ts";
+import { Timeline } from "./timeline.ts";
 
 /** The SDK reports its calls to a clock with this member. See client/src/test-time. */
 const ON_CALL = Symbol.for("coatcheck.clock.onCall");

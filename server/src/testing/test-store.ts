@@ -1,9 +1,9 @@
-import type { AuthorityOptions } from "../authority/authority.js";
-import { silentLog } from "../base/log.js";
-import { openSettings } from "../configuration/live-settings.js";
-import { limitsOf } from "../configuration/settings.js";
-import { createMemoryStore } from "../store/memory/memory-store.js";
-import { StoreUnavailableError } from "../store/store-error.js";
+import type { AuthorityOptions } from "../authority/authority.ts";
+import { silentLog } from "../base/log.ts";
+import { openSettings } from "../configuration/live-settings.ts";
+import { limitsOf } from "../configuration/settings.ts";
+import { createMemoryStore } from "../store/memory/memory-store.ts";
+import { StoreUnavailableError } from "../store/store-error.ts";
 
 /**
  * Returns a factory for a memory store on `options.clock` that refuses session operations and Syncs

@@ -1,10 +1,10 @@
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
-import { formatAddress, type ListenAddress } from "../base/address.js";
-import { CANCELLATION_OPTIONS, limitCancellations } from "./cancellations.js";
-import type { CertificateFiles } from "./certificate-files.js";
-import { listenersOf, setHttp2Options } from "./internals/grpc-server.js";
-import { reloadingCredentials } from "./internals/grpc-tls.js";
+import { formatAddress, type ListenAddress } from "../base/address.ts";
+import { CANCELLATION_OPTIONS, limitCancellations } from "./cancellations.ts";
+import type { CertificateFiles } from "./certificate-files.ts";
+import { listenersOf, setHttp2Options } from "./internals/grpc-server.ts";
+import { reloadingCredentials } from "./internals/grpc-tls.ts";
 
 /** The address that a server listens on. */
 interface BoundAddress {

@@ -1,6 +1,6 @@
 import { constants, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2";
 
-import { systemClock } from "../base/clock.js";
+import { systemClock } from "../base/clock.ts";
 
 /*
  * Limits how fast a client may cancel calls, without failing its other calls.

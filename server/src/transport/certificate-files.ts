@@ -3,13 +3,13 @@ import {
   expiryMs,
   fileChains,
   PEM_CERTIFICATE,
-} from "../base/certificate-expiry.js";
-import { type Clock, systemClock } from "../base/clock.js";
-import { ExpiryMonitor } from "../base/expiry-monitor.js";
-import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.js";
-import type { Log } from "../base/log.js";
-import { PemError, readPem } from "../base/pem.js";
-import { Reloadable } from "../base/reloadable.js";
+} from "../base/certificate-expiry.ts";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { ExpiryMonitor } from "../base/expiry-monitor.ts";
+import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.ts";
+import type { Log } from "../base/log.ts";
+import { PemError, readPem } from "../base/pem.ts";
+import { Reloadable } from "../base/reloadable.ts";
 
 const { createPrivateKey, X509Certificate } = process.getBuiltinModule("node:crypto");
 const tls = process.getBuiltinModule("node:tls");

@@ -1,4 +1,4 @@
-import { isLoopback, type ListenAddress } from "../base/address.js";
+import { isLoopback, type ListenAddress } from "../base/address.ts";
 
 /** The settings that determine who can reach an authority and how it is protected. */
 interface Exposure {

@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
-import type { ListenAddress } from "../base/address.js";
-import type { Listener } from "./http-listener.js";
-import { startMonitoringListener } from "./monitoring-listener.js";
+import type { ListenAddress } from "../base/address.ts";
+import type { Listener } from "./http-listener.ts";
+import { startMonitoringListener } from "./monitoring-listener.ts";
 
 /** Returns why the process must not receive traffic, or undefined if it is ready. */
 export type Readiness = () => string | undefined;

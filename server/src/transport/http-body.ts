@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
-import { systemClock } from "../base/clock.js";
+import { systemClock } from "../base/clock.ts";
 
 /** The largest request body that an HTTP listener accepts. */
 export const BODY_BYTES_MAX = 1024 * 1024;

@@ -3,10 +3,10 @@ import { createServer, type Server } from "node:http";
 import { createServer as createTlsServer, type ServerOptions } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 
-import { formatAddress, type ListenAddress } from "../base/address.js";
-import { systemClock, waitWithDeadline } from "../base/clock.js";
-import type { CertificateFiles } from "./certificate-files.js";
-import { isDeclaredTooLarge } from "./http-body.js";
+import { formatAddress, type ListenAddress } from "../base/address.ts";
+import { systemClock, waitWithDeadline } from "../base/clock.ts";
+import type { CertificateFiles } from "./certificate-files.ts";
+import { isDeclaredTooLarge } from "./http-body.ts";
 
 /** A running server of any protocol. */
 export interface Listener {

@@ -1,10 +1,10 @@
 import type { IncomingMessage, RequestListener } from "node:http";
 import type { Socket } from "node:net";
 
-import { formatAddress, type ListenAddress } from "../base/address.js";
-import type { CertificateFiles } from "./certificate-files.js";
-import { endWithoutReading, isChunked, isDeclaredTooLarge } from "./http-body.js";
-import { HttpListener, type Listener } from "./http-listener.js";
+import { formatAddress, type ListenAddress } from "../base/address.ts";
+import type { CertificateFiles } from "./certificate-files.ts";
+import { endWithoutReading, isChunked, isDeclaredTooLarge } from "./http-body.ts";
+import { HttpListener, type Listener } from "./http-listener.ts";
 
 /** The time limit for sending a request, which normally fits in one packet. */
 const REQUEST_TIMEOUT_MS = 5000;

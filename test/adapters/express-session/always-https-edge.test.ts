@@ -4,8 +4,8 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { outcomeOf, startEdgeDeployment } from "../../api/edge/deployment.js";
-import { collectWarnings } from "./shop.js";
+import { outcomeOf, startEdgeDeployment } from "../../api/edge/deployment.ts";
+import { collectWarnings } from "./shop.ts";
 
 it("exchanges Safari 15's old cookie at the edge once always_https is set", async () => {
   const { folder, sessions, configure, auth } = await startEdgeDeployment();

@@ -1,9 +1,9 @@
 import { session, type SessionOptions } from "@coatcheck/client/express-session";
 import { describe, expect, it, vi } from "vitest";
 
-import { onNode } from "../web/frameworks/http.js";
-import { connect, openSite } from "../web/site.js";
-import { collectWarnings, openMigration, openShop } from "./shop.js";
+import { onNode } from "../web/frameworks/http.ts";
+import { connect, openSite } from "../web/site.ts";
+import { collectWarnings, openMigration, openShop } from "./shop.ts";
 
 const INNER_PROXY = { "x-forwarded-proto": "http" };
 const NATIVE_APP = { ...INNER_PROXY, "user-agent": "Shop/3.1 CFNetwork/1408.0.4 Darwin/22.5.0" };

@@ -4,8 +4,8 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import supertest from "supertest";
 import { describe, expect, it } from "vitest";
 
-import type { Routes } from "./application.js";
-import { openMigration, openShop } from "./shop.js";
+import type { Routes } from "./application.ts";
+import { openMigration, openShop } from "./shop.ts";
 
 const [TOKEN, VERSION] = ["__Host-session", "__Host-session-version"];
 const BROWSER = { headers: { "user-agent": "Mozilla/5.0" } };

@@ -9,9 +9,9 @@ import expressSession from "express-session";
 import _ from "lodash";
 import { describe, expect, it } from "vitest";
 
-import { type Routes, startApplication } from "./application.js";
-import { call, changing, openShop } from "./shop.js";
-import { Visitor } from "./visitor.js";
+import { type Routes, startApplication } from "./application.ts";
+import { call, changing, openShop } from "./shop.ts";
+import { Visitor } from "./visitor.ts";
 
 type Values = Request["session"];
 

@@ -4,8 +4,8 @@ import type { SessionOptions, SessionStore } from "@coatcheck/client/express-ses
 import type { Request } from "express";
 import { describe, expect, it, vi } from "vitest";
 
-import { connect } from "../web/site.js";
-import { call, changing, collectWarnings, openShop, renew } from "./shop.js";
+import { connect } from "../web/site.ts";
+import { call, changing, collectWarnings, openShop, renew } from "./shop.ts";
 
 interface Data {
   user: { role: string; visits: number };

@@ -3,7 +3,7 @@ import { RedisStore } from "connect-redis";
 import expressSession from "express-session";
 import { expect, it } from "vitest";
 
-import { collectWarnings, openShop } from "./shop.js";
+import { collectWarnings, openShop } from "./shop.ts";
 
 function redis(options: object) {
   return new RedisStore({ client: {}, ...options });

@@ -2,12 +2,12 @@ import { session } from "@coatcheck/client/express-session";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { collectWarnings } from "./shop.js";
-import { Visitor } from "./visitor.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { connect } from "../web/site.ts";
+import { startApplication } from "./application.ts";
+import { collectWarnings } from "./shop.ts";
+import { Visitor } from "./visitor.ts";
 
 it.for(["new", "cached", "stale"])(
   "fails a %s session in an outage only over real data",

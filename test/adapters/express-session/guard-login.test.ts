@@ -8,9 +8,9 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "../../kit/process/child.js";
-import { recipe, runModule } from "../web/manual.js";
-import { call, changing, openShop, pause, renew } from "./shop.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { recipe, runModule } from "../web/manual.ts";
+import { call, changing, openShop, pause, renew } from "./shop.ts";
 
 const GUARDED = { guardLogin: ({ path }: Request) => path === "/login" };
 

@@ -17,15 +17,15 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { createGunzip, gunzipSync } from "node:zlib";
 
-import { HeldResponse } from "#client/express-session/held-response.js";
+import { HeldResponse } from "#client/express-session/held-response.ts";
 import compression from "compression";
 import express, { type ErrorRequestHandler, type RequestHandler } from "express";
 import * as fc from "fast-check";
 import onHeaders from "on-headers";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { listenDuringTest } from "../../kit/network/listen.js";
-import { repetitions } from "../../kit/random/scale.js";
+import { listenDuringTest } from "../../kit/network/listen.ts";
+import { repetitions } from "../../kit/random/scale.ts";
 
 type Step = (response: ServerResponse, done: (error?: unknown) => void) => unknown;
 type Prepare = (response: ServerResponse) => Promise<void> | undefined;

@@ -1,7 +1,7 @@
 import type { Request } from "express";
 import { expect, it, vi } from "vitest";
 
-import { call, collectWarnings, openMigration, openShop } from "./shop.js";
+import { call, collectWarnings, openMigration, openShop } from "./shop.ts";
 
 const LARGE = "x".repeat(20_000);
 

@@ -1,11 +1,11 @@
 import { session } from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { changing, collectWarnings, userIdOf } from "./shop.js";
-import { Visitor } from "./visitor.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { connect } from "../web/site.ts";
+import { startApplication } from "./application.ts";
+import { changing, collectWarnings, userIdOf } from "./shop.ts";
+import { Visitor } from "./visitor.ts";
 
 it("logs out a user whose remaining data is too large for an anonymous session", async () => {
   const policies = { "express-session": { maxAttributeBytes: 65_536 } };

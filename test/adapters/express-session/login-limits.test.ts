@@ -2,7 +2,7 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
-import { call, changing, openShop, renew, userIdOf } from "./shop.js";
+import { call, changing, openShop, renew, userIdOf } from "./shop.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -1,8 +1,8 @@
 import expressSession from "express-session";
 import { describe, expect, it, vi } from "vitest";
 
-import { connect } from "../web/site.js";
-import { call, changing, collectWarnings, openMigration, renew, userIdOf } from "./shop.js";
+import { connect } from "../web/site.ts";
+import { call, changing, collectWarnings, openMigration, renew, userIdOf } from "./shop.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -3,9 +3,9 @@ import expressSession from "express-session";
 import supertest from "supertest";
 import { expect, it, onTestFinished, vi } from "vitest";
 
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { collectWarnings, openShop } from "./shop.js";
+import { connect } from "../web/site.ts";
+import { startApplication } from "./application.ts";
+import { collectWarnings, openShop } from "./shop.ts";
 
 it.each<[SessionOptions, string]>([
   [{ resave: true }, "resave: true, because"],

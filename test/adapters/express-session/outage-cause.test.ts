@@ -2,11 +2,11 @@ import { session } from "@coatcheck/client/express-session";
 import type { ErrorRequestHandler } from "express";
 import { expect, it } from "vitest";
 
-import { freePort } from "../../kit/process/free-port.js";
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { collectWarnings, openShop } from "./shop.js";
-import { Visitor } from "./visitor.js";
+import { freePort } from "../../kit/process/free-port.ts";
+import { connect } from "../web/site.ts";
+import { startApplication } from "./application.ts";
+import { collectWarnings, openShop } from "./shop.ts";
+import { Visitor } from "./visitor.ts";
 
 it.each([
   ["a validation", "/", true],

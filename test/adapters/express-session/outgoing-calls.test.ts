@@ -3,7 +3,7 @@ import { delegationHeaders, delegationToken, forwardingHeaders } from "@coatchec
 import type { Request } from "express";
 import { expect, it } from "vitest";
 
-import { call, collectWarnings, openShop, userIdOf } from "./shop.js";
+import { call, collectWarnings, openShop, userIdOf } from "./shop.ts";
 
 const TERMS = { audience: ["orders"] };
 const CREDENTIALS: Record<string, (request: Request) => unknown> = {

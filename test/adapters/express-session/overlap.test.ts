@@ -4,9 +4,9 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
 import { describe, expect, it, vi } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { connect } from "../web/site.js";
-import { call, changing, openMigration, openShop, pause, renew, userIdOf } from "./shop.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { connect } from "../web/site.ts";
+import { call, changing, openMigration, openShop, pause, renew, userIdOf } from "./shop.ts";
 
 /** Starts a request that runs `change` only when the test releases it. */
 async function openSlow(options: SessionOptions, change: (request: Request) => unknown) {

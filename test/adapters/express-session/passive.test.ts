@@ -1,8 +1,8 @@
 import type { SessionOptions } from "@coatcheck/client/express-session";
 import { expect, it, vi } from "vitest";
 
-import type { Routes } from "./application.js";
-import { call, collectWarnings, openMigration, openShop } from "./shop.js";
+import type { Routes } from "./application.ts";
+import { call, collectWarnings, openMigration, openShop } from "./shop.ts";
 
 const options: SessionOptions = {
   passive: ({ query }) => "poll" in query,

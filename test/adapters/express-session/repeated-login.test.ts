@@ -5,10 +5,10 @@ import type { LoginDetails, SessionOptions } from "@coatcheck/client/express-ses
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "../../kit/process/child.js";
-import { runModule } from "../web/manual.js";
-import type { Routes } from "./application.js";
-import { changing, collectWarnings, openMigration, openShop, renew } from "./shop.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { runModule } from "../web/manual.ts";
+import type { Routes } from "./application.ts";
+import { changing, collectWarnings, openMigration, openShop, renew } from "./shop.ts";
 
 type Done = (error: null, user: unknown) => unknown;
 

@@ -5,10 +5,10 @@ import compression from "compression";
 import type { RequestHandler } from "express";
 import { describe, expect, it } from "vitest";
 
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { openShop } from "./shop.js";
-import { Visitor } from "./visitor.js";
+import { connect } from "../web/site.ts";
+import { startApplication } from "./application.ts";
+import { openShop } from "./shop.ts";
+import { Visitor } from "./visitor.ts";
 
 const TEXT = "coat ".repeat(40_000);
 

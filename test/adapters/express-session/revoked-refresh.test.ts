@@ -9,8 +9,8 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { connect } from "../web/site.js";
-import { call, changing, collectWarnings, openShop, pause, renew } from "./shop.js";
+import { connect } from "../web/site.ts";
+import { call, changing, collectWarnings, openShop, pause, renew } from "./shop.ts";
 
 function logIn(request: Request): Promise<void> {
   return promisify((done: (error?: Error) => void) => {

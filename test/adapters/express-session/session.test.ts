@@ -2,8 +2,8 @@ import { sessionIdOf } from "@coatcheck/client";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { call, changing, openShop, pause, renew } from "./shop.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { call, changing, openShop, pause, renew } from "./shop.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -6,11 +6,11 @@ import type { Request, RequestHandler } from "express";
 import expressSession from "express-session";
 import { onTestFinished, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { connect } from "../web/site.js";
-import { type Routes, startApplication } from "./application.js";
-import { Visitor } from "./visitor.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { connect } from "../web/site.ts";
+import { type Routes, startApplication } from "./application.ts";
+import { Visitor } from "./visitor.ts";
 
 /** Starts an authority and two instances of the application, each with its own client. */
 export async function openShop(options: SessionOptions = {}, routes?: Routes) {

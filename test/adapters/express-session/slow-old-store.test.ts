@@ -4,7 +4,7 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import { describe, expect, it, vi } from "vitest";
 
-import { call, changing, openMigration, renew, userIdOf } from "./shop.js";
+import { call, changing, openMigration, renew, userIdOf } from "./shop.ts";
 
 type Stall = "get" | "the result of get" | "touch" | "destroy";
 

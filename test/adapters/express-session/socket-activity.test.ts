@@ -8,11 +8,11 @@ import { Server } from "socket.io";
 import { io as dial } from "socket.io-client";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { collectWarnings, openMigration, openShop } from "./shop.js";
-import type { Visitor } from "./visitor.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { connect } from "../web/site.ts";
+import { startApplication } from "./application.ts";
+import { collectWarnings, openMigration, openShop } from "./shop.ts";
+import type { Visitor } from "./visitor.ts";
 
 /** Serves sockets that save their session at each message, after the method that it names. */
 async function serveSockets(middleware: RequestHandler): Promise<HttpServer> {

@@ -7,10 +7,10 @@ import { Server } from "socket.io";
 import { io as dial } from "socket.io-client";
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { connect } from "../web/site.js";
-import { startApplication } from "./application.js";
-import { openShop } from "./shop.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { connect } from "../web/site.ts";
+import { startApplication } from "./application.ts";
+import { openShop } from "./shop.ts";
 
 it.each(["polling", "websocket"])(
   "shares req.session with Socket.IO over %s",

@@ -1,9 +1,9 @@
 import { session } from "@coatcheck/client/express-session";
 import { describe, expect, it } from "vitest";
 
-import { prepareOutage } from "../web/outage.js";
-import { startApplication } from "./application.js";
-import { Visitor } from "./visitor.js";
+import { prepareOutage } from "../web/outage.ts";
+import { startApplication } from "./application.ts";
+import { Visitor } from "./visitor.ts";
 
 async function start() {
   const outage = await prepareOutage();

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { collectWarnings, openMigration } from "./shop.js";
+import { collectWarnings, openMigration } from "./shop.ts";
 
 it("finds no session for a missing, empty or overlong id, like express-session's store", async () => {
   const { store, oldStore } = await openMigration();

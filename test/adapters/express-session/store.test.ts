@@ -2,7 +2,7 @@ import { session, SessionStore } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import { expect, it, vi } from "vitest";
 
-import { call, changing, collectWarnings, openMigration, openShop, userIdOf } from "./shop.js";
+import { call, changing, collectWarnings, openMigration, openShop, userIdOf } from "./shop.ts";
 
 it("ends a session by req.sessionID, from any process, and again without an error", async () => {
   const { sessions, visitor, stored } = await openShop();

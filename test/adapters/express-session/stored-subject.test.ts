@@ -1,8 +1,8 @@
 import { session, type SessionOptions, SessionStore } from "@coatcheck/client/express-session";
 import { describe, expect, it, vi } from "vitest";
 
-import { connect } from "../web/site.js";
-import type { Routes } from "./application.js";
+import { connect } from "../web/site.ts";
+import type { Routes } from "./application.ts";
 import {
   call,
   changing,
@@ -11,7 +11,7 @@ import {
   openShop,
   renew,
   userIdOf,
-} from "./shop.js";
+} from "./shop.ts";
 
 const LOGIN = "/set?userId=ada&email=ada@shop.example&cart=coat";
 const KEEP = { keepStoredSubject: true };

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 
-import { decode } from "#client/express-session/value-codec.js";
+import { decode } from "#client/express-session/value-codec.ts";
 import type { SessionValues } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import expressSession from "express-session";
 import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
-import { repetitions } from "../../kit/random/scale.js";
-import { type Routes, startApplication } from "./application.js";
-import { call, openShop } from "./shop.js";
-import { Visitor } from "./visitor.js";
+import { repetitions } from "../../kit/random/scale.ts";
+import { type Routes, startApplication } from "./application.ts";
+import { call, openShop } from "./shop.ts";
+import { Visitor } from "./visitor.ts";
 
 /* oxlint-disable typescript/no-unsafe-member-access, typescript/no-unsafe-call, typescript/no-unsafe-assignment, typescript/no-unsafe-return -- Handlers use the session without types */
 

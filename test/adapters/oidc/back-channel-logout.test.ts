@@ -16,8 +16,8 @@ import Fastify from "fastify";
 import { SignJWT, UnsecuredJWT } from "jose";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { listen, OIDC_CLIENT, startProvider } from "./provider.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { listen, OIDC_CLIENT, startProvider } from "./provider.ts";
 
 type Claims = Record<string, unknown>;
 

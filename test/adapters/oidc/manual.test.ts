@@ -14,12 +14,12 @@ import * as strategy from "openid-client/passport";
 import passport from "passport";
 import { describe, expect, it, vi } from "vitest";
 
-import { hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { runModule } from "../web/manual.js";
-import { Browser, discover, listen, OIDC_CLIENT, startProvider } from "./provider.js";
+import { hashOfKey, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { runModule } from "../web/manual.ts";
+import { Browser, discover, listen, OIDC_CLIENT, startProvider } from "./provider.ts";
 
 const PAGES = ["oidc", "oidc-refresh"]
   .map((name) => readFileSync(`${ROOT}docs/sdk/${name}.md`, "utf8"))

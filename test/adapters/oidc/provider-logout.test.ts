@@ -2,10 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { describe, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { application } from "./application.js";
-import { Browser, listen, startProvider } from "./provider.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { application } from "./application.ts";
+import { Browser, listen, startProvider } from "./provider.ts";
 
 const BOUND_MS = 1_000;
 

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import * as openid from "openid-client";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { Browser, listen, startProvider } from "./provider.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Browser, listen, startProvider } from "./provider.ts";
 
 /**
  * Starts two service processes, each with its own authority instance on one Redis, and a provider

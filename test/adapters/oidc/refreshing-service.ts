@@ -5,8 +5,8 @@ import { tokenRefresher } from "@coatcheck/client/oidc";
 import express from "express";
 import * as openid from "openid-client";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { discover, listen } from "./provider.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { discover, listen } from "./provider.ts";
 
 const [authority = "", issuer = ""] = process.argv.slice(2);
 const sessions = createTestClient(authority);

@@ -1,7 +1,7 @@
-import { refusalReporter } from "#client/oidc/refusal-reporter.js";
+import { refusalReporter } from "#client/oidc/refusal-reporter.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const GARBAGE = { kind: "invalid", cause: "the token is not a signed JWT" } as const;
 const EXPIRED = { kind: "invalid", cause: "the token has expired" } as const;

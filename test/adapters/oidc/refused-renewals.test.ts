@@ -5,10 +5,10 @@ import { tokenRefresher } from "@coatcheck/client/oidc";
 import { Redis } from "ioredis";
 import { describe, expect, it, vi } from "vitest";
 
-import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const NEW = { refresh_token: "new" };
 const POLICIES = { default: { max_private_attribute_bytes: 400 } };

@@ -15,12 +15,12 @@ import { tokenRefresher, type TokenRefresherOptions } from "@coatcheck/client/oi
 import express from "express";
 import { describe, expect, it, vi } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { Browser, listen } from "./provider.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { Browser, listen } from "./provider.ts";
 
 const OLD = { refresh_token: "canary-0", access_token: "expired" };
 const NEW = { refresh_token: "canary-1", access_token: "fresh" };

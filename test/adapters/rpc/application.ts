@@ -8,10 +8,10 @@ import * as forGrpc from "@coatcheck/client/grpc";
 import * as forNode from "@coatcheck/client/http";
 import { onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { recipe, runModule } from "../web/manual.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { recipe, runModule } from "../web/manual.ts";
 
 export type SentHeaders = Record<string, string>;
 

@@ -7,13 +7,13 @@ import { connectNodeAdapter } from "@connectrpc/connect-node";
 import * as grpc from "@grpc/grpc-js";
 import { expect, it, onTestFinished } from "vitest";
 
-import { TestCa } from "../../kit/tls/certificates.js";
-import { Account } from "../web/frameworks/connect-service.js";
-import { onNode } from "../web/frameworks/http.js";
-import { openSite } from "../web/site.js";
-import { listen, runRecipe, type SentHeaders } from "./application.js";
-import { bind, dial } from "./frameworks/grpc.js";
-import { ACCOUNT, type Text } from "./frameworks/nice-grpc.js";
+import { TestCa } from "../../kit/tls/certificates.ts";
+import { Account } from "../web/frameworks/connect-service.ts";
+import { onNode } from "../web/frameworks/http.ts";
+import { openSite } from "../web/site.ts";
+import { listen, runRecipe, type SentHeaders } from "./application.ts";
+import { bind, dial } from "./frameworks/grpc.ts";
+import { ACCOUNT, type Text } from "./frameworks/nice-grpc.ts";
 
 type Tls = Record<"ca" | "cert" | "key", Buffer>;
 

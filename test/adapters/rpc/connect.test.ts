@@ -16,10 +16,10 @@ import {
 } from "@connectrpc/connect";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { Account } from "../web/frameworks/connect-service.js";
-import { runRecipe, startApplication } from "./application.js";
-import { PROTOCOLS, serveConnect } from "./frameworks/connect.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Account } from "../web/frameworks/connect-service.ts";
+import { runRecipe, startApplication } from "./application.ts";
+import { PROTOCOLS, serveConnect } from "./frameworks/connect.ts";
 
 function failureOf(call: Promise<unknown>): Promise<ConnectError> {
   return call.then(

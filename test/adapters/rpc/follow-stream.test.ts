@@ -1,7 +1,7 @@
 import { followStream, SessionGate } from "@coatcheck/client/http";
 import { expect, it } from "vitest";
 
-import { startApplication } from "./application.js";
+import { startApplication } from "./application.ts";
 
 async function open(hasToken = true) {
   const site = await startApplication();

@@ -8,11 +8,11 @@ import { createTRPCClient, httpBatchLink, httpBatchStreamLink, routerType } from
 import { Metadata } from "nice-grpc";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { eventsOf, runRecipe, type SentHeaders, startApplication } from "./application.js";
-import { serveNiceGrpc } from "./frameworks/nice-grpc.js";
-import { type Router, serveTrpc } from "./frameworks/trpc.js";
-import { serveYoga, socketClient } from "./frameworks/yoga.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { eventsOf, runRecipe, type SentHeaders, startApplication } from "./application.ts";
+import { serveNiceGrpc } from "./frameworks/nice-grpc.ts";
+import { type Router, serveTrpc } from "./frameworks/trpc.ts";
+import { serveYoga, socketClient } from "./frameworks/yoga.ts";
 
 describe("nice-grpc", () => {
   it("gives concurrent calls their own sessions, whatever marker they send", async () => {

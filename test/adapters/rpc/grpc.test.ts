@@ -8,10 +8,10 @@ import { coatcheck, coatcheckOf, followStream, toStatus } from "@coatcheck/clien
 import { Server, type ServerDuplexStream, type ServiceDefinition } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { runRecipe, startApplication } from "./application.js";
-import { bind, dial } from "./frameworks/grpc.js";
-import { ACCOUNT, type Text } from "./frameworks/nice-grpc.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { runRecipe, startApplication } from "./application.ts";
+import { bind, dial } from "./frameworks/grpc.ts";
+import { ACCOUNT, type Text } from "./frameworks/nice-grpc.ts";
 
 type Call = ServerDuplexStream<Text, Text>;
 

@@ -1,13 +1,13 @@
 import type { SessionClientOptions } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { type Framework, type SentHeaders, startApplication } from "./application.js";
-import { onConnect } from "./frameworks/connect.js";
-import { onKoa } from "./frameworks/koa.js";
-import { onNiceGrpc } from "./frameworks/nice-grpc.js";
-import { onTrpc } from "./frameworks/trpc.js";
-import { onYogaHttp, onYogaSocket } from "./frameworks/yoga.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { type Framework, type SentHeaders, startApplication } from "./application.ts";
+import { onConnect } from "./frameworks/connect.ts";
+import { onKoa } from "./frameworks/koa.ts";
+import { onNiceGrpc } from "./frameworks/nice-grpc.ts";
+import { onTrpc } from "./frameworks/trpc.ts";
+import { onYogaHttp, onYogaSocket } from "./frameworks/yoga.ts";
 
 const FRAMEWORKS = Object.entries({
   "Connect with its own protocol": onConnect({ protocol: "Connect" }),

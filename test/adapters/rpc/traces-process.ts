@@ -15,8 +15,8 @@ import { propagation, trace } from "@opentelemetry/api";
 import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import { GrpcInstrumentation } from "@opentelemetry/instrumentation-grpc";
 
-import { traceService } from "../../kit/telemetry/service-traces.js";
-import { Account } from "../web/frameworks/connect-service.js";
+import { traceService } from "../../kit/telemetry/service-traces.ts";
+import { Account } from "../web/frameworks/connect-service.ts";
 
 /** What a handler observed. */
 export interface TraceReport {
@@ -34,7 +34,7 @@ new GrpcInstrumentation().setTracerProvider(tracerProvider);
 const grpc = createRequire(import.meta.url)("@grpc/grpc-js") as typeof Grpc;
 const forGrpc = await import("@coatcheck/client/grpc");
 const forConnect = await import("@coatcheck/client/connect");
-const { createTestClient } = await import("../../kit/clients/sdk.js");
+const { createTestClient } = await import("../../kit/clients/sdk.ts");
 
 // Without a cache, every check of a call is a miss.
 const sessions = createTestClient(process.argv[2] ?? "", { tracerProvider, cacheEntriesMax: 0 });

@@ -2,9 +2,9 @@ import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { Account } from "../web/frameworks/connect-service.js";
-import type { TraceReport } from "./traces-process.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { Account } from "../web/frameworks/connect-service.ts";
+import type { TraceReport } from "./traces-process.ts";
 
 const TRACE_ID = "a".repeat(32);
 const CALLER = `${TRACE_ID}-${"b".repeat(16)}`;

@@ -3,10 +3,10 @@ import { Code } from "@connectrpc/connect";
 import { Metadata } from "nice-grpc";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { Application, type SentHeaders, startApplication } from "./application.js";
-import { type PROTOCOLS, serveConnect } from "./frameworks/connect.js";
-import { serveNiceGrpc, type Text } from "./frameworks/nice-grpc.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Application, type SentHeaders, startApplication } from "./application.ts";
+import { type PROTOCOLS, serveConnect } from "./frameworks/connect.ts";
+import { serveNiceGrpc, type Text } from "./frameworks/nice-grpc.ts";
 
 interface Methods {
   upload: (messages: AsyncIterable<Text>) => Promise<Text>;

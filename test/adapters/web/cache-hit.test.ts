@@ -11,10 +11,10 @@ import { fastify } from "fastify";
 import { Hono } from "hono";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { type Framework, serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, FRAMEWORKS, openSite, startApplication } from "./site.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { type Framework, serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
 /** Returns a client that has cached a user's session. */
 async function logIn() {

@@ -7,11 +7,11 @@ import { createAdaptorServer } from "@hono/node-server";
 import { Hono } from "hono";
 import { afterEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { collectGarbage } from "../../kit/process/heap-bytes.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { collectGarbage } from "../../kit/process/heap-bytes.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 const NATIVE = { Request, Response };
 const PAGE = "coat ".repeat(1_000);

@@ -1,8 +1,8 @@
-import { type CookieInputs, decideCookie } from "#client/web/cookie-decision.js";
+import { type CookieInputs, decideCookie } from "#client/web/cookie-decision.ts";
 import { describe, expect, it } from "vitest";
 
-import { WEB_FRAMEWORKS } from "./frameworks/http.js";
-import { Browser, openSite, startApplication } from "./site.js";
+import { WEB_FRAMEWORKS } from "./frameworks/http.ts";
+import { Browser, openSite, startApplication } from "./site.ts";
 
 const RESULTS = {
   none: undefined,

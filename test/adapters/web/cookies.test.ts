@@ -7,9 +7,9 @@ import * as fc from "fast-check";
 import supertest from "supertest";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { CDN_HEADERS } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { FRAMEWORKS, openSite } from "./site.js";
+import { CDN_HEADERS } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { FRAMEWORKS, openSite } from "./site.ts";
 
 const csrf = { secrets: ["s".repeat(32)] };
 

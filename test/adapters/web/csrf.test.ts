@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { WEB_FRAMEWORKS } from "./frameworks/http.js";
-import { type Browser, FRAMEWORKS, openSite } from "./site.js";
+import { WEB_FRAMEWORKS } from "./frameworks/http.ts";
+import { type Browser, FRAMEWORKS, openSite } from "./site.ts";
 
 const secrets = ["a secret of at least thirty-two bytes"];
 const COOKIE = "__Host-session-csrf";

@@ -8,7 +8,7 @@ import {
 } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { keyedCaller } from "../../kit/deployment/callers.js";
+import { keyedCaller } from "../../kit/deployment/callers.ts";
 import {
   CALLERS,
   countCalls,
@@ -17,8 +17,8 @@ import {
   gateOf,
   rotated,
   startDelegating,
-} from "../../kit/deployment/delegation.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/deployment/delegation.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const TERMS = { audience: ["orders"] };
 const MINUTE = 60_000;

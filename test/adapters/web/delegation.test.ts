@@ -7,9 +7,9 @@ import {
 } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { gateOf, startDelegating } from "../../kit/deployment/delegation.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+import { gateOf, startDelegating } from "../../kit/deployment/delegation.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
 const DEVICE = { ipAddress: "203.0.113.7", userAgent: "Firefox", deviceId: "laptop" };
 const TERMS = { audience: ["orders"] };

@@ -13,8 +13,8 @@ import createError from "http-errors";
 import Koa from "koa";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 const LOG_IN = "Please log in.";
 

@@ -6,9 +6,9 @@ import * as adapter from "@coatcheck/client/fastify";
 import { fastify, type FastifyInstance } from "fastify";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { onNode } from "./frameworks/http.js";
-import { recipe, runModule } from "./manual.js";
-import { openSite } from "./site.js";
+import { onNode } from "./frameworks/http.ts";
+import { recipe, runModule } from "./manual.ts";
+import { openSite } from "./site.ts";
 
 /** @fastify/session 11.1.3 set this cookie, with this secret. */
 const OLD = {

@@ -13,10 +13,10 @@ import { Hono } from "hono";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket, WebSocketServer } from "ws";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 async function logIn() {
   const { sessions, browser } = await openSite(onNode);

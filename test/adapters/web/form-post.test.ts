@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { CALLBACK_SERVERS } from "./frameworks/callbacks.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { CALLBACK_SERVERS } from "./frameworks/callbacks.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 describe.for(Object.entries(CALLBACK_SERVERS))("the form_post relay in %s", ([, start]) => {
   it("relays only cross-origin forms of a bounded size, and only once", async () => {

@@ -1,9 +1,9 @@
 import { forwardingHeaders, type GateOptions } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import type { Framework } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+import type { Framework } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
 const DEVICE = { ipAddress: "203.0.113.7", userAgent: "Bröwser/1 (a, b; c&d=e)", deviceId: "d 1" };
 

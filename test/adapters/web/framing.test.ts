@@ -12,10 +12,10 @@ import { type Context, Hono } from "hono";
 import { compress } from "hono/compress";
 import { afterEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 const NATIVE = { Request, Response };
 const PAGE = "coat ".repeat(1_000);

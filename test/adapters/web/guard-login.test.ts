@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
 const GUARDED = { guardLogin: () => true };
 

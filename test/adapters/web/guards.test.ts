@@ -5,11 +5,11 @@ import { coatcheck as forExpress, type Rule } from "@coatcheck/client/express";
 import express, { type Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, FRAMEWORKS, openSite, type Site } from "./site.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, FRAMEWORKS, openSite, type Site } from "./site.ts";
 
 /** gRPC validates again when the message arrives, and `wrap` has no guard but the handler's own. */
 const VALIDATING_TWICE = new Set(["grpc-js", "the Fetch API"]);

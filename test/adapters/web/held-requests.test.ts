@@ -17,8 +17,8 @@ import {
 import { fastify } from "fastify";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 function encode(text: string): Buffer {
   return Buffer.from(text);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { onNode } from "./frameworks/http.js";
-import { FRAMEWORKS, openSite } from "./site.js";
+import { onNode } from "./frameworks/http.ts";
+import { FRAMEWORKS, openSite } from "./site.ts";
 
 describe("a login", () => {
   it("does not inherit the client id of another application's anonymous session", async () => {

@@ -3,7 +3,7 @@ import { compileFunction } from "node:vm";
 
 import ts from "typescript";
 
-import { ROOT } from "../../kit/process/child.js";
+import { ROOT } from "../../kit/process/child.ts";
 
 /** Returns the code block of a page in docs/sdk whose first line names this file. */
 export function recipe(file: string, page: string): string {

@@ -15,10 +15,10 @@ import * as rxjs from "rxjs";
 import supertest from "supertest";
 import { expect, it, onTestFinished } from "vitest";
 
-import { freePort } from "../../kit/process/free-port.js";
-import { onNode } from "./frameworks/http.js";
-import { recipe, runModule } from "./manual.js";
-import { openSite } from "./site.js";
+import { freePort } from "../../kit/process/free-port.ts";
+import { onNode } from "./frameworks/http.ts";
+import { recipe, runModule } from "./manual.ts";
+import { openSite } from "./site.ts";
 
 const MODULES: Readonly<Record<string, unknown>> = {
   "@coatcheck/client/express": forExpress,

@@ -4,8 +4,8 @@ import { coatcheck, type FetchOptions, type LoginOptions } from "@coatcheck/clie
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 import { describe, expect, it, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { connect } from "./site.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { connect } from "./site.ts";
 
 async function start(options: FetchOptions = {}) {
   const clock = new ManualClock();

@@ -2,8 +2,8 @@ import { CsrfTokens, SessionCookies } from "@coatcheck/client/cookies";
 import { coatcheck } from "@coatcheck/client/express";
 import { describe, expect, it } from "vitest";
 
-import { onNode } from "./frameworks/http.js";
-import { connect, openSite } from "./site.js";
+import { onNode } from "./frameworks/http.ts";
+import { connect, openSite } from "./site.ts";
 
 describe("a web adapter", () => {
   it.for<[string, unknown]>([

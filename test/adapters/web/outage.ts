@@ -1,9 +1,9 @@
 import type { SessionClient } from "@coatcheck/client";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { connect } from "./site.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { connect } from "./site.ts";
 
 /** An authority and its client on one manual clock. */
 interface Outage {

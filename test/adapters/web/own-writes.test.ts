@@ -1,16 +1,16 @@
 import { EventEmitter, once } from "node:events";
 
-import { resolveOptions } from "#client/options/client-options.js";
-import { createGrpcTransport } from "#client/transport/grpc-transport.js";
+import { resolveOptions } from "#client/options/client-options.ts";
+import { createGrpcTransport } from "#client/transport/grpc-transport.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createClientOn } from "../../kit/clients/on-transport.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+import { createClientOn } from "../../kit/clients/on-transport.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
 const HINT = "__Host-session-version";
 

@@ -5,11 +5,11 @@ import { forwardingHeaders, type RequestSession } from "@coatcheck/client/http";
 import express from "express";
 import { expect, it, onTestFinished, vi } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { recipe, runModule } from "./manual.js";
-import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { recipe, runModule } from "./manual.ts";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
 const MINUTE_MS = 60_000;
 const idleTimeoutMs = 10 * MINUTE_MS;

@@ -1,10 +1,10 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, connect, startApplication } from "./site.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, connect, startApplication } from "./site.ts";
 
 it("emits one process warning per operation if a service without a logger lacks the role to rotate or exchange tokens", async () => {
   const [reader, writer] = [newServiceKey(), newServiceKey()];

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import type { Framework } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { connect, FRAMEWORKS, openSite, type Site } from "./site.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { Framework } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { connect, FRAMEWORKS, openSite, type Site } from "./site.ts";
 
 const everyMs = 600_000;
 

@@ -3,8 +3,8 @@ import { inspect } from "node:util";
 import type { RequestSession } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { connect, FRAMEWORKS, openSite } from "./site.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { connect, FRAMEWORKS, openSite } from "./site.ts";
 
 describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
   it("creates no session implicitly, and responds with 401 on a route that requires one", async () => {

@@ -1,17 +1,17 @@
 // How a gateway keeps its signed sessions up to date (P-167).
 
-import { resolveOptions } from "#client/options/client-options.js";
-import { openNetwork } from "#client/test-time/network.js";
-import type { DelegateReply } from "#client/transport/transport.js";
+import { resolveOptions } from "#client/options/client-options.ts";
+import { openNetwork } from "#client/test-time/network.ts";
+import type { DelegateReply } from "#client/transport/transport.ts";
 import { SessionAuthorityError } from "@coatcheck/client";
 import { delegationHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { createClientOn } from "../../kit/clients/on-transport.js";
-import { ADA, CALLERS, createUser, createUsers, gateOf } from "../../kit/deployment/delegation.js";
-import { CHAIN, SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { createClientOn } from "../../kit/clients/on-transport.ts";
+import { ADA, CALLERS, createUser, createUsers, gateOf } from "../../kit/deployment/delegation.ts";
+import { CHAIN, SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 const MINUTE = 60_000;
 const OVERLOADED = new SessionAuthorityError({ reason: "overloaded", applied: "no", message: "" });

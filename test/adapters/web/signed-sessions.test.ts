@@ -3,10 +3,10 @@
 import { forwardingHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { keyedCaller } from "../../kit/deployment/callers.js";
-import { ADA, CALLERS, createUser, createUsers, rotated } from "../../kit/deployment/delegation.js";
-import { SIGNED_HEADER, startSigning, usageOf } from "../../kit/deployment/signed-sessions.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { keyedCaller } from "../../kit/deployment/callers.ts";
+import { ADA, CALLERS, createUser, createUsers, rotated } from "../../kit/deployment/delegation.ts";
+import { SIGNED_HEADER, startSigning, usageOf } from "../../kit/deployment/signed-sessions.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const MINUTE = 60_000;
 /** Longer than the interval of Syncs, and shorter than the staleness bound. */

@@ -5,19 +5,19 @@ import type { GateOptions, LoginOptions, RequestSession } from "@coatcheck/clien
 import { CookieJar } from "tough-cookie";
 import { expect, onTestFinished } from "vitest";
 
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { onConnect } from "./frameworks/connect.js";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { onConnect } from "./frameworks/connect.ts";
 import {
   type OpenResponse,
   type Framework,
   OWN_COOKIE,
   type TestRequest,
   type RunningApp,
-} from "./frameworks/framework.js";
-import { onGrpc } from "./frameworks/grpc.js";
-import { onNode, WEB_FRAMEWORKS } from "./frameworks/http.js";
+} from "./frameworks/framework.ts";
+import { onGrpc } from "./frameworks/grpc.ts";
+import { onNode, WEB_FRAMEWORKS } from "./frameworks/http.ts";
 
 /** Every framework that has an adapter, by name. */
 export const FRAMEWORKS = Object.entries({

@@ -9,11 +9,11 @@ import { Server } from "socket.io";
 import { io, type ManagerOptions, type Socket } from "socket.io-client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { recipe, runModule } from "./manual.js";
-import { openSite } from "./site.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { recipe, runModule } from "./manual.ts";
+import { openSite } from "./site.ts";
 
 type Transports = NonNullable<ManagerOptions["transports"]>;
 

@@ -1,10 +1,10 @@
 import { coatcheck, type GateOptions, type RequestSession } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import type { Framework } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { prepareOutage } from "./outage.js";
-import { Browser, FRAMEWORKS, startApplication } from "./site.js";
+import type { Framework } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { prepareOutage } from "./outage.ts";
+import { Browser, FRAMEWORKS, startApplication } from "./site.ts";
 
 const UNAVAILABLE = "503 unavailable";
 const secrets = ["a secret of at least thirty-two bytes"];

@@ -14,10 +14,10 @@ import { io as dial } from "socket.io-client";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket, WebSocketServer } from "ws";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 type Open = (request: IncomingMessage, response: never) => Promise<RequestSession | undefined>;
 type Middleware = (request: never, response: never, next: () => void) => void;

@@ -3,9 +3,9 @@
 import * as fetchAdapter from "@coatcheck/client/fetch";
 import { expect, it } from "vitest";
 
-import { onNode } from "./frameworks/http.js";
-import { recipe, runModule } from "./manual.js";
-import { openSite } from "./site.js";
+import { onNode } from "./frameworks/http.ts";
+import { recipe, runModule } from "./manual.ts";
+import { openSite } from "./site.ts";
 
 type Route = (coatcheck: fetchAdapter.RequestSession) => Promise<unknown>;
 

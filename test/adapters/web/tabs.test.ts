@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 
-import { repetitions } from "../../kit/random/scale.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { onNode } from "./frameworks/http.js";
-import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+import { repetitions } from "../../kit/random/scale.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { onNode } from "./frameworks/http.ts";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
 const REQUESTS = repetitions(10_000, 4_000);
 const TABS = 8;

@@ -4,8 +4,8 @@ import { coatcheck, type FetchOptions, type RequestSession } from "@coatcheck/cl
 import { HTTPException } from "hono/http-exception";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { onNode } from "./frameworks/http.js";
-import { openSite } from "./site.js";
+import { onNode } from "./frameworks/http.ts";
+import { openSite } from "./site.ts";
 
 type Action = (session: RequestSession) => Promise<unknown>;
 

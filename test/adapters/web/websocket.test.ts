@@ -5,9 +5,9 @@ import { coatcheck } from "@coatcheck/client/http";
 import { expect, it, onTestFinished } from "vitest";
 import { WebSocket, WebSocketServer } from "ws";
 
-import { serve } from "./frameworks/framework.js";
-import { onNode } from "./frameworks/http.js";
-import { connect, openSite } from "./site.js";
+import { serve } from "./frameworks/framework.ts";
+import { onNode } from "./frameworks/http.ts";
+import { connect, openSite } from "./site.ts";
 
 it("accepts a WebSocket only from a logged-in user on the same origin, and closes it on a logout through another service (S-61)", async () => {
   const { browser, authority } = await openSite(onNode);

@@ -13,10 +13,10 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { testFolder } from "../../kit/process/test-folder.js";
-import { DatedCa, DAY_MS } from "../../kit/tls/dated-ca.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { testFolder } from "../../kit/process/test-folder.ts";
+import { DatedCa, DAY_MS } from "../../kit/tls/dated-ca.ts";
 
 const HOSTS = ["--redis-tls", "--addresses=127.0.0.2,127.0.0.3,127.0.0.4"];
 

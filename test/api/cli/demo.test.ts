@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 async function startDemo(): Promise<{ demo: Child; actors: readonly number[] }> {
   const demo = deployment.startChild("demo/demo.ts", { env: { COATCHECK_REDIS_URL: undefined } });

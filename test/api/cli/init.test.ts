@@ -3,13 +3,13 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { createProgram } from "#server/cli/program.js";
+import { createProgram } from "#server/cli/program.ts";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { type CliResult, runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { type CliResult, runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const suite = suiteDeployment();
 const folder = suite.folder();

@@ -5,14 +5,14 @@ import nodeModule from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-import { createProgram } from "#server/cli/program.js";
-import { DESCRIPTIONS } from "#server/cli/summaries.js";
+import { createProgram } from "#server/cli/program.ts";
+import { DESCRIPTIONS } from "#server/cli/summaries.ts";
 import { describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { startProcess } from "../../kit/process/child.js";
-import { compiledEntry, compileTree } from "../../kit/process/compile.js";
-import { freePort } from "../../kit/process/free-port.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { startProcess } from "../../kit/process/child.ts";
+import { compiledEntry, compileTree } from "../../kit/process/compile.ts";
+import { freePort } from "../../kit/process/free-port.ts";
 
 const COMMAND = "server/src/cli/coatcheck.ts";
 const folder = suiteDeployment().folder();

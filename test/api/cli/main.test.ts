@@ -3,16 +3,16 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { join } from "node:path";
 
-import { SERVER_VERSION } from "#server/base/version.js";
+import { SERVER_VERSION } from "#server/base/version.ts";
 import { RevocationServiceService } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { openCall } from "../../kit/clients/http2-streams.js";
-import { failure } from "../../kit/clients/session-api.js";
-import { hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
+import { openCall } from "../../kit/clients/http2-streams.ts";
+import { failure } from "../../kit/clients/session-api.ts";
+import { hashOfKey, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
 
 const MAIN = "server/src/main.ts";
 

@@ -4,9 +4,9 @@ import { join } from "node:path";
 
 import { afterEach, describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
 
 const suite = suiteDeployment();
 const intercept: Intercept = {};

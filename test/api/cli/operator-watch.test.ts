@@ -4,18 +4,18 @@ import { randomUUID } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import type { Store } from "#server/store/store.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.ts";
+import { systemClock } from "#server/base/clock.ts";
+import type { Store } from "#server/store/store.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { type Child, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { type Child, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 
@@ -246,7 +246,7 @@ describe("coatcheck with piped output", () => {
   it("exits with 0 if the reader closes the pipe", async () => {
     for (let made = 0; made < 3; made += 1) await create();
     const { target, entry } = { target: authority.address, entry: "server/src/cli/coatcheck.ts" };
-    const command = `"${process.execPath}" --conditions=@coatcheck/source --import=tsx ${entry}`;
+    const command = `"${process.execPath}" --conditions=@coatcheck/source ${entry}`;
     const piped = startProcess("sh", [
       "-c",
       `{ ${command} --target ${target} audit; echo "exit code $?" >&2; } | true`,

@@ -1,14 +1,14 @@
 import { randomUUID } from "node:crypto";
 
-import type { Store } from "#server/store/store.js";
+import type { Store } from "#server/store/store.ts";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { type CliResult, runCli } from "../../kit/process/run-cli.js";
-import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { type CliResult, runCli } from "../../kit/process/run-cli.ts";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.ts";
 
 let store: Store;
 let tenantId = "";

@@ -2,18 +2,18 @@
 
 import { randomUUID } from "node:crypto";
 
-import { subjectPerPartition } from "#server/cli/probe/issuer.js";
-import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
+import { subjectPerPartition } from "#server/cli/probe/issuer.ts";
+import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.ts";
 import { credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { declaredMetrics, metricValue, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { declaredMetrics, metricValue, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const TENANT = "coatcheck-probe";
 const PROBE = keyedCaller("probe", ["issuer", "validator", "revoker"], [TENANT]);

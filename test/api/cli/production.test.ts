@@ -4,12 +4,12 @@ import { SessionServiceService } from "@coatcheck/proto";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { testFolder } from "../../kit/process/test-folder.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { testFolder } from "../../kit/process/test-folder.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 // Debugging features also help an attacker, so they are off by default (S-30).
 

@@ -1,10 +1,10 @@
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import type { SessionClient } from "@coatcheck/client";
 
-import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
+import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
 
 /** The service keys of the console's caller and of the services. */
 export const KEYS = { support: newServiceKey(), shop: newServiceKey() };

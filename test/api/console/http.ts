@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from "node:http";
 import { text } from "node:stream/consumers";
 
-import type { RunningConsole } from "./deployment.js";
+import type { RunningConsole } from "./deployment.ts";
 
 export interface SendOptions {
   readonly method?: string;

@@ -1,17 +1,17 @@
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 
-import { systemClock } from "#server/base/clock.js";
-import { connect as connectTo } from "#server/cli/common/connection.js";
-import { sdkOptions } from "#server/cli/common/credentials.js";
-import { RevocationFeed } from "#server/console/feed.js";
+import { systemClock } from "#server/base/clock.ts";
+import { connect as connectTo } from "#server/cli/common/connection.ts";
+import { sdkOptions } from "#server/cli/common/credentials.ts";
+import { RevocationFeed } from "#server/console/feed.ts";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { KEYS, startConsole, startConsoleAuthority } from "./deployment.js";
-import { open, send, type SendOptions } from "./http.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { KEYS, startConsole, startConsoleAuthority } from "./deployment.ts";
+import { open, send, type SendOptions } from "./http.ts";
 
 async function start() {
   const backend = await startConsoleAuthority();
@@ -160,7 +160,6 @@ describe("coatcheck console --demo", () => {
         COATCHECK_CA: "missing.pem",
         COATCHECK_SERVICE_KEY_FILE: "package.json",
         TMPDIR: "package.json/unwritable",
-        TSX_DISABLE_CACHE: "1",
         grpc_proxy: `http://${real.address}`,
       },
     });

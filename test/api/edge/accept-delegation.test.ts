@@ -5,9 +5,9 @@ import { writeFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
 import { join } from "node:path";
 
-import { silentLog } from "#server/base/log.js";
-import { startEdge } from "#server/edge/edge.js";
-import { readSettings } from "#server/edge/settings.js";
+import { silentLog } from "#server/base/log.ts";
+import { startEdge } from "#server/edge/edge.ts";
+import { readSettings } from "#server/edge/settings.ts";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -16,11 +16,11 @@ import {
   createUser,
   delegated,
   rotated,
-} from "../../kit/deployment/delegation.js";
-import { SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { outcomeOf, scrape } from "./deployment.js";
+} from "../../kit/deployment/delegation.ts";
+import { SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { outcomeOf, scrape } from "./deployment.ts";
 
 const MINUTE_MS = 60_000;
 const APP = "https://app.example";

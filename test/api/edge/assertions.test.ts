@@ -4,23 +4,23 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 
-import { identityOf } from "#server/edge/identity.js";
-import { Signer } from "#server/edge/signer.js";
+import { identityOf } from "#server/edge/identity.ts";
+import { Signer } from "#server/edge/signer.ts";
 import { systemClock } from "@coatcheck/client";
 import { createAssertionVerifier, type VerifierOptions } from "@coatcheck/client/assertions";
 import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { listeningPort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { listeningPort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 import {
   BOUND_MS,
   ISSUER,
   outcomeOf,
   startEdgeDeployment,
   type EdgeDeployment,
-} from "./deployment.js";
+} from "./deployment.ts";
 
 function verifierOf({ url }: Pick<EdgeDeployment, "url">, options: Partial<VerifierOptions> = {}) {
   return createAssertionVerifier({

@@ -3,10 +3,10 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ISSUER, outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ISSUER, outcomeOf, startEdgeDeployment } from "./deployment.ts";
 
 describe("the edge's configuration file", () => {
   it.for<[object, string]>([

@@ -5,8 +5,8 @@ import { get, type IncomingMessage } from "node:http";
 
 import { describe, expect, it } from "vitest";
 
-import { delegated } from "../../kit/deployment/delegation.js";
-import { outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { delegated } from "../../kit/deployment/delegation.ts";
+import { outcomeOf, startEdgeDeployment } from "./deployment.ts";
 
 const APP = "https://app.example";
 /** The other headers of a check: for a page, a WebSocket and a trusted preflight. */

@@ -2,16 +2,16 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { silentLog } from "#server/base/log.js";
-import { type Edge, type EdgeOptions, startEdge } from "#server/edge/edge.js";
+import { silentLog } from "#server/base/log.ts";
+import { type Edge, type EdgeOptions, startEdge } from "#server/edge/edge.ts";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
 
 /** The bound L. Tests shift the clock instead of waiting. */
 export const BOUND_MS = LONG_TIMING.authority.maxStalenessMs;

@@ -4,9 +4,9 @@ import { Client, credentials, status } from "@grpc/grpc-js";
 import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { BOUND_MS, startEdgeDeployment } from "./deployment.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { BOUND_MS, startEdgeDeployment } from "./deployment.ts";
 
 interface CheckResponse {
   readonly status: { readonly code: number };

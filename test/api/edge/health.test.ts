@@ -4,11 +4,11 @@ import { AdminServiceClient, SetIncidentModeRequest } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { bearer, callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { outcomeOf, scrape, startEdgeDeployment } from "./deployment.js";
+import { bearer, callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { outcomeOf, scrape, startEdgeDeployment } from "./deployment.ts";
 
 const KEY = newServiceKey();
 const ANY = { host: "127.0.0.1", port: 0 };

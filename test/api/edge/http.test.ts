@@ -1,8 +1,8 @@
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { BOUND_MS, outcomeOf, scrape, startEdgeDeployment } from "./deployment.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { BOUND_MS, outcomeOf, scrape, startEdgeDeployment } from "./deployment.ts";
 
 function identityIn({ headers }: Response): Record<string, string> {
   return Object.fromEntries([...headers].filter(([name]) => name.startsWith("x-session-")));

@@ -3,7 +3,7 @@ import { connect } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
-import { outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { outcomeOf, startEdgeDeployment } from "./deployment.ts";
 
 const GIGABYTE = "content-length: 1000000000";
 const CHUNKED = "transfer-encoding: chunked";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { outcomeOf, startEdgeDeployment } from "./deployment.ts";
 
 it.for([true, false])("records activity according to a rule's passive: %s", async (passive) => {
   const { auth, sessions, edge } = await startEdgeDeployment({ rules: { poll: { passive } } });

@@ -4,7 +4,7 @@ import { get } from "node:http";
 
 import { describe, expect, it } from "vitest";
 
-import { outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { outcomeOf, startEdgeDeployment } from "./deployment.ts";
 
 const APP = "https://app.example";
 const CORS = { cors: true, csrf: { trusted_origins: [APP] } };

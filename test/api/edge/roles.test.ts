@@ -1,10 +1,10 @@
-import { silentLog } from "#server/base/log.js";
+import { silentLog } from "#server/base/log.ts";
 import { expect, it } from "vitest";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { outcomeOf, startEdgeDeployment } from "./deployment.ts";
 
 it("responds with 503 to a logout and logs a hint if the edge lacks the revoker role", async () => {
   const serviceKey = newServiceKey();

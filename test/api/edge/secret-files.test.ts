@@ -2,10 +2,10 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { type EdgeSettings, readSettings } from "#server/edge/settings.js";
+import { type EdgeSettings, readSettings } from "#server/edge/settings.ts";
 import { describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 const SECRET = "s".repeat(32);
 const CSRF = "csrf: { secret_files: [file] }";

@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 
 import { expect, it } from "vitest";
 
-import { filesUnder } from "../../kit/docs/files.js";
-import { ROOT } from "../../kit/process/child.js";
+import { filesUnder } from "../../kit/docs/files.ts";
+import { ROOT } from "../../kit/process/child.ts";
 
 it.each([
   ["nginx.conf", "proxy_request_buffering off;"],

@@ -1,7 +1,7 @@
-import { readSettings } from "#server/edge/settings.js";
+import { readSettings } from "#server/edge/settings.ts";
 import { describe, expect, it } from "vitest";
 
-import { BOUND_MS, outcomeOf, startEdgeDeployment } from "./deployment.js";
+import { BOUND_MS, outcomeOf, startEdgeDeployment } from "./deployment.ts";
 
 const rules = { pages: { max_stale_on_error: "2m" }, user: {} };
 

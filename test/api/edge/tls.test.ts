@@ -4,18 +4,18 @@ import { Agent, get, type RequestOptions } from "node:https";
 import { join } from "node:path";
 import { TLSSocket } from "node:tls";
 
-import { silentLog } from "#server/base/log.js";
-import { startEdge } from "#server/edge/edge.js";
+import { silentLog } from "#server/base/log.ts";
+import { startEdge } from "#server/edge/edge.ts";
 import { omitIpServerName } from "@coatcheck/proto";
 import { Client, credentials, status } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { Certificate } from "../../kit/tls/certificates.js";
-import { startEdgeDeployment } from "./deployment.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { Certificate } from "../../kit/tls/certificates.ts";
+import { startEdgeDeployment } from "./deployment.ts";
 
 const ANY = { host: "127.0.0.1", port: 0 };
 const listen = { http: ANY, grpc: ANY, metrics: ANY, health: ANY };

@@ -1,13 +1,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { silentLog } from "#server/base/log.js";
-import { readSettings } from "#server/edge/settings.js";
-import { weakenedRules } from "#server/edge/weakened-rules.js";
+import { silentLog } from "#server/base/log.ts";
+import { readSettings } from "#server/edge/settings.ts";
+import { weakenedRules } from "#server/edge/weakened-rules.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { startEdgeDeployment } from "./deployment.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { startEdgeDeployment } from "./deployment.ts";
 
 /** The keys of the rule `pay`, and under `file` those of the top level. */
 type Keys = Record<string, unknown> & { readonly file?: object };

@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { ceilMillis } from "#server/session/codec/convert.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { ceilMillis } from "#server/session/codec/convert.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import {
   type AuditEvent,
   ListAuditEventsRequest,
@@ -22,12 +22,12 @@ import {
 import { status } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { failure, invoke } from "../../kit/clients/session-api.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { failure, invoke } from "../../kit/clients/session-api.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SERVICE = "coatcheck.v1.SessionService/";
 

@@ -1,15 +1,15 @@
-import type { Authority } from "#server/authority/create-authority.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import { DAY_MS, HOUR_MS } from "#server/store/statistics.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import { DAY_MS, HOUR_MS } from "#server/store/statistics.ts";
 import { type GetStatsResponse, ListAuditEventsRequest, RevocationReason } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 let clock: ManualClock;
 let log: CollectedLog;

@@ -3,10 +3,10 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { keyedConfiguration } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { keyedConfiguration } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 it("keeps attributes encrypted in the archive, and decrypts them only with their key (S-58)", async () => {
   const archivePath = join(deployment.folder(), "ended.jsonl");

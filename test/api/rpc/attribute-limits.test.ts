@@ -8,10 +8,10 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { importOne } from "../../kit/clients/migration.js";
-import { failure } from "../../kit/clients/session-api.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { importOne } from "../../kit/clients/migration.ts";
+import { failure } from "../../kit/clients/session-api.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 const DAY_SECONDS = 86_400n;
 const LARGEST = { max_attributes: 256, max_attribute_bytes: 24_576, max_sessions_per_subject: 0 };

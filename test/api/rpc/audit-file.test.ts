@@ -1,14 +1,14 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
 import { beforeEach, expect, it } from "vitest";
 
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const PAGE = readFileSync(`${ROOT}docs/operations/audit.md`, "utf8");
 const MARKED = /<!-- test: audit line -->\n\n```json\n([\s\S]*?)```/;

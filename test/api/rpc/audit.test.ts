@@ -2,9 +2,9 @@
 
 import { randomUUID } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import type { MethodName } from "#server/calls/method-table.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { systemClock } from "#server/base/clock.ts";
+import type { MethodName } from "#server/calls/method-table.ts";
 import {
   AdminServiceService,
   type AuditEvent,
@@ -19,14 +19,14 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
-import { erase } from "../../kit/clients/privacy-calls.js";
-import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { streamWrite } from "../../kit/clients/write-stream.js";
-import { callersSection, keyedCaller, type TestCaller } from "../../kit/deployment/callers.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { exchange, importOne, logOut } from "../../kit/clients/migration.ts";
+import { erase } from "../../kit/clients/privacy-calls.ts";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.ts";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { streamWrite } from "../../kit/clients/write-stream.ts";
+import { callersSection, keyedCaller, type TestCaller } from "../../kit/deployment/callers.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const METHODS = {
   ...SessionServiceService,

@@ -1,10 +1,10 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import { methodByPath, type MethodName, RPC_METHODS } from "#server/calls/method-table.js";
-import { ROLES } from "#server/configuration/callers/caller.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { systemClock } from "#server/base/clock.ts";
+import { methodByPath, type MethodName, RPC_METHODS } from "#server/calls/method-table.ts";
+import { ROLES } from "#server/configuration/callers/caller.ts";
 import {
   AdminServiceService,
   BatchRevokeSessionsRequest,
@@ -50,17 +50,17 @@ import {
 import { Client, credentials, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { claims } from "../../kit/clients/provider-calls.js";
-import { readFailure } from "../../kit/clients/session-api.js";
-import type { Write } from "../../kit/clients/write-stream.js";
+import { claims } from "../../kit/clients/provider-calls.ts";
+import { readFailure } from "../../kit/clients/session-api.ts";
+import type { Write } from "../../kit/clients/write-stream.ts";
 import {
   bearer,
   callersSection,
   newServiceKey,
   type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/deployment/callers.ts";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 // Calls every method × (seven roles and no caller) × (own tenant, foreign tenant) on a real
 // connection, and compares the result with the permission table (S-27, S-28).

@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.ts";
 import {
   RevocationServiceService,
   RevokeSubjectSessionsRequest,
@@ -14,11 +14,11 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { grpcMessage } from "../../kit/clients/http2-frames.js";
-import { openCall } from "../../kit/clients/http2-streams.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { grpcMessage } from "../../kit/clients/http2-frames.ts";
+import { openCall } from "../../kit/clients/http2-streams.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const { validateSession, revokeSubjectSessions, streamValidations } = SessionServiceService;
 

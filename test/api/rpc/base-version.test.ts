@@ -1,13 +1,13 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { formatToken, randomSecret } from "#server/session/token.js";
+import { formatToken, randomSecret } from "#server/session/token.ts";
 import type { CreateOptions, SessionAuthorityError } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const DEMOTE = { set: { role: "guest" } };
 const REPLACED = { reason: "replaced", initiatingEntity: "user" } as const;

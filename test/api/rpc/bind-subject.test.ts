@@ -1,10 +1,10 @@
 import { randomUUID } from "node:crypto";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import type { PolicyOverrides } from "#server/configuration/policies.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.ts";
+import { systemClock } from "#server/base/clock.ts";
+import type { PolicyOverrides } from "#server/configuration/policies.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import {
   RevocationReason,
   type RotateSessionRequest,
@@ -13,10 +13,10 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { type SessionApi, failure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 let authority: Authority;
 let api: SessionApi;

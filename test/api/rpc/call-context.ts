@@ -1,12 +1,12 @@
-import { systemClock } from "#server/base/clock.js";
-import { silentLog } from "#server/base/log.js";
-import { resolveLimits } from "#server/configuration/limits.js";
-import { OverloadControl } from "#server/overload/overload-control.js";
-import { Authentication } from "#server/rpc/auth/authentication.js";
-import { DeniedCallAuditor } from "#server/rpc/auth/denied-call-auditor.js";
-import { StreamReauthorizer } from "#server/rpc/auth/stream-reauthorizer.js";
-import { AdmissionControl } from "#server/rpc/pipeline/admission-control.js";
-import type { PipelineContext } from "#server/rpc/pipeline/pipeline-context.js";
+import { systemClock } from "#server/base/clock.ts";
+import { silentLog } from "#server/base/log.ts";
+import { resolveLimits } from "#server/configuration/limits.ts";
+import { OverloadControl } from "#server/overload/overload-control.ts";
+import { Authentication } from "#server/rpc/auth/authentication.ts";
+import { DeniedCallAuditor } from "#server/rpc/auth/denied-call-auditor.ts";
+import { StreamReauthorizer } from "#server/rpc/auth/stream-reauthorizer.ts";
+import { AdmissionControl } from "#server/rpc/pipeline/admission-control.ts";
+import type { PipelineContext } from "#server/rpc/pipeline/pipeline-context.ts";
 
 /**
  * Builds the context for handlers that a test serves without an authority. It has no callers and

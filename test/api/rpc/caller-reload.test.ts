@@ -1,17 +1,17 @@
 import { RevocationReason, WatchRevocationsRequest } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure } from "../../kit/clients/session-api.ts";
 import {
   callersSection,
   keyedCaller,
   newServiceKey,
   type TestCaller,
-} from "../../kit/deployment/callers.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { TestWatch } from "./watch-client.js";
+} from "../../kit/deployment/callers.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { TestWatch } from "./watch-client.ts";
 
 // A reload changes a caller's permissions immediately, even on open streams (S-27, S-28).
 

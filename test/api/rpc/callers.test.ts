@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { mintSessionId } from "#server/session/token.js";
-import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.ts";
 import {
   ListAuditEventsRequest,
   RevocationReason,
@@ -12,19 +12,19 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { SteppedSdk } from "../../kit/clients/stepped-sdk.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { SteppedSdk } from "../../kit/clients/stepped-sdk.ts";
 import {
   type ConfigurationOnDisk,
   callersSection,
   keyedCaller,
   newServiceKey,
   type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ALL = ["issuer", "validator", "revoker", "auditor"] as const;
 const ACME = keyedCaller("acme", ALL, ["acme"]);

@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
 import { expect, it } from "vitest";
 
-import { callersSection } from "../../kit/deployment/callers.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { DatedCa, dateOf, DAY_MS, type Days, TODAY_MS } from "../../kit/tls/dated-ca.js";
+import { callersSection } from "../../kit/deployment/callers.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { DatedCa, dateOf, DAY_MS, type Days, TODAY_MS } from "../../kit/tls/dated-ca.ts";
 
 const CHECK_MS = 600_000;
 const SERVER = "DNS:localhost,IP:127.0.0.1";

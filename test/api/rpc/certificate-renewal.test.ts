@@ -1,19 +1,19 @@
 import { writeFileSync } from "node:fs";
 
-import { silentLog } from "#server/base/log.js";
-import { call, connect } from "#server/cli/common/connection.js";
-import { startEdge } from "#server/edge/edge.js";
+import { silentLog } from "#server/base/log.ts";
+import { call, connect } from "#server/cli/common/connection.ts";
+import { startEdge } from "#server/edge/edge.ts";
 import { ListSessionsRequest } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { RenewedFiles } from "../../kit/tls/certificates.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { RenewedFiles } from "../../kit/tls/certificates.ts";
 
 const EXPIRED = "this client's certificate has expired";
 

@@ -2,19 +2,19 @@ import { appendFileSync, copyFileSync, mkdirSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { connect, type ConnectionOptions } from "node:tls";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { createLog } from "#server/telemetry/logging.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { createLog } from "#server/telemetry/logging.ts";
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { type SessionApi, failure } from "../../kit/clients/session-api.js";
-import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { type TestCa, type Certificate } from "../../kit/tls/certificates.js";
-import { rawNames } from "../../kit/tls/x509.js";
-import { TestWatch } from "./watch-client.js";
+import { type SessionApi, failure } from "../../kit/clients/session-api.ts";
+import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { type TestCa, type Certificate } from "../../kit/tls/certificates.ts";
+import { rawNames } from "../../kit/tls/x509.ts";
+import { TestWatch } from "./watch-client.ts";
 
 const LOGIN = "spiffe://example.org/login";
 const SERVER_NAMES = "DNS:localhost,IP:127.0.0.1";

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
 
 const MESSAGE = "Cannot use TLS with this version of @grpc/grpc-js";
 const PRELOAD = `--import=${ROOT}test/api/rpc/changed-grpc.mjs`;
@@ -34,7 +34,7 @@ async function createClient(change: readonly string[], extra: object, code = "")
     ${code}
     await client.close();
     console.log("created");`;
-  const flags = ["--conditions=@coatcheck/source", "--import=tsx", PRELOAD, "--input-type=module"];
+  const flags = ["--conditions=@coatcheck/source", PRELOAD, "--input-type=module"];
   const child = startProcess(process.execPath, [...flags, "--eval", program], {
     env: { GRPC_CHANGE: JSON.stringify(change) },
   });

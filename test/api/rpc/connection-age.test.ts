@@ -1,9 +1,9 @@
 import type { Revision } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
-import { startWatchAuthority, type TestWatch, type WatchAuthority } from "./watch-client.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { StrictReader } from "../../unit/server/revocations/strict-reader.ts";
+import { startWatchAuthority, type TestWatch, type WatchAuthority } from "./watch-client.ts";
 
 // Connections reach their maximum age within a second, but their grace period outlasts the test.
 // Only the server's handler can therefore end a watch, in response to the connection's age.

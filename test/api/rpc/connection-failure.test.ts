@@ -18,13 +18,13 @@ import {
   keyedCaller,
   newServiceKey,
   type TestCaller,
-} from "../../kit/deployment/callers.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { freePort, listeningPort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { Certificate } from "../../kit/tls/certificates.js";
+} from "../../kit/deployment/callers.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { freePort, listeningPort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { Certificate } from "../../kit/tls/certificates.ts";
 
 const FAILING =
   "cannot receive revocations from the authority; retrying. Cached sessions are " +

@@ -3,19 +3,19 @@
 import { connect as connectHttp2, type IncomingHttpHeaders } from "node:http2";
 import { connect as connectTcp } from "node:net";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { HandshakeQueue } from "#server/overload/queues/handshake-queue.js";
-import { HELLO_BYTES_MAX } from "#server/overload/queues/pace-handshakes.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { HandshakeQueue } from "#server/overload/queues/handshake-queue.ts";
+import { HELLO_BYTES_MAX } from "#server/overload/queues/pace-handshakes.ts";
 import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { openCall } from "../../kit/clients/http2-streams.js";
-import { failure } from "../../kit/clients/session-api.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { openCall } from "../../kit/clients/http2-streams.ts";
+import { failure } from "../../kit/clients/session-api.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const key = newServiceKey();
 

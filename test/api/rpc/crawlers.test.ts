@@ -1,15 +1,15 @@
 // Routine traffic must not use up a budget that logins need.
 
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
 import { session } from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
-import { startApplication } from "../../adapters/express-session/application.js";
-import { Visitor } from "../../adapters/express-session/visitor.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { startApplication } from "../../adapters/express-session/application.ts";
+import { Visitor } from "../../adapters/express-session/visitor.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const WINDOW = { rateWindowMs: 600_000 };
 

@@ -1,10 +1,10 @@
 // The authority does no work for a caller that has stopped waiting (S-41, R7).
 
-import { systemClock } from "#server/base/clock.js";
-import { createAdminService } from "#server/rpc/admin/admin-service.js";
-import { createMigrationHandlers } from "#server/rpc/migration/migration-handlers.js";
-import { createRevocationService } from "#server/rpc/revocation/revocation-service.js";
-import { createSessionService } from "#server/rpc/session/session-service.js";
+import { systemClock } from "#server/base/clock.ts";
+import { createAdminService } from "#server/rpc/admin/admin-service.ts";
+import { createMigrationHandlers } from "#server/rpc/migration/migration-handlers.ts";
+import { createRevocationService } from "#server/rpc/revocation/revocation-service.ts";
+import { createSessionService } from "#server/rpc/session/session-service.ts";
 import {
   AdminServiceService,
   CreateSessionRequest,
@@ -23,11 +23,11 @@ import {
 } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { readFailure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { createCallContext } from "./call-context.js";
+import { readFailure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { createCallContext } from "./call-context.ts";
 
 const UNARY = [
   ...Object.values(SessionServiceService),

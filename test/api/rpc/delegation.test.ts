@@ -1,24 +1,24 @@
 // P-147, P-148 and P-154, on Redis.
 
-import { systemClock } from "#server/base/clock.js";
-import { redact } from "#server/base/sanitize.js";
-import { checksum } from "#server/session/token.js";
+import { systemClock } from "#server/base/clock.ts";
+import { redact } from "#server/base/sanitize.ts";
+import { checksum } from "#server/session/token.ts";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { expect, it } from "vitest";
 
-import { failure, invoke } from "../../kit/clients/session-api.js";
+import { failure, invoke } from "../../kit/clients/session-api.ts";
 import {
   ADA,
   CALLERS,
   delegated,
   delegatingConfiguration,
   rotated,
-} from "../../kit/deployment/delegation.js";
-import { keysSection } from "../../kit/deployment/encryption-keys.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/deployment/delegation.ts";
+import { keysSection } from "../../kit/deployment/encryption-keys.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const { VALID, NOT_FOUND, MALFORMED, ROTATED } = ValidationOutcome;
 const { url } = await suiteDeployment().startRedis();

@@ -1,13 +1,13 @@
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import { ListAuditEventsRequest, type AuditEvent, WatchRevocationsRequest } from "@coatcheck/proto";
 import { credentials, status } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { HealthClient } from "../../kit/clients/health.js";
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { callersSection, keyedCaller, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { HealthClient } from "../../kit/clients/health.ts";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { callersSection, keyedCaller, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ORDERS = keyedCaller("orders", ["validator"], ["acme"]);
 const AUDITOR = keyedCaller("auditor", ["auditor"], "*");

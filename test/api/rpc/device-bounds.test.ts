@@ -2,8 +2,8 @@ import type { SessionClient } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 /*
  * A browser can send a user agent of any length, and an address has several notations. The SDK and

@@ -1,9 +1,9 @@
-import { systemClock } from "#server/base/clock.js";
+import { systemClock } from "#server/base/clock.ts";
 import { expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const IDLE_MS = 600_000;
 

@@ -1,10 +1,10 @@
-import { systemRandomness } from "#client/base/random.js";
-import { parseToken } from "#server/session/token.js";
+import { systemRandomness } from "#client/base/random.ts";
+import { parseToken } from "#server/session/token.ts";
 import { RotationTrigger } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
 
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 

@@ -1,12 +1,12 @@
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { startChild } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { startChild } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.ts";
 
 // Environment variables that the platform sets, and that are not meant for Coatcheck.
 

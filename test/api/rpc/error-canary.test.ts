@@ -1,9 +1,9 @@
 // Every layer throws values that contain a canary, which must appear neither on the wire nor in the
 // log (S-44, INC-10).
 
-import type { Authority } from "#server/authority/create-authority.js";
-import type { Store } from "#server/store/store.js";
-import { createLog } from "#server/telemetry/logging.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import type { Store } from "#server/store/store.ts";
+import { createLog } from "#server/telemetry/logging.ts";
 import {
   GetStatsRequest,
   ListWatchersRequest,
@@ -14,10 +14,10 @@ import {
 import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
-import { scrape } from "../../kit/telemetry/prometheus.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { storeUnderTest } from "../../kit/store/wrapped-store.ts";
+import { scrape } from "../../kit/telemetry/prometheus.ts";
 
 const CANARY = "canary-10.0.0.7:6379";
 

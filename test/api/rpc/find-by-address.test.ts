@@ -1,8 +1,8 @@
 import type { FindSessionsRequest } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 const { api } = await suiteDeployment().startAuthority();
 const tenantId = `addresses-${crypto.randomUUID()}`;

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
-import { subjectPartition } from "#server/session/partition.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import {
   type CreateSessionRequest,
   type CreateSessionResponse,
@@ -13,10 +13,10 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
 
 let tenantId = "";
 const { api } = await suiteDeployment().startAuthority({

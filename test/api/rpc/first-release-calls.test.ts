@@ -3,8 +3,8 @@
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 let client: SessionClient;
 let warnings: string[];

@@ -3,7 +3,7 @@
 import { connect, type ClientHttp2Session, constants, type IncomingHttpHeaders } from "node:http2";
 import { gzipSync } from "node:zlib";
 
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import {
   ListAuditEventsRequest,
   ValidateSessionRequest,
@@ -13,14 +13,14 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { grpcMessage } from "../../kit/clients/http2-frames.js";
-import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { heapBytes } from "../../kit/process/heap-bytes.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { grpcMessage } from "../../kit/clients/http2-frames.ts";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { heapBytes } from "../../kit/process/heap-bytes.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
 const WATCH = "/coatcheck.v1.RevocationService/WatchRevocations";

@@ -6,7 +6,7 @@ import { connect, constants } from "node:http2";
 import { connect as connectTcp, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import { ValidateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
@@ -20,10 +20,10 @@ import {
   settings,
   WINDOW_MAX,
   windowUpdate,
-} from "../../kit/clients/http2-frames.js";
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/clients/http2-frames.ts";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
 

@@ -1,13 +1,13 @@
 // These calls are unauthenticated, because health is the only service that needs no identity.
 
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { heapBytes } from "../../kit/process/heap-bytes.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { heapBytes } from "../../kit/process/heap-bytes.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SERVING = "0801";
 const SERVICE_UNKNOWN = "0803";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { searchHeap } from "../../guarantee/leaks/heap.js";
+import { searchHeap } from "../../guarantee/leaks/heap.ts";
 
 describe("a heap dump of a service that uses the SDK", () => {
   it("contains no token after 10,000 validations (S-20, T-16)", async () => {

@@ -1,6 +1,6 @@
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
-import type { Store } from "#server/store/store.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
+import type { Store } from "#server/store/store.ts";
 import {
   RotationTrigger,
   SetIncidentModeRequest,
@@ -11,13 +11,13 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 

@@ -4,10 +4,10 @@ import { dirname, join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { callersSection } from "../../kit/deployment/callers.js";
-import { ADA, CALLERS, delegated } from "../../kit/deployment/delegation.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { callersSection } from "../../kit/deployment/callers.ts";
+import { ADA, CALLERS, delegated } from "../../kit/deployment/delegation.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const REJECTED = "the previous configuration stays in effect";
 

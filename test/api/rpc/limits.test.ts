@@ -1,7 +1,7 @@
 import { createHash, randomBytes, randomUUID } from "node:crypto";
 import { connect as connectHttp2 } from "node:http2";
 
-import { formatToken, mintSessionId, randomSecret } from "#server/session/token.js";
+import { formatToken, mintSessionId, randomSecret } from "#server/session/token.ts";
 import {
   CreateSessionRequest,
   ListSessionsRequest,
@@ -24,12 +24,12 @@ import {
   failure,
   invoke,
   readDetails,
-} from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { heapBytes } from "../../kit/process/heap-bytes.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { TestWatch } from "./watch-client.js";
+} from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { heapBytes } from "../../kit/process/heap-bytes.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { TestWatch } from "./watch-client.ts";
 
 // Longer than any test.
 const rateWindowMs = 3_600_000;

@@ -2,20 +2,20 @@
 
 import { randomUUID } from "node:crypto";
 
-import { subjectPartition } from "#server/session/partition.js";
-import type { Revision } from "#server/session/revision.js";
-import type { CreateCommand } from "#server/store/commands/create-session.js";
-import type { RevocationLog } from "#server/store/revocation-log.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import type { Revision } from "#server/session/revision.ts";
+import type { CreateCommand } from "#server/store/commands/create-session.ts";
+import type { RevocationLog } from "#server/store/revocation-log.ts";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 import { RevokeAllSessionsRequest, RotationTrigger } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import { failure, invoke } from "../../kit/clients/session-api.js";
-import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import { failure, invoke } from "../../kit/clients/session-api.ts";
+import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 async function start(options: InstanceOptions = {}) {
   const authority = await deployment.startAuthority({

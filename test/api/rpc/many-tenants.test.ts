@@ -1,14 +1,14 @@
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import type { SessionClient, Tenants } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { failure } from "../../kit/clients/session-api.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { failure } from "../../kit/clients/session-api.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { LONG_TIMING, PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 // Tests a multi-tenant service against a real authority (P-103, P-108, P-109).
 

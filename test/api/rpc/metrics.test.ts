@@ -6,9 +6,9 @@ import { request as httpRequest } from "node:http";
 import { get, type RequestOptions } from "node:https";
 import { connect } from "node:net";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
-import { HISTOGRAMS, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
+import { HISTOGRAMS, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.ts";
 import {
   GetSessionRequest,
   Propagation,
@@ -19,20 +19,20 @@ import {
 import { Metadata } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { readMetricTable, type MetricRow } from "../../kit/docs/metric-table.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { readMetricTable, type MetricRow } from "../../kit/docs/metric-table.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
 import {
   declaredMetrics,
   metricValue,
   parseSeries,
   scrape,
-} from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PacedClock } from "../../kit/time/paced-clock.js";
-import type { Certificate } from "../../kit/tls/certificates.js";
-import { TestWatch } from "./watch-client.js";
+} from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PacedClock } from "../../kit/time/paced-clock.ts";
+import type { Certificate } from "../../kit/tls/certificates.ts";
+import { TestWatch } from "./watch-client.ts";
 
 const METRICS_LISTEN = { host: "127.0.0.1", port: 0 };
 

@@ -1,10 +1,10 @@
 import { randomUUID } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import { floorMillis, millisToDuration, millisToTimestamp } from "#server/session/codec/convert.js";
-import { partitionOf } from "#server/session/partition.js";
-import type { Store } from "#server/store/store.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { systemClock } from "#server/base/clock.ts";
+import { floorMillis, millisToDuration, millisToTimestamp } from "#server/session/codec/convert.ts";
+import { partitionOf } from "#server/session/partition.ts";
+import type { Store } from "#server/store/store.ts";
 import {
   ForeignSession,
   ImportOutcome,
@@ -15,10 +15,10 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
-import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { exchange, importOne, logOut } from "../../kit/clients/migration.ts";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
 
 const MINUTE_MS = 60_000;
 const GRACE_MS = 2 * MINUTE_MS;

@@ -7,11 +7,11 @@ import type { AddressInfo } from "node:net";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { TestCa } from "../../kit/tls/certificates.ts";
 
 /** Starts an authority, and creates a session there. */
 async function serve(env: Readonly<Record<string, string>>): Promise<Child> {

@@ -1,7 +1,7 @@
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
 
 it("reports a request above the authority's size limit as invalid, not as overload", async () => {
   await using authority = await startTestAuthority();

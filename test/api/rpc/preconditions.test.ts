@@ -1,11 +1,11 @@
 import { createHash, randomUUID } from "node:crypto";
 
-import { deriveSecret, formatToken, mintSessionId } from "#server/session/token.js";
+import { deriveSecret, formatToken, mintSessionId } from "#server/session/token.ts";
 import { ListAuditEventsRequest, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, invoke } from "../../kit/clients/session-api.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { failure, invoke } from "../../kit/clients/session-api.ts";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 /*
  * Tests the ownership preconditions of the gRPC API: `tenant_id` on every call that identifies a

@@ -2,21 +2,21 @@ import { createHash, randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { systemClock } from "#server/base/clock.js";
-import { floorMillis } from "#server/session/codec/convert.js";
-import { TRIM_MARGIN_MS } from "#server/store/reaper.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { systemClock } from "#server/base/clock.ts";
+import { floorMillis } from "#server/session/codec/convert.ts";
+import { TRIM_MARGIN_MS } from "#server/store/reaper.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import { Device, ImportOutcome, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { exchange, importOne } from "../../kit/clients/migration.js";
-import { erase, exportAll, exportPage } from "../../kit/clients/privacy-calls.js";
-import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { type SessionApi, failure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { exchange, importOne } from "../../kit/clients/migration.ts";
+import { erase, exportAll, exportPage } from "../../kit/clients/privacy-calls.ts";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.ts";
+import { type SessionApi, failure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const DAY_MS = 86_400_000;
 const device = Device.create({ ipAddress: "192.0.2.77", userAgent: "Canary/1.0" });

@@ -3,18 +3,18 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
 
-import { ROLES } from "#server/configuration/callers/caller.js";
-import type { Store } from "#server/store/store.js";
+import { ROLES } from "#server/configuration/callers/caller.ts";
+import type { Store } from "#server/store/store.ts";
 import { ListAuditEventsRequest, RotationTrigger, SessionState } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { importOne } from "../../kit/clients/migration.js";
-import { failure, invoke, reencrypt, type SessionApi } from "../../kit/clients/session-api.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { keyedConfiguration } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { importOne } from "../../kit/clients/migration.ts";
+import { failure, invoke, reencrypt, type SessionApi } from "../../kit/clients/session-api.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { keyedConfiguration } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { storeUnderTest } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SECRET = "canary-8xLOxBtZp8";
 const privateAttributes = new Map([["refresh_token", SECRET]]);

@@ -1,16 +1,16 @@
 // Tests the propagation level that a revocation has reached when the call returns (I13).
 
-import type { Authority, AuthorityOptions } from "#server/authority/authority.js";
-import { PropagationWaiter } from "#server/rpc/common/propagation.js";
-import type { Store } from "#server/store/store.js";
+import type { Authority, AuthorityOptions } from "#server/authority/authority.ts";
+import { PropagationWaiter } from "#server/rpc/common/propagation.ts";
+import type { Store } from "#server/store/store.ts";
 import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, vi } from "vitest";
 
-import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 async function start(
   overrides: Partial<Store> = {},

@@ -1,10 +1,10 @@
 import { randomUUID } from "node:crypto";
 
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { indexesOfLogin } from "#server/rpc/provider/provider-index.js";
-import { mintSessionId } from "#server/session/token.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
-import type { Store } from "#server/store/store.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { indexesOfLogin } from "#server/rpc/provider/provider-index.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
+import type { Store } from "#server/store/store.ts";
 import {
   CreateSessionRequest,
   ImportOutcome,
@@ -16,11 +16,11 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.ts";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const LOGGED_OUT = { code: "FAILED_PRECONDITION", reason: "PROVIDER_LOGGED_OUT" };
 const { VALID, REVOKED } = ValidationOutcome;

@@ -1,9 +1,9 @@
 import { randomUUID } from "node:crypto";
 
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import type { Store } from "#server/store/store.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { systemClock } from "#server/base/clock.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import type { Store } from "#server/store/store.ts";
 import {
   type CreateSessionRequest,
   RevocationReason,
@@ -13,9 +13,9 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore } from "../../kit/store/wrapped-store.js";
+import { type SessionApi, failure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore } from "../../kit/store/wrapped-store.ts";
 
 const POLICY = { idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
 

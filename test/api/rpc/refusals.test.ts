@@ -1,9 +1,9 @@
 // The authority audits and counts refusals that an SDK decides from its cache, and never treats
 // them as touches (S-31).
 
-import type { SessionClient } from "#client/session-client.js";
-import type { Authority } from "#server/authority/create-authority.js";
-import { mintSessionId } from "#server/session/token.js";
+import type { SessionClient } from "#client/session-client.ts";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { mintSessionId } from "#server/session/token.ts";
 import {
   type AuditEvent,
   ListAuditEventsRequest,
@@ -14,11 +14,11 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const HOME = { id: "laptop", name: "", ipAddress: "192.0.2.1", userAgent: "Firefox" };
 const ISSUER = keyedCaller("issuer", ["issuer", "revoker", "auditor"], "*");

@@ -3,7 +3,7 @@ import { connect, constants, type IncomingHttpHeaders } from "node:http2";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 it("sends its refusal, and then closes a stream whose request is unfinished (S-40)", async () => {
   const { address } = await deployment.startAuthority();

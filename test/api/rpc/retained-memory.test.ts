@@ -1,14 +1,14 @@
 // A small Buffer is a slice of a 64 KiB slab of Node's pool, and keeps the whole slab alive.
 
-import { millisToTimestamp } from "#server/session/codec/convert.js";
+import { millisToTimestamp } from "#server/session/codec/convert.ts";
 import { RotationTrigger } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { invoke, type SessionApi } from "../../kit/clients/session-api.js";
-import { keysSection } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { bufferBytes, useUpSlab } from "../../kit/process/heap-bytes.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { invoke, type SessionApi } from "../../kit/clients/session-api.ts";
+import { keysSection } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { bufferBytes, useUpSlab } from "../../kit/process/heap-bytes.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SESSIONS = 100;
 const BYTES_MAX = 4_096;

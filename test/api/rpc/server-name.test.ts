@@ -11,10 +11,10 @@ import { omitIpServerName } from "@coatcheck/proto";
 import { Client, credentials } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { listeningPort } from "../../kit/process/free-port.js";
-import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { listeningPort } from "../../kit/process/free-port.ts";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const HAS_IPV6 = Object.values(networkInterfaces())
   .flat()

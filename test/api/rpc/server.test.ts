@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import {
   RevocationServiceClient,
@@ -11,10 +11,10 @@ import {
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const READINESS = ["", "coatcheck.v1.SessionService", "coatcheck.v1.RevocationService"];
 

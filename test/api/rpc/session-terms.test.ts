@@ -16,8 +16,8 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

@@ -13,13 +13,13 @@ import { openSignedSession, recipientOf } from "@coatcheck/proto/internal/signed
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 import { describe, expect, it } from "vitest";
 
-import { invoke } from "../../kit/clients/session-api.js";
-import { keyedCaller } from "../../kit/deployment/callers.js";
-import { ADA, CALLERS, delegatingConfiguration, rotated } from "../../kit/deployment/delegation.js";
-import { keysSection } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { invoke } from "../../kit/clients/session-api.ts";
+import { keyedCaller } from "../../kit/deployment/callers.ts";
+import { ADA, CALLERS, delegatingConfiguration, rotated } from "../../kit/deployment/delegation.ts";
+import { keysSection } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ALL = {
   ...CALLERS,

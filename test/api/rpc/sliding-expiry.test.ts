@@ -1,19 +1,19 @@
 // Tests the idle timeout end to end (S-17). The default policy has a timeout of 30 minutes, and
 // stores a touch once a minute.
 
-import { systemClock } from "#client/base/clock.js";
-import type { Authority } from "#server/authority/create-authority.js";
-import { floorMillis } from "#server/session/codec/convert.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
+import { systemClock } from "#client/base/clock.ts";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { floorMillis } from "#server/session/codec/convert.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const MINUTE_MS = 60_000;
 const TEN_O_CLOCK = Date.UTC(2020, 0, 1, 10);

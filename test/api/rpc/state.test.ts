@@ -1,15 +1,15 @@
 // Tests partial reads, history and encryption of session state, from the SDK to the store.
 
-import { systemClock } from "#server/base/clock.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import type { Store } from "#server/store/store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import type { Store } from "#server/store/store.ts";
 import { ImportOutcome, RotationTrigger, TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { exchange, importOne } from "../../kit/clients/migration.js";
-import { failure, reencrypt } from "../../kit/clients/session-api.js";
-import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { exchange, importOne } from "../../kit/clients/migration.ts";
+import { failure, reencrypt } from "../../kit/clients/session-api.ts";
+import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 const STATE = {
   "ui_state/theme": "midnight",

@@ -9,10 +9,10 @@ import { CLOCK_METADATA_KEY } from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { readFailure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { readFailure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 let subject = "";
 const { api } = await suiteDeployment(PRODUCTION_TIMING).startAuthority();

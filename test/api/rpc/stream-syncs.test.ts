@@ -1,7 +1,7 @@
 // StreamSyncs as a plain gRPC client sees it (P-126, P-127).
 
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.ts";
 import {
   ListWatchersRequest,
   ResetReason,
@@ -12,15 +12,15 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { invoke } from "../../kit/clients/session-api.js";
-import { TestSyncStream } from "../../kit/clients/sync-stream.js";
-import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PacedClock } from "../../kit/time/paced-clock.js";
-import { WatchAuthority } from "./watch-client.js";
+import { invoke } from "../../kit/clients/session-api.ts";
+import { TestSyncStream } from "../../kit/clients/sync-stream.ts";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PacedClock } from "../../kit/time/paced-clock.ts";
+import { WatchAuthority } from "./watch-client.ts";
 
 const ALL = 0xff_ff;
 const SECOND = { seconds: 1n, nanos: 0 };

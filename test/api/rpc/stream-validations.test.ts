@@ -2,12 +2,12 @@
 
 import { connect, constants } from "node:http2";
 
-import { type AuthorityContext, createAuthorityContext } from "#server/authority/context.js";
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
-import { createGrpcServer } from "#server/authority/grpc-server.js";
-import { ItemStreamRegistry } from "#server/rpc/pipeline/item-stream-registry.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
-import { bind } from "#server/transport/bind.js";
+import { type AuthorityContext, createAuthorityContext } from "#server/authority/context.ts";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.ts";
+import { createGrpcServer } from "#server/authority/grpc-server.ts";
+import { ItemStreamRegistry } from "#server/rpc/pipeline/item-stream-registry.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
+import { bind } from "#server/transport/bind.ts";
 import {
   ListAuditEventsRequest,
   RevocationReason,
@@ -20,22 +20,22 @@ import { ServerCredentials } from "@grpc/grpc-js";
 import { trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { grpcMessage } from "../../kit/clients/http2-frames.js";
-import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
-import { TestValidationStream } from "../../kit/clients/validation-stream.js";
+import { grpcMessage } from "../../kit/clients/http2-frames.ts";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.ts";
+import { TestValidationStream } from "../../kit/clients/validation-stream.ts";
 import {
   callersSection,
   keyedCaller,
   newServiceKey,
   type TestCaller,
-} from "../../kit/deployment/callers.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
-import { traceService } from "../../kit/telemetry/service-traces.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+} from "../../kit/deployment/callers.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.ts";
+import { traceService } from "../../kit/telemetry/service-traces.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const ITEM_METHOD = SessionServiceService.validateSession.path.slice(1);
 const STREAM_PATH = SessionServiceService.streamValidations.path;

@@ -1,7 +1,7 @@
 // The write streams as a plain gRPC client sees them (P-120, S-64). stream-validations.test.ts
 // covers the life cycle that all item streams share.
 
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import {
   ListAuditEventsRequest,
   Propagation,
@@ -13,20 +13,20 @@ import {
 import { encodeRequestFrames, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { failure, invoke, readDetails } from "../../kit/clients/session-api.js";
-import { TestValidationStream } from "../../kit/clients/validation-stream.js";
+import { failure, invoke, readDetails } from "../../kit/clients/session-api.ts";
+import { TestValidationStream } from "../../kit/clients/validation-stream.ts";
 import {
   STREAM_OF,
   streamWrite,
   TestWriteStream,
   type Write,
-} from "../../kit/clients/write-stream.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/clients/write-stream.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SERVICE = "coatcheck.v1.SessionService";
 

@@ -6,10 +6,10 @@ import type { CreateOptions } from "@coatcheck/client";
 import { EraseSubjectRequest, RevokeAllSessionsRequest } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { invoke } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { invoke } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ADA = { subject: "ada", clientId: "shop", device: { id: "laptop" } };
 const REFUSED = { reason: "session-not-live", applied: "no" };

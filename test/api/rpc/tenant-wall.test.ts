@@ -1,7 +1,7 @@
 import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 /*
  * Tests isolation through the SDK. Whatever id or token a client is given, it cannot access another

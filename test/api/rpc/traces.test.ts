@@ -1,20 +1,20 @@
 // The spans of an SDK and of an authority in one process. `store/redis/otlp.redis.test.ts` has the export.
 
-import { createAuthorityContext } from "#server/authority/context.js";
-import { createGrpcServer } from "#server/authority/grpc-server.js";
-import { bind } from "#server/transport/bind.js";
+import { createAuthorityContext } from "#server/authority/context.ts";
+import { createGrpcServer } from "#server/authority/grpc-server.ts";
+import { bind } from "#server/transport/bind.ts";
 import { ServerCredentials } from "@grpc/grpc-js";
 import { context, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { failure } from "../../kit/clients/session-api.js";
-import { TestSyncStream } from "../../kit/clients/sync-stream.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { traceService } from "../../kit/telemetry/service-traces.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { tokenInPartition } from "../../unit/client/support/partition-tokens.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { failure } from "../../kit/clients/session-api.ts";
+import { TestSyncStream } from "../../kit/clients/sync-stream.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { traceService } from "../../kit/telemetry/service-traces.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { tokenInPartition } from "../../unit/client/support/partition-tokens.ts";
 
 const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags: 0 };
 

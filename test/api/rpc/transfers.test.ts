@@ -9,8 +9,8 @@ import {
 import { connect as connectTcp, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
-import type { LimitOverrides } from "#server/configuration/limits.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.ts";
+import type { LimitOverrides } from "#server/configuration/limits.ts";
 import {
   BatchValidateSessionsRequest,
   ValidateSessionRequest,
@@ -29,13 +29,13 @@ import {
   settings,
   WINDOW_MAX,
   windowUpdate,
-} from "../../kit/clients/http2-frames.js";
-import { openCall } from "../../kit/clients/http2-streams.js";
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/clients/http2-frames.ts";
+import { openCall } from "../../kit/clients/http2-streams.ts";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const MIB = 1024 * 1024;
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";

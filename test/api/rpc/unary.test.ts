@@ -1,15 +1,15 @@
 import { createHash, randomBytes } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { silentLog } from "#server/base/log.js";
-import type { SessionStore } from "#server/store/session-store.js";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { silentLog } from "#server/base/log.ts";
+import type { SessionStore } from "#server/store/session-store.ts";
 import {
   StoreBehindError,
   StoreFullError,
   StoreUnavailableError,
   UnsupportedSchemaError,
-} from "#server/store/store-error.js";
-import { createLog } from "#server/telemetry/logging.js";
+} from "#server/store/store-error.ts";
+import { createLog } from "#server/telemetry/logging.ts";
 import {
   CreateSessionRequest,
   RevocationServiceService,
@@ -27,13 +27,13 @@ import {
   failure,
   readDetails,
   readFailure,
-} from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { SEED } from "../../kit/random/seed.js";
-import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { drawBytes, seededRandom } from "../../kit/random/seeded-random.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const CANARY = "canary-10.0.0.7:6379";
 

@@ -2,8 +2,8 @@ import { randomUUID } from "node:crypto";
 
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 let subject = "";
 const { api } = await suiteDeployment().startAuthority();

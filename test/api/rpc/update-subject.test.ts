@@ -4,10 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { CreatedSession, SessionClient } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ADMIN = { subject: "ada", attributes: { role: "admin", theme: "dark" } };
 const GUEST = { subject: "ada", attributes: { role: "guest" } };

@@ -3,9 +3,9 @@ import { createHash, randomUUID } from "node:crypto";
 import { BindingMode, TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
 
 let subject = "";
 const { api } = await suiteDeployment(PRODUCTION_TIMING).startAuthority({

@@ -3,11 +3,11 @@ import { constants } from "node:http2";
 import { status as GrpcCode } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
-import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { StrictReader } from "../../unit/server/revocations/strict-reader.ts";
+import { startWatchAuthority, type WatchAuthority } from "./watch-client.ts";
 
 let server: WatchAuthority;
 

@@ -1,5 +1,5 @@
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.ts";
 import {
   type RevocationServiceClient,
   type SyncRevocationsRequest,
@@ -11,10 +11,10 @@ import {
 } from "@coatcheck/proto";
 import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
 
-import { type Failure, failure, invoke, readFailure } from "../../kit/clients/session-api.js";
-import { StuckWatch } from "../../kit/clients/stuck-watch.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { type Failure, failure, invoke, readFailure } from "../../kit/clients/session-api.ts";
+import { StuckWatch } from "../../kit/clients/stuck-watch.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 /** One stream as a client sees it. */
 export class TestWatch {

@@ -1,15 +1,15 @@
-import { TRIM_MARGIN_MS } from "#server/store/reaper.js";
+import { TRIM_MARGIN_MS } from "#server/store/reaper.ts";
 import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { SEED } from "../../kit/random/seed.js";
-import { pick, seededRandom } from "../../kit/random/seeded-random.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
-import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { pick, seededRandom } from "../../kit/random/seeded-random.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { StrictReader } from "../../unit/server/revocations/strict-reader.ts";
+import { startWatchAuthority, type WatchAuthority } from "./watch-client.ts";
 
 let server: WatchAuthority;
 let deploymentId: string;

@@ -3,15 +3,15 @@ import { inspect } from "node:util";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.ts";
 import {
   callersSection,
   hashOfKey,
   keyedCaller,
   newServiceKey,
-} from "../../kit/deployment/callers.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+} from "../../kit/deployment/callers.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 // Tests how the SDK authenticates: with a service key (S-49) or a client certificate (S-26).
 

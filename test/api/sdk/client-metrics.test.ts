@@ -1,17 +1,17 @@
 // Reads the SDK's metrics through OpenTelemetry, as a service would.
 
-import { INSTRUMENTS } from "#client/telemetry/instruments.js";
+import { INSTRUMENTS } from "#client/telemetry/instruments.ts";
 import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { describe, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { SteppedSdk } from "../../kit/clients/stepped-sdk.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { readMetricTable } from "../../kit/docs/metric-table.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { declaredMetrics, metricValue, parseSeries } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { SteppedSdk } from "../../kit/clients/stepped-sdk.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { readMetricTable } from "../../kit/docs/metric-table.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { declaredMetrics, metricValue, parseSeries } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const authority = await suiteDeployment().startAuthority();
 

@@ -5,8 +5,8 @@ import { promisify } from "node:util";
 
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
 
 /*
  * The client is ESM only, and CommonJS services `require` it: Node can,

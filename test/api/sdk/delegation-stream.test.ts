@@ -8,11 +8,11 @@ import {
   createUsers,
   delegated,
   delegatingConfiguration,
-} from "../../kit/deployment/delegation.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { endWith, startMethodProxy } from "../../kit/network/method-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
+} from "../../kit/deployment/delegation.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { endWith, startMethodProxy } from "../../kit/network/method-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
 
 const { url } = await suiteDeployment().startRedis();
 

@@ -2,7 +2,7 @@
 
 import { promisify } from "node:util";
 
-import { RpcError, toServiceError } from "#server/calls/status.js";
+import { RpcError, toServiceError } from "#server/calls/status.ts";
 import type { SessionClient, Validation } from "@coatcheck/client";
 import {
   DelegateSessionResponse,
@@ -19,9 +19,9 @@ import {
   delegated,
   rotated,
   startDelegating,
-} from "../../kit/deployment/delegation.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/deployment/delegation.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ACCEPT = { acceptDelegation: true };
 const HOUR = { lifetimeMs: 3_600_000 };

@@ -1,13 +1,13 @@
 // Tests end to end that the SDK sends only the touches that the store would record (P-82).
 
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import { ManualClock, startTestAuthority } from "#server/testing.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import { ManualClock, startTestAuthority } from "#server/testing.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { repetitions } from "../../kit/random/scale.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { repetitions } from "../../kit/random/scale.ts";
 
 const TOUCH_INTERVAL_MS = 60_000;
 const FLUSH_MS = 5_000;

@@ -1,8 +1,8 @@
 // Follows sessions with only the validator role, through the SDK and through raw gRPC calls.
 
-import type { SessionClient } from "#client/session-client.js";
-import type { Authority } from "#server/authority/create-authority.js";
-import { millisToDuration } from "#server/session/codec/convert.js";
+import type { SessionClient } from "#client/session-client.ts";
+import type { Authority } from "#server/authority/create-authority.ts";
+import { millisToDuration } from "#server/session/codec/convert.ts";
 import {
   type FollowedSession,
   ListAuditEventsRequest,
@@ -15,11 +15,11 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
-import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.ts";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ISSUER = keyedCaller("issuer", ["issuer", "revoker", "auditor"], "*");
 const EDGE = keyedCaller("edge", ["validator"], ["acme"]);

@@ -7,8 +7,8 @@ import { createRequire } from "node:module";
 import { context, createContextKey } from "@opentelemetry/api";
 import { GrpcInstrumentation } from "@opentelemetry/instrumentation-grpc";
 
-import { traceService } from "../../kit/telemetry/service-traces.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { traceService } from "../../kit/telemetry/service-traces.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /** What the service observed. */
 export interface ContextReport {
@@ -72,7 +72,7 @@ async function serve<Result>(name: string, work: () => Result): Promise<Awaited<
 
 const { createTestClient: createService, warmCache: warm } = await serve(
   "load",
-  () => import("../../kit/clients/sdk.js"),
+  () => import("../../kit/clients/sdk.ts"),
 );
 // Node's module cache keeps the request that loaded a module.
 requests.length = 0;

@@ -1,9 +1,9 @@
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { Deployment } from "../../kit/deployment/deployment.js";
-import { wrappedStore } from "../../kit/store/wrapped-store.js";
-import type { ContextReport } from "./sdk-context-process.js";
+import { Deployment } from "../../kit/deployment/deployment.ts";
+import { wrappedStore } from "../../kit/store/wrapped-store.ts";
+import type { ContextReport } from "./sdk-context-process.ts";
 
 const CALL = "grpc.coatcheck.v1.SessionService";
 

@@ -1,14 +1,14 @@
 // Tests idle timeout changes, labels, late exchanges and numeric subjects, from the SDK to the store.
 
-import { systemClock } from "#server/base/clock.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { systemClock } from "#server/base/clock.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import type { CreateOptions, Exchange, SessionLookup, TokenLike } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

@@ -1,11 +1,11 @@
 // The writer's cache keeps the result of its own update (P-125).
 
-import { TOKEN_PROOFS } from "#client/validation/token-proofs.js";
+import { TOKEN_PROOFS } from "#client/validation/token-proofs.ts";
 import { describe, expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 async function start() {
   const authority = await deployment.startAuthority();

@@ -3,7 +3,7 @@
 import type { OwnerCondition } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 const NOT_FOUND = { reason: "session-not-found", applied: "no" };
 

@@ -2,13 +2,13 @@
 
 import { performance } from "node:perf_hooks";
 
-import { PauseDetector } from "#client/transport/pause-detector.js";
+import { PauseDetector } from "#client/transport/pause-detector.ts";
 import type { SessionClientOptions } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
 
 /** Returns a function that moves a system clock forward, until the test ends. */
 function shift(clock: { now(): number }): (ms: number) => void {

@@ -2,21 +2,21 @@ import { readFileSync } from "node:fs";
 import { constants, createServer, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 
-import { systemClock } from "#client/base/clock.js";
-import { directChannel, toChannelCredentials } from "#client/transport/channel-options.js";
-import { probeInstances } from "#client/transport/store-probe.js";
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { silentLog } from "#server/base/log.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
+import { systemClock } from "#client/base/clock.ts";
+import { directChannel, toChannelCredentials } from "#client/transport/channel-options.ts";
+import { probeInstances } from "#client/transport/store-probe.ts";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { silentLog } from "#server/base/log.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.ts";
 import { Client, credentials } from "@grpc/grpc-js";
 import { describe, expect, it, vi } from "vitest";
 
-import { HealthClient } from "../../kit/clients/health.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { HealthClient } from "../../kit/clients/health.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 describe("the SDK keeps its connections (P-118)", () => {
   it.each([

@@ -3,10 +3,10 @@
 import type { ProviderLogin, Rotation, SessionClient } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { onNode } from "../../adapters/web/frameworks/http.js";
-import { Browser, connect, startApplication } from "../../adapters/web/site.js";
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { onNode } from "../../adapters/web/frameworks/http.ts";
+import { Browser, connect, startApplication } from "../../adapters/web/site.ts";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 const CART = new Map([
   ["cart", "7"],

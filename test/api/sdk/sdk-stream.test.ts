@@ -1,16 +1,16 @@
 // The SDK with a cold cache at a real authority (P-111, P-113).
 
-import { partitionOf } from "#server/session/partition.js";
-import type { ValidateCommand } from "#server/store/commands/validate-session.js";
+import { partitionOf } from "#server/session/partition.ts";
+import type { ValidateCommand } from "#server/store/commands/validate-session.ts";
 import type { Validation } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { wrappedStore, type Intercept } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { tokenInPartition } from "../../unit/client/support/partition-tokens.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { wrappedStore, type Intercept } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { tokenInPartition } from "../../unit/client/support/partition-tokens.ts";
 
 const PARTITIONS = Array.from({ length: 16 }, (_, partition) => partition);
 

@@ -3,13 +3,13 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 
-import { systemClock } from "#client/base/clock.js";
-import { openRoutes } from "#client/transport/routes.js";
-import { Subset } from "#client/transport/subset.js";
+import { systemClock } from "#client/base/clock.ts";
+import { openRoutes } from "#client/transport/routes.ts";
+import { Subset } from "#client/transport/subset.ts";
 import { type handleUnaryCall, Metadata, Server, ServerCredentials } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SEED = "seed";
 

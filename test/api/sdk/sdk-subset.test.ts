@@ -10,12 +10,12 @@ import { createServer as createTlsServer, type TlsOptions } from "node:tls";
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { describe, expect, it, vi } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { startEdgeDeployment } from "../edge/deployment.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { startEdgeDeployment } from "../edge/deployment.ts";
 
 const LOOPBACK = [1, 2, 3, 4, 5, 6].map((last) => `127.0.0.${last}`);
 const HAS_IPV6 = Object.values(networkInterfaces())

@@ -2,21 +2,21 @@
 
 import { setImmediate } from "node:timers/promises";
 
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import type { Store } from "#server/store/store.js";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import type { Store } from "#server/store/store.ts";
 import type { SessionClientOptions } from "@coatcheck/client";
 import { StreamSyncsResponse } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.js";
-import { callersSection, keyedCaller, newServiceKey } from "../../kit/deployment/callers.js";
-import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { SyncRelay } from "./sync-relay.js";
+import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.ts";
+import { callersSection, keyedCaller, newServiceKey } from "../../kit/deployment/callers.ts";
+import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { SyncRelay } from "./sync-relay.ts";
 
 const L_MS = PRODUCTION_TIMING.authority.maxStalenessMs;
 

@@ -1,7 +1,7 @@
 // Tests `watch({ expiries: true })` against a real authority.
 
-import { systemClock } from "#server/base/clock.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { systemClock } from "#server/base/clock.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import {
   effectOnSession,
   type ExpiredEvent,
@@ -12,10 +12,10 @@ import {
 import type { ListExpiriesRequest } from "@coatcheck/proto";
 import { expect, expectTypeOf, it } from "vitest";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import type { Instance, InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.ts";
 
 type Event = WatchEvent | ExpiredEvent;
 

@@ -1,6 +1,6 @@
 // Tests the SDK's `watch` against a real authority.
 
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import {
   checkpointRevision,
   effectOnSession,
@@ -12,12 +12,12 @@ import {
 } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 type Watch = AsyncIterableIterator<WatchEvent>;
 

@@ -6,13 +6,13 @@ import type { SessionClientOptions } from "@coatcheck/client";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it, vi } from "vitest";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { endWith, type Forward, startMethodProxy } from "../../kit/network/method-proxy.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { endWith, type Forward, startMethodProxy } from "../../kit/network/method-proxy.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 function ignore(): void {
   // The test expects this failure.

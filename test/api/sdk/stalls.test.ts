@@ -3,18 +3,18 @@
 
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 
-import { systemRandomness } from "#client/base/random.js";
-import { partitionOf } from "#server/session/partition.js";
-import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
+import { systemRandomness } from "#client/base/random.ts";
+import { partitionOf } from "#server/session/partition.ts";
+import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import { Deployment } from "../../kit/deployment/deployment.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { SEED } from "../../kit/random/seed.js";
-import { seededRandom } from "../../kit/random/seeded-random.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import { Deployment } from "../../kit/deployment/deployment.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { seededRandom } from "../../kit/random/seeded-random.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /** How often each scenario runs, each time with other stalls. */
 const ROUNDS = repetitions(12);

@@ -1,4 +1,4 @@
-import { bind } from "#server/transport/bind.js";
+import { bind } from "#server/transport/bind.ts";
 import {
   type RevocationServiceClient,
   type RevocationServiceServer,

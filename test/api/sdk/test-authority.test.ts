@@ -8,7 +8,7 @@ import {
 import { ManualClock, startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
 
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;

@@ -15,8 +15,8 @@ import express, { type ErrorRequestHandler } from "express";
 import { fastify } from "fastify";
 import { Hono } from "hono";
 
-import { Account } from "../../adapters/web/frameworks/connect-service.js";
-import type { Build } from "./build.js";
+import { Account } from "../../adapters/web/frameworks/connect-service.ts";
+import type { Build } from "./build.ts";
 
 export interface Application {
   readonly build: Build;

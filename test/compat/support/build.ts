@@ -4,9 +4,9 @@ import type * as Sdk from "@coatcheck/client";
 import type * as Proto from "@coatcheck/proto";
 import { inject } from "vitest";
 
-import type { AuthorityProcess, Deployment } from "../../kit/deployment/deployment.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { ROOT, startProcess, type Child } from "../../kit/process/child.js";
+import type { AuthorityProcess, Deployment } from "../../kit/deployment/deployment.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { ROOT, startProcess, type Child } from "../../kit/process/child.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -7,17 +7,17 @@ import { credentials } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 import { parseDocument } from "yaml";
 
-import { HealthClient } from "../../kit/clients/health.js";
-import { bearer, hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
-import type { Deployment } from "../../kit/deployment/deployment.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { CURRENT, outputOf, type Build } from "./build.js";
-import type { Fixture } from "./fixture.js";
-import { fixtureFolder, isSince, releasesSince } from "./releases.js";
-import { connect, type Call } from "./wire.js";
+import { HealthClient } from "../../kit/clients/health.ts";
+import { bearer, hashOfKey, newServiceKey } from "../../kit/deployment/callers.ts";
+import type { Deployment } from "../../kit/deployment/deployment.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { CURRENT, outputOf, type Build } from "./build.ts";
+import type { Fixture } from "./fixture.ts";
+import { fixtureFolder, isSince, releasesSince } from "./releases.ts";
+import { connect, type Call } from "./wire.ts";
 
 /** Whether the authority writes the data, or reads it before or after the upgrade. */
 export type Phase = "write" | "before" | "after";

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 
-import type { Instance, Phase } from "./deployment.js";
-import { fixtureFolder } from "./releases.js";
+import type { Instance, Phase } from "./deployment.ts";
+import { fixtureFolder } from "./releases.ts";
 
 /**
  * What releases/<name>/fixture.ts exports as `fixture`. The same folder holds `files/`, the release's

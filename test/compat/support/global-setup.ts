@@ -6,12 +6,12 @@ import { join } from "node:path";
 
 import type { TestProject } from "vitest/node";
 
-import { runTool } from "../../../scripts/run-tool.js";
-import { bundle } from "../../kit/process/bundle.js";
-import { ROOT } from "../../kit/process/child.js";
-import { createRoot, createTemporaryFolder, WORKSPACES } from "../../kit/process/compile.js";
-import { compileRelease } from "../../kit/process/release.js";
-import { RELEASES } from "./releases.js";
+import { runTool } from "../../../scripts/run-tool.ts";
+import { bundle } from "../../kit/process/bundle.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { createRoot, createTemporaryFolder, WORKSPACES } from "../../kit/process/compile.ts";
+import { compileRelease } from "../../kit/process/release.ts";
+import { RELEASES } from "./releases.ts";
 
 declare module "vitest" {
   interface ProvidedContext {

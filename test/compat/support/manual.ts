@@ -1,8 +1,8 @@
 import { execFileSync } from "node:child_process";
 import { relative } from "node:path";
 
-import { ROOT } from "../../kit/process/child.js";
-import { createTemporaryFolder } from "../../kit/process/compile.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { createTemporaryFolder } from "../../kit/process/compile.ts";
 
 const PATHS = [
   "docs",

@@ -1,10 +1,10 @@
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { expect } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { Build } from "./build.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { Build } from "./build.ts";
 
 const POLL = { intervalMs: 50 };
 export const DURABLE = { appendonly: "yes", appendfsync: "no" };

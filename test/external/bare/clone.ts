@@ -14,14 +14,14 @@ import { basename, delimiter, join } from "node:path";
 
 import { onTestFinished } from "vitest";
 
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Starts Redis as the tests do, and prints the reply that redis-cli gets from it. */
 const PROBE = `
 import { execFileSync } from "node:child_process";
-import { startRedis } from "./test/kit/redis/start-redis.js";
+import { startRedis } from "./test/kit/redis/start-redis.ts";
 const server = await startRedis();
 process.stdout.write(execFileSync("redis-cli", ["-p", String(server.port), "ping"]));
 await server.close();

@@ -3,8 +3,8 @@ import { dirname, join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { installServer } from "../servers/binaries.js";
-import { Clone } from "./clone.js";
+import { installServer } from "../servers/binaries.ts";
+import { Clone } from "./clone.ts";
 
 describe("servers from conda-forge", { timeout: 600_000 }, () => {
   it("replace an installed Redis 6, even without a home directory", async () => {

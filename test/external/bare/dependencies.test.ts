@@ -2,10 +2,10 @@ import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from 
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { Clone } from "./clone.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Clone } from "./clone.ts";
 
 const INSTALL_MS = 900_000;
 const HELP = "npm run coatcheck -- --help";
@@ -22,7 +22,7 @@ describe("the dependencies of a fresh clone", { timeout: INSTALL_MS }, () => {
     // This launcher installs at the same time as the first.
     await clone.run(HELP);
     const [address] = await authority.waitForLine(/127\.0\.0\.1:\d+/, INSTALL_MS);
-    expect(installed(clone, "tsx", "typescript", "vitest", "eslint")).toEqual(["tsx"]);
+    expect(installed(clone, "typescript", "vitest", "eslint")).toEqual([]);
     const inUse = clone.path("node_modules/@grpc/grpc-js/package.json");
     const { ino, ctimeMs } = statSync(inUse);
 
@@ -73,7 +73,7 @@ describe("the dependencies of a fresh clone", { timeout: INSTALL_MS }, () => {
 
   it("are not left half installed by a killed launcher", async () => {
     const clone = new Clone();
-    const killed = clone.start("setsid node scripts/launch.mjs --only=tsx server/src/main.ts");
+    const killed = clone.start("setsid node scripts/launch.mjs --only= server/src/main.ts");
     const staged = clone.path(`dist/staging/${killed.pid}/node_modules`);
     await eventually(() => existsSync(staged), { timeoutMs: INSTALL_MS });
     process.kill(-killed.pid, "SIGKILL");

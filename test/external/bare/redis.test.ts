@@ -5,8 +5,8 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { Clone } from "./clone.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Clone } from "./clone.ts";
 
 const DOWNLOAD_MS = 600_000;
 const APT = ["apt-get", "apt-cache"];

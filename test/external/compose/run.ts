@@ -7,11 +7,11 @@ import { randomUUID } from "node:crypto";
 
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { onExit } from "../../kit/process/on-exit.js";
-import { print } from "../../kit/process/print.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { onExit } from "../../kit/process/on-exit.ts";
+import { print } from "../../kit/process/print.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const NAME = `coatcheck-test-${randomUUID().slice(0, 8)}`;
 const PORTS = [await freePort(), await freePort()] as const;

@@ -6,11 +6,11 @@ import { request } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
-import { type Child, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
-import { etcd, kubeApiserver } from "./programs.js";
+import { type Child, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { TestCa } from "../../kit/tls/certificates.ts";
+import { etcd, kubeApiserver } from "./programs.ts";
 
 /** A real kube-apiserver and its etcd on loopback, without controllers or nodes. */
 export class ApiServer {

@@ -1,9 +1,9 @@
 import { parse, parseAllDocuments, stringify } from "yaml";
 
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { startProcess } from "../../kit/process/child.js";
-import { outputOf } from "./output.js";
-import { helm } from "./programs.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { startProcess } from "../../kit/process/child.ts";
+import { outputOf } from "./output.ts";
+import { helm } from "./programs.ts";
 
 export const CHART = "deploy/helm/coatcheck";
 

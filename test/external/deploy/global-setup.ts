@@ -5,7 +5,7 @@ import {
   kubeApiserver,
   kubeControllerManager,
   nodePrefix,
-} from "./programs.js";
+} from "./programs.ts";
 
 /** Installs the programs up front, so that tests neither race to install them nor time out. */
 export function setup(): void {

@@ -5,11 +5,11 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { compiledEntry, compileTree } from "../../kit/process/compile.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { FAILOVER, type Shell } from "../../store/redis/guide-shell.js";
-import { Network } from "./network.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { compiledEntry, compileTree } from "../../kit/process/compile.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { FAILOVER, type Shell } from "../../store/redis/guide-shell.ts";
+import { Network } from "./network.ts";
 
 /** `step-down` can wait for two minutes twice. */
 const BLOCK_MS_MAX = 300_000;

@@ -1,17 +1,17 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 
-import { SERVER_VERSION } from "#server/base/version.js";
+import { SERVER_VERSION } from "#server/base/version.ts";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { type ImageConfig, LocalImage } from "./local-image.js";
-import { outputOf } from "./output.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { type ImageConfig, LocalImage } from "./local-image.ts";
+import { outputOf } from "./output.ts";
 
 interface ComposeService {
   readonly environment: Readonly<Record<string, string>>;

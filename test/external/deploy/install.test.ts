@@ -2,8 +2,8 @@
 
 import { afterAll, beforeAll, expect, it } from "vitest";
 
-import { ApiServer } from "./api-server.js";
-import { CHART, manualValues, type Resource, runHelm, setFlags, VOTING } from "./chart.js";
+import { ApiServer } from "./api-server.ts";
+import { CHART, manualValues, type Resource, runHelm, setFlags, VOTING } from "./chart.ts";
 
 const PODS = "/api/v1/namespaces/auth/pods";
 const AUTHORITY = "/apis/apps/v1/namespaces/auth/statefulsets/coatcheck";

@@ -10,9 +10,9 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 
-import { type Child, startChild } from "../../kit/process/child.js";
-import { TestCa } from "../../kit/tls/certificates.js";
-import { type Container, find, type PodSpec, type Resource, type Volume } from "./chart.js";
+import { type Child, startChild } from "../../kit/process/child.ts";
+import { TestCa } from "../../kit/tls/certificates.ts";
+import { type Container, find, type PodSpec, type Resource, type Volume } from "./chart.ts";
 
 type Files = Readonly<Record<string, string | Buffer>>;
 

@@ -11,9 +11,9 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
-import { outputOf } from "./output.js";
-import { buildah, nodePrefix } from "./programs.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
+import { outputOf } from "./output.ts";
+import { buildah, nodePrefix } from "./programs.ts";
 
 /** The programs of this machine that the Dockerfile needs in its base, besides Node. */
 const PROGRAMS = ["/bin/sh", "/usr/bin/env", "/usr/bin/install", "/usr/bin/chmod"];

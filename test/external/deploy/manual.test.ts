@@ -4,21 +4,21 @@ import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
 import { parseAllDocuments, stringify } from "yaml";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { filesUnder } from "../../kit/docs/files.js";
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { manualValues, type Resource } from "./chart.js";
-import { outputOf } from "./output.js";
-import { helm } from "./programs.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { filesUnder } from "../../kit/docs/files.ts";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { manualValues, type Resource } from "./chart.ts";
+import { outputOf } from "./output.ts";
+import { helm } from "./programs.ts";
 
 /** Runs the manual's commands that check the rendered files, after an edit of its values. */
 async function checkRendered(edit: (values: string) => string): Promise<string> {
   const folder = deployment.folder();
   writeFileSync(join(folder, "values.yaml"), edit(stringify(manualValues())));
   for (const name of ["deploy", "node_modules"]) symlinkSync(ROOT + name, join(folder, name));
-  const node = `"${process.execPath}" --conditions=@coatcheck/source --import=tsx`;
+  const node = `"${process.execPath}" --conditions=@coatcheck/source`;
   const script = [
     `cd "${folder}"; PATH="${dirname(helm())}:$PATH"`,
     `coatcheck() { ${node} "${ROOT}server/src/cli/coatcheck.ts" "$@"; }`,

@@ -4,9 +4,9 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { fromDebian } from "../../kit/reverse-proxies/programs.js";
-import { createProject, type Shell, startShell } from "../../store/redis/guide-shell.js";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { fromDebian } from "../../kit/reverse-proxies/programs.ts";
+import { createProject, type Shell, startShell } from "../../store/redis/guide-shell.ts";
 
 const UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 

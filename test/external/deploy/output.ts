@@ -1,4 +1,4 @@
-import type { Child } from "../../kit/process/child.js";
+import type { Child } from "../../kit/process/child.ts";
 
 /** Waits for a process to end and returns its stdout. Rejects with all its output if it fails. */
 export async function outputOf(child: Child): Promise<string> {

@@ -7,13 +7,13 @@ import { TLSSocket } from "node:tls";
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { find, render, VOTING } from "./chart.js";
-import { LocalCluster, type LocalPod } from "./local-cluster.js";
-import { outputOf } from "./output.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { find, render, VOTING } from "./chart.ts";
+import { LocalCluster, type LocalPod } from "./local-cluster.ts";
+import { outputOf } from "./output.ts";
 
 const EDGE_HOST = "coatcheck-edge.auth.svc.cluster.local";
 

@@ -8,11 +8,11 @@ import { createServer } from "node:net";
 
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
-import { compiledEntry, compileTree, WORKSPACES } from "../../kit/process/compile.js";
-import { listeningPort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
+import { compiledEntry, compileTree, WORKSPACES } from "../../kit/process/compile.ts";
+import { listeningPort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const root = compileTree();
 const MAIN = compiledEntry(root, "server/src/main.ts");

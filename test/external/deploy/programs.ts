@@ -1,4 +1,4 @@
-import { fromCondaForge, fromDebian } from "../../kit/reverse-proxies/programs.js";
+import { fromCondaForge, fromDebian } from "../../kit/reverse-proxies/programs.ts";
 
 /* Finds the real programs, or installs them once. Each function returns the path of one. */
 

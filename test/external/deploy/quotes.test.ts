@@ -1,12 +1,12 @@
 // Helm reads values as YAML 1.1, which changes names such as 007 and no.
 
-import { fileSchema } from "#server/configuration/schema.js";
-import { edgeSchema } from "#server/edge/schema.js";
+import { fileSchema } from "#server/configuration/schema.ts";
+import { edgeSchema } from "#server/edge/schema.ts";
 import { expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 import { z } from "zod";
 
-import { CHART, find, manualValues, render, runHelm, setFlags } from "./chart.js";
+import { CHART, find, manualValues, render, runHelm, setFlags } from "./chart.ts";
 
 /** Renders the manual's values, with `text` written unquoted in place of the tenant `acme`. */
 async function renderTenant(text: string): Promise<string> {

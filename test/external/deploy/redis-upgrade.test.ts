@@ -2,10 +2,10 @@
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { AcknowledgedWrites } from "../../store/redis/topologies/acknowledged-writes.js";
-import { type Host, STEP_DOWN, ThreeHosts } from "../../store/redis/topologies/three-hosts.js";
-import { installServer } from "../servers/binaries.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { AcknowledgedWrites } from "../../store/redis/topologies/acknowledged-writes.ts";
+import { type Host, STEP_DOWN, ThreeHosts } from "../../store/redis/topologies/three-hosts.ts";
+import { installServer } from "../servers/binaries.ts";
 
 it("finishes without a loss, even if the old primary cannot load a full copy", async () => {
   const newer = installServer({ program: "redis-server", version: "8.8.0" });

@@ -5,12 +5,12 @@ import { execFileSync } from "node:child_process";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { createTemporaryFolder } from "../../kit/process/compile.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ApiServer } from "./api-server.js";
-import { CHART, manualValues, type PodSpec, runHelm, setFlags } from "./chart.js";
-import { CONTROLLER_VERSIONS, kubeControllerManager } from "./programs.js";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { createTemporaryFolder } from "../../kit/process/compile.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ApiServer } from "./api-server.ts";
+import { CHART, manualValues, type PodSpec, runHelm, setFlags } from "./chart.ts";
+import { CONTROLLER_VERSIONS, kubeControllerManager } from "./programs.ts";
 
 const PODS = "/api/v1/namespaces/auth/pods";
 const RELEASE = "cdd485ce";

@@ -2,14 +2,14 @@
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 
-import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
+import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.ts";
 import { expect, it } from "vitest";
 
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { createTemporaryFolder } from "../../kit/process/compile.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { outputOf } from "./output.js";
-import { systemdAnalyze } from "./programs.js";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { createTemporaryFolder } from "../../kit/process/compile.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { outputOf } from "./output.ts";
+import { systemdAnalyze } from "./programs.ts";
 
 const UNIT = readFileSync(`${ROOT}deploy/systemd/coatcheck@.service`, "utf8");
 

@@ -1,10 +1,10 @@
-import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
-import { isMetricsTls } from "#server/transport/exposure.js";
+import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.ts";
+import { isMetricsTls } from "#server/transport/exposure.ts";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { CHART, find, manualValues, render, type Resource, runHelm, VOTING } from "./chart.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { CHART, find, manualValues, render, type Resource, runHelm, VOTING } from "./chart.ts";
 
 it("mounts the manual's delegation key where the configuration names it", async () => {
   const { authority } = parse(docsCodeBlock("delegation.md", "# Helm values")) as {

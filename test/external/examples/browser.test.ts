@@ -1,9 +1,9 @@
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { PASSWORD, Shopper } from "./shopper.js";
-import { serve, startTwoShops } from "./two-shops.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PASSWORD, Shopper } from "./shopper.ts";
+import { serve, startTwoShops } from "./two-shops.ts";
 
 let browser: Browser;
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { systemClock } from "#server/base/clock.js";
+import { systemClock } from "#server/base/clock.ts";
 import { RevocationReason } from "@coatcheck/proto";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -10,13 +10,13 @@ import {
   startConsole,
   startConsoleAuthority,
   SUPPORT_URI,
-} from "../../api/console/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ConsoleTab } from "./console-tab.js";
+} from "../../api/console/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ConsoleTab } from "./console-tab.ts";
 
 const PHONE = {
   ipAddress: "203.0.113.7",

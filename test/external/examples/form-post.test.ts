@@ -4,11 +4,11 @@ import express from "express";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { CALLBACK_SERVERS } from "../../adapters/web/frameworks/callbacks.js";
-import { serve as listen } from "../../adapters/web/frameworks/framework.js";
-import { onNode } from "../../adapters/web/frameworks/http.js";
-import { openSite } from "../../adapters/web/site.js";
-import { serve } from "./two-shops.js";
+import { CALLBACK_SERVERS } from "../../adapters/web/frameworks/callbacks.ts";
+import { serve as listen } from "../../adapters/web/frameworks/framework.ts";
+import { onNode } from "../../adapters/web/frameworks/http.ts";
+import { openSite } from "../../adapters/web/site.ts";
+import { serve } from "./two-shops.ts";
 
 const STATE = `"><script>alert(1)</script> ä&amp;+'`;
 

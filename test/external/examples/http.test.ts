@@ -1,10 +1,10 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { Users } from "../../../examples/shop/users.js";
-import { startProcess } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PASSWORD, Shopper } from "./shopper.js";
-import { startTwoShops } from "./two-shops.js";
+import { Users } from "../../../examples/shop/users.ts";
+import { startProcess } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PASSWORD, Shopper } from "./shopper.ts";
+import { startTwoShops } from "./two-shops.ts";
 
 const NEW_PASSWORD = "a longer and newer one";
 

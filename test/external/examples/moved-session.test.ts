@@ -6,10 +6,10 @@ import { createServer } from "node:https";
 import { chromium } from "playwright-core";
 import { expect, it } from "vitest";
 
-import { openMigration } from "../../adapters/express-session/shop.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { listenDuringTest } from "../../kit/network/listen.js";
-import { serve } from "./two-shops.js";
+import { openMigration } from "../../adapters/express-session/shop.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { listenDuringTest } from "../../kit/network/listen.ts";
+import { serve } from "./two-shops.ts";
 
 it("keeps a moved session through plain-HTTP visits and a cross-site POST", async () => {
   const { clock, sessions, old, current } = await openMigration(

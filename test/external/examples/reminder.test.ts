@@ -1,10 +1,10 @@
 import { expect, it, vi } from "vitest";
 
-import { createReminderQueue, remind } from "../../../examples/shop/reminder.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { Shopper } from "./shopper.js";
-import { startTwoShops } from "./two-shops.js";
+import { createReminderQueue, remind } from "../../../examples/shop/reminder.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Shopper } from "./shopper.ts";
+import { startTwoShops } from "./two-shops.ts";
 
 async function queueReminder() {
   const shops = await startTwoShops();

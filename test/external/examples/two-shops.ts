@@ -4,13 +4,13 @@ import { createServer, type RequestListener } from "node:http";
 import type { SessionClient } from "@coatcheck/client";
 import type { TOTP } from "otpauth";
 
-import { createShop } from "../../../examples/shop/app.js";
-import { Users } from "../../../examples/shop/users.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { listenDuringTest } from "../../kit/network/listen.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { PASSWORD } from "./shopper.js";
+import { createShop } from "../../../examples/shop/app.ts";
+import { Users } from "../../../examples/shop/users.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { listenDuringTest } from "../../kit/network/listen.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { PASSWORD } from "./shopper.ts";
 
 interface TwoShops {
   /** The origins of the instances. Cookies ignore ports, so both receive the same cookies. */

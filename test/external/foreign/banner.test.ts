@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
-import { startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { pathWithGhz } from "../../kit/process/ghz.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { codeBlocksOf } from "../../kit/docs/code-blocks.ts";
+import { startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { pathWithGhz } from "../../kit/process/ghz.ts";
 
 /*
  * The call that `npm start` prints, as a newcomer runs it: copied whole into a

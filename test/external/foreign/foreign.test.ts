@@ -3,11 +3,11 @@ import { promisify } from "node:util";
 
 import { beforeAll, describe, expect, inject, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { ROOT, type Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { testFolder } from "../../kit/process/test-folder.js";
-import { generatePythonStubs } from "./programs.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { ROOT, type Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { testFolder } from "../../kit/process/test-folder.ts";
+import { generatePythonStubs } from "./programs.ts";
 
 /*
  * Python's grpcio and grpcurl use only the .proto files. Each runs a session's whole lifecycle and

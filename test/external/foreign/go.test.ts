@@ -9,13 +9,13 @@ import { promisify } from "node:util";
 import { RotationTrigger, SetIncidentModeRequest } from "@coatcheck/proto";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { delegated } from "../../kit/deployment/delegation.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import { delegated } from "../../kit/deployment/delegation.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /* Builds examples/go as its README says, and runs it against an authority behind TCP proxies. */
 

@@ -4,18 +4,18 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { sleep } from "#server/base/clock.js";
-import { runGhz } from "#server/cli/load/ghz.js";
+import { sleep } from "#server/base/clock.ts";
+import { runGhz } from "#server/cli/load/ghz.ts";
 import { SessionServiceService, SessionState } from "@coatcheck/proto";
 import { Server, ServerCredentials, status } from "@grpc/grpc-js";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { pathWithGhz } from "../../kit/process/ghz.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { pathWithGhz } from "../../kit/process/ghz.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 // Built during collection, so that a slow download does not time a test out.
 const PATH = pathWithGhz();

@@ -8,11 +8,11 @@ import { promisify } from "node:util";
 import { SessionServiceService, ValidateSessionRequest } from "@coatcheck/proto";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
-import { compiledEntry, compileTree, createTemporaryFolder } from "../../kit/process/compile.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { installOnce, run } from "../../kit/reverse-proxies/programs.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
+import { compiledEntry, compileTree, createTemporaryFolder } from "../../kit/process/compile.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { installOnce, run } from "../../kit/reverse-proxies/programs.ts";
 
 /** Enough to download and compile gRPC on a slow machine. */
 const BUILD_MS = 600_000;

@@ -4,8 +4,8 @@ import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { type CodeBlock, codeBlocksOf } from "../../kit/docs/code-blocks.js";
-import { ROOT } from "../../kit/process/child.js";
+import { type CodeBlock, codeBlocksOf } from "../../kit/docs/code-blocks.ts";
+import { ROOT } from "../../kit/process/child.ts";
 
 const run = promisify(execFile);
 

@@ -7,12 +7,12 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
-import { ROOT } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { pathWithGhz } from "../../kit/process/ghz.js";
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { createProject, startShell } from "../../store/redis/guide-shell.js";
+import { codeBlocksOf } from "../../kit/docs/code-blocks.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { pathWithGhz } from "../../kit/process/ghz.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { createProject, startShell } from "../../store/redis/guide-shell.ts";
 
 // Built during collection, so that a slow build does not time the test out.
 const PATH = pathWithGhz();

@@ -13,19 +13,19 @@ import {
   delegated,
   delegatingConfiguration,
   rotated,
-} from "../../kit/deployment/delegation.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { startMethodProxy } from "../../kit/network/method-proxy.js";
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { startHttpServer } from "../proxies/backend.js";
+} from "../../kit/deployment/delegation.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { startMethodProxy } from "../../kit/network/method-proxy.ts";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { startHttpServer } from "../proxies/backend.ts";
 import {
   BUILD_MS,
   buildGoExample,
   copyGoExample,
   generatePythonStubs,
   markedBlock,
-} from "./programs.js";
+} from "./programs.ts";
 
 /* Runs the Go example's HTTP service, and a Python service written from docs/other-languages.md. */
 

@@ -11,11 +11,11 @@ import { promisify } from "node:util";
 import { credentials, Server, ServerCredentials } from "@grpc/grpc-js";
 import { beforeAll, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { print } from "../../kit/process/print.js";
-import type { Certificate } from "../../kit/tls/certificates.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { print } from "../../kit/process/print.ts";
+import type { Certificate } from "../../kit/tls/certificates.ts";
 
 const MODULE = "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible";
 const FOLDER = `${ROOT}node_modules/.cache/h2spec`;

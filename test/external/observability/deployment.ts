@@ -5,10 +5,10 @@ import { PrometheusExporter } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { Redis } from "ioredis";
 
-import type { Deployment } from "../../kit/deployment/deployment.js";
-import { freePort } from "../../kit/process/free-port.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
+import type { Deployment } from "../../kit/deployment/deployment.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /** A Redis, an authority whose certificate expires soon, and services that generate load. */
 export interface LoadedSystem {

@@ -1,5 +1,5 @@
-import type { Panel } from "../../../scripts/dashboard-panels.js";
-import { drawSvg } from "../../kit/telemetry/draw-svg.js";
+import type { Panel } from "../../../scripts/dashboard-panels.ts";
+import { drawSvg } from "../../kit/telemetry/draw-svg.ts";
 
 /** A point in a chart. Its value is null if Prometheus had no sample, which leaves a gap. */
 export interface Point {

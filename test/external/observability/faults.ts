@@ -1,5 +1,5 @@
-import { eventually } from "../../kit/time/eventually.js";
-import type { LoadedSystem } from "./deployment.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { LoadedSystem } from "./deployment.ts";
 
 /** A fault to inject. It lasts until the conditions of its alerts have been met. */
 interface Fault {

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /** One series of a query result: its labels, and its values by Unix time in seconds. */
 export interface Series {

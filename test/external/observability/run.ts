@@ -10,16 +10,16 @@ import { parseArgs } from "node:util";
 
 import { parse } from "yaml";
 
-import { type Panel, ROWS } from "../../../scripts/dashboard-panels.js";
-import { DASHBOARD_PATH, renderDashboard } from "../../../scripts/dashboard.js";
-import { Deployment } from "../../kit/deployment/deployment.js";
-import { ROOT } from "../../kit/process/child.js";
-import { print } from "../../kit/process/print.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { type LoadedSystem, startLoadedSystem } from "./deployment.js";
-import { drawPanels, type Episode, type Point } from "./draw-panels.js";
-import { listFaults } from "./faults.js";
-import { type Series, nowSeconds, type Prometheus, startPrometheus } from "./prometheus-server.js";
+import { type Panel, ROWS } from "../../../scripts/dashboard-panels.ts";
+import { DASHBOARD_PATH, renderDashboard } from "../../../scripts/dashboard.ts";
+import { Deployment } from "../../kit/deployment/deployment.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { print } from "../../kit/process/print.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { type LoadedSystem, startLoadedSystem } from "./deployment.ts";
+import { drawPanels, type Episode, type Point } from "./draw-panels.ts";
+import { listFaults } from "./faults.ts";
+import { type Series, nowSeconds, type Prometheus, startPrometheus } from "./prometheus-server.ts";
 
 interface Rule {
   readonly alert: string;

@@ -1,4 +1,4 @@
-import type { Sandbox } from "./sandbox.js";
+import type { Sandbox } from "./sandbox.ts";
 
 /** One cell of the test matrix: a way to install and use the packages. */
 export interface Cell {

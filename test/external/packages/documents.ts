@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
-import { ROOT } from "../../kit/process/child.js";
+import { codeBlocksOf } from "../../kit/docs/code-blocks.ts";
+import { ROOT } from "../../kit/process/child.ts";
 
 const PAGES = [
   "docs/guide/express.md",

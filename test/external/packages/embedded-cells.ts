@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { readManifest } from "../../../scripts/release/manifests.js";
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { Cell } from "./cell.js";
-import { documentedLines } from "./documents.js";
-import { type Sandbox, shell } from "./sandbox.js";
+import { readManifest } from "../../../scripts/release/manifests.ts";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { Cell } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
+import { type Sandbox, shell } from "./sandbox.ts";
 
 /** These check the packages that scripts/embed.mjs builds into the server. */
 export const EMBEDDED_CELLS: readonly Cell[] = [

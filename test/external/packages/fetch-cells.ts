@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 
-import type { Cell } from "./cell.js";
-import { RUN_WITH } from "./runtime-cells.js";
-import { shell } from "./sandbox.js";
+import type { Cell } from "./cell.ts";
+import { RUN_WITH } from "./runtime-cells.ts";
+import { shell } from "./sandbox.ts";
 
 type Runtime = keyof typeof RUN_WITH;
 

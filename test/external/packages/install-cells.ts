@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { readManifest, WORKSPACES } from "../../../scripts/release/manifests.js";
-import { ROOT } from "../../kit/process/child.js";
-import type { Cell } from "./cell.js";
-import { documentedLines } from "./documents.js";
-import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";
-import { runExpressExample } from "./readme-cells.js";
-import { type Sandbox, shell } from "./sandbox.js";
+import { readManifest, WORKSPACES } from "../../../scripts/release/manifests.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import type { Cell } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
+import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.ts";
+import { runExpressExample } from "./readme-cells.ts";
+import { type Sandbox, shell } from "./sandbox.ts";
 
 /** B-21. */
 const SDK_PACKAGES_MAX = 40;

@@ -4,8 +4,8 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { basename, join } from "node:path";
 
-import { readManifest } from "../../../scripts/release/manifests.js";
-import { ROOT } from "../../../scripts/run-tool.js";
+import { readManifest } from "../../../scripts/release/manifests.ts";
+import { ROOT } from "../../../scripts/run-tool.ts";
 
 /** An entry of package-lock.json. Its other fields have the same format as in a registry. */
 interface LockEntry {

@@ -1,8 +1,8 @@
-import { startProcess } from "../../kit/process/child.js";
-import type { Cell } from "./cell.js";
-import { documentedLines } from "./documents.js";
-import { ALL_ENTRIES, program, runProgram } from "./program.js";
-import { ALLOW_SCRIPTS, type Sandbox } from "./sandbox.js";
+import { startProcess } from "../../kit/process/child.ts";
+import type { Cell } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
+import { ALL_ENTRIES, program, runProgram } from "./program.ts";
+import { ALLOW_SCRIPTS, type Sandbox } from "./sandbox.ts";
 
 const SERVE = "node_modules/.bin/coatcheck serve";
 /** npx builds Coatcheck before it serves. */

@@ -6,12 +6,12 @@ import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
 import { type Browser, chromium, type Page } from "playwright-core";
 
-import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
-import { startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { type Cell, RuntimeMissing } from "./cell.js";
-import { documentedLines } from "./documents.js";
-import { type Sandbox, shell } from "./sandbox.js";
+import { codeBlocksOf } from "../../kit/docs/code-blocks.ts";
+import { startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { type Cell, RuntimeMissing } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
+import { type Sandbox, shell } from "./sandbox.ts";
 
 /** Builds the files of docs/sdk/nextjs.md, and uses the application in a browser. */
 export const NEXTJS_CELL: Cell = { name: "Next.js 16.5", run };

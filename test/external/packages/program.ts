@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 
-import { readManifest, type Workspace, WORKSPACES } from "../../../scripts/release/manifests.js";
-import { ROOT } from "../../kit/process/child.js";
-import { shell } from "./sandbox.js";
+import { readManifest, type Workspace, WORKSPACES } from "../../../scripts/release/manifests.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { shell } from "./sandbox.ts";
 
 const SUCCESS_LINE = "created, cached, revoked";
 const TESTING = "@coatcheck/server/testing";

@@ -3,13 +3,13 @@ import { spawn } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { pathWithGhz } from "../../kit/process/ghz.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { Cell } from "./cell.js";
-import { documentedLines } from "./documents.js";
-import { type Sandbox, shell } from "./sandbox.js";
+import { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { pathWithGhz } from "../../kit/process/ghz.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { Cell } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
+import { type Sandbox, shell } from "./sandbox.ts";
 
 /** Runs the commands of docs/quickstart.md as one script. Only the ports are changed. */
 export const QUICKSTART_CELL: Cell = { name: "the quickstart", isCore: true, run: quickstart };

@@ -4,14 +4,14 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { startRedis } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { Shopper } from "../examples/shopper.js";
-import type { Cell } from "./cell.js";
-import { documentedLines, documentedProgram } from "./documents.js";
-import { type Sandbox, shell } from "./sandbox.js";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { startRedis } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Shopper } from "../examples/shopper.ts";
+import type { Cell } from "./cell.ts";
+import { documentedLines, documentedProgram } from "./documents.ts";
+import { type Sandbox, shell } from "./sandbox.ts";
 
 /** The programs in the README and the manual, against the installed `coatcheck` command. */
 export const README_CELLS: readonly Cell[] = [

@@ -7,22 +7,22 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { pack } from "../../../scripts/release/pack.js";
-import { onExit } from "../../kit/process/on-exit.js";
-import { print } from "../../kit/process/print.js";
-import { verdictOf } from "./cell.js";
-import { EMBEDDED_CELLS } from "./embedded-cells.js";
-import { FETCH_CELLS } from "./fetch-cells.js";
-import { INSTALL_CELLS } from "./install-cells.js";
-import { useLockedRegistry } from "./locked-registry.js";
-import { MANAGER_CELLS } from "./manager-cells.js";
-import { NEXTJS_CELL } from "./nextjs-cell.js";
-import { QUICKSTART_CELL } from "./quickstart-cell.js";
-import { README_CELLS } from "./readme-cells.js";
-import { RUNNER_CELLS } from "./runner-cells.js";
-import { RUNTIME_CELLS } from "./runtime-cells.js";
-import { Sandbox, shell } from "./sandbox.js";
-import { TYPESCRIPT_CELLS } from "./typescript-cells.js";
+import { pack } from "../../../scripts/release/pack.ts";
+import { onExit } from "../../kit/process/on-exit.ts";
+import { print } from "../../kit/process/print.ts";
+import { verdictOf } from "./cell.ts";
+import { EMBEDDED_CELLS } from "./embedded-cells.ts";
+import { FETCH_CELLS } from "./fetch-cells.ts";
+import { INSTALL_CELLS } from "./install-cells.ts";
+import { useLockedRegistry } from "./locked-registry.ts";
+import { MANAGER_CELLS } from "./manager-cells.ts";
+import { NEXTJS_CELL } from "./nextjs-cell.ts";
+import { QUICKSTART_CELL } from "./quickstart-cell.ts";
+import { README_CELLS } from "./readme-cells.ts";
+import { RUNNER_CELLS } from "./runner-cells.ts";
+import { RUNTIME_CELLS } from "./runtime-cells.ts";
+import { Sandbox, shell } from "./sandbox.ts";
+import { TYPESCRIPT_CELLS } from "./typescript-cells.ts";
 
 const { values, positionals: filters } = parseArgs({
   allowPositionals: true,

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 
-import { developmentVersions } from "../../../scripts/release/manifests.js";
-import { ROOT } from "../../kit/process/child.js";
-import type { Cell } from "./cell.js";
-import { documentedLines } from "./documents.js";
-import { JEST } from "./runtime-cells.js";
-import { type Sandbox, shell } from "./sandbox.js";
+import { developmentVersions } from "../../../scripts/release/manifests.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import type { Cell } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
+import { JEST } from "./runtime-cells.ts";
+import { type Sandbox, shell } from "./sandbox.ts";
 
 /** How each runner offers its timer functions, and the option that advances them automatically. */
 const RUNNERS = {

@@ -1,9 +1,9 @@
-import { startProcess } from "../../kit/process/child.js";
-import { TestCa } from "../../kit/tls/certificates.js";
-import type { Cell } from "./cell.js";
-import { documentedLines } from "./documents.js";
-import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";
-import { type Sandbox, shell } from "./sandbox.js";
+import { startProcess } from "../../kit/process/child.ts";
+import { TestCa } from "../../kit/tls/certificates.ts";
+import type { Cell } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
+import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.ts";
+import { type Sandbox, shell } from "./sandbox.ts";
 
 const ESBUILD = "esbuild@0.28.2";
 const WEBPACK = "webpack@5.114.2 webpack-cli@6.0.1";

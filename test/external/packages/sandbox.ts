@@ -1,11 +1,11 @@
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { run } from "../../../scripts/release/command.js";
-import { developmentVersions, readManifest } from "../../../scripts/release/manifests.js";
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { RuntimeMissing } from "./cell.js";
-import { documentedLines } from "./documents.js";
+import { run } from "../../../scripts/release/command.ts";
+import { developmentVersions, readManifest } from "../../../scripts/release/manifests.ts";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { RuntimeMissing } from "./cell.ts";
+import { documentedLines } from "./documents.ts";
 
 /**
  * For each JavaScript runtime, its npm package and the folder in that package that holds its

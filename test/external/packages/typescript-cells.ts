@@ -1,6 +1,6 @@
-import type { Cell } from "./cell.js";
-import { documentedProgram } from "./documents.js";
-import { ALL_ENTRIES, program, runProgram } from "./program.js";
+import type { Cell } from "./cell.ts";
+import { documentedProgram } from "./documents.ts";
+import { ALL_ENTRIES, program, runProgram } from "./program.ts";
 
 const VERSIONS = { "5.4": "5.4.5", "5.9": "5.9.3", "6": "6.0.3", "7": "7.1.2" };
 type Compiler = keyof typeof VERSIONS;

@@ -1,16 +1,16 @@
 // The SDK through real gRPC proxies with their default settings (P-120).
 
-import type { Authority } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.ts";
 import { systemClock } from "@coatcheck/client";
 import { describe, expect, it, vi } from "vitest";
 
-import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { startGrpcProxy } from "../../kit/reverse-proxies/grpc-proxy.js";
-import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { instanceOfSyncStream, SteppedSdk } from "../../kit/clients/stepped-sdk.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { startGrpcProxy } from "../../kit/reverse-proxies/grpc-proxy.ts";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const HOST = "127.0.0.1";
 const CONCURRENCY = 32;

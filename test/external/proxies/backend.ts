@@ -12,23 +12,23 @@ import {
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
-import { sign } from "#client/web/signatures.js";
-import { call, connect } from "#server/cli/common/connection.js";
+import { sign } from "#client/web/signatures.ts";
+import { call, connect } from "#server/cli/common/connection.ts";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 import { ImportSessionsRequest } from "@coatcheck/proto";
 import { parseDocument } from "yaml";
 
-import type { Deployment } from "../../kit/deployment/deployment.js";
-import { listenDuringTest } from "../../kit/network/listen.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
-import { python } from "../../kit/reverse-proxies/programs.js";
+import type { Deployment } from "../../kit/deployment/deployment.ts";
+import { listenDuringTest } from "../../kit/network/listen.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.ts";
+import { python } from "../../kit/reverse-proxies/programs.ts";
 import {
   type Ports,
   PROXIES,
   type ProxyName,
   type Scope,
-} from "../../kit/reverse-proxies/start-proxy.js";
+} from "../../kit/reverse-proxies/start-proxy.ts";
 
 export const ALL_PROXIES: readonly ProxyName[] = [...PROXIES, "Traefik"];
 /** The staleness bound L. These tests wait for it in real time. */

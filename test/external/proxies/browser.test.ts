@@ -5,8 +5,8 @@ import type { RequestListener } from "node:http";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { ALL_PROXIES, startHttpServer, send } from "./backend.js";
-import { deploy } from "./deployment.js";
+import { ALL_PROXIES, startHttpServer, send } from "./backend.ts";
+import { deploy } from "./deployment.ts";
 
 let browser: Browser;
 

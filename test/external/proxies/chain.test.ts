@@ -3,31 +3,31 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { parseDelegation } from "#server/session/delegation-token.js";
+import { parseDelegation } from "#server/session/delegation-token.ts";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Document, parseDocument } from "yaml";
 
-import { rotated } from "../../kit/deployment/delegation.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { codeBlocksOf, docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { GuideProject } from "../../kit/docs/guide-project.js";
-import { type Child, startProcess } from "../../kit/process/child.js";
-import { compileTree } from "../../kit/process/compile.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { python } from "../../kit/reverse-proxies/programs.js";
-import { startProxy } from "../../kit/reverse-proxies/start-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { readWithinBound } from "../../kit/time/within-bound.js";
+import { rotated } from "../../kit/deployment/delegation.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { codeBlocksOf, docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { GuideProject } from "../../kit/docs/guide-project.ts";
+import { type Child, startProcess } from "../../kit/process/child.ts";
+import { compileTree } from "../../kit/process/compile.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { python } from "../../kit/reverse-proxies/programs.ts";
+import { startProxy } from "../../kit/reverse-proxies/start-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { readWithinBound } from "../../kit/time/within-bound.ts";
 import {
   BUILD_MS,
   buildGoExample,
   copyGoExample,
   generatePythonStubs,
   markedBlock,
-} from "../foreign/programs.js";
-import { PYTHON_ENV } from "./backend.js";
+} from "../foreign/programs.ts";
+import { PYTHON_ENV } from "./backend.ts";
 
 /*
  * Builds this chain from the manual's files and commands, in a setup of `coatcheck init`:

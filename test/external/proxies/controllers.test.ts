@@ -6,9 +6,9 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { ROOT } from "../../kit/process/child.js";
-import { send } from "./backend.js";
-import { deploy, type Deployment } from "./deployment.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { send } from "./backend.ts";
+import { deploy, type Deployment } from "./deployment.ts";
 
 const MANUAL = readFileSync(`${ROOT}docs/operations/edge-proxy.md`, "utf8");
 const OPTIONS = { strip_token: true, login: { url: "/login" } };

@@ -7,10 +7,10 @@ import { coatcheck } from "@coatcheck/client/express";
 import express from "express";
 import { describe, expect, it } from "vitest";
 
-import { delegated } from "../../kit/deployment/delegation.js";
-import type { ProxyName } from "../../kit/reverse-proxies/start-proxy.js";
-import { ALL_PROXIES } from "./backend.js";
-import { deploy, RULES } from "./deployment.js";
+import { delegated } from "../../kit/deployment/delegation.ts";
+import type { ProxyName } from "../../kit/reverse-proxies/start-proxy.ts";
+import { ALL_PROXIES } from "./backend.ts";
+import { deploy, RULES } from "./deployment.ts";
 
 const UPGRADE = ["Connection: upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13"];
 

@@ -1,13 +1,13 @@
 import { execFileSync } from "node:child_process";
 import type { RequestListener } from "node:http";
 
-import type { TlsFiles } from "#server/transport/certificate-files.js";
+import type { TlsFiles } from "#server/transport/certificate-files.ts";
 
-import { startEdgeDeployment, type EdgeDeployment } from "../../api/edge/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { type ProxyName, startProxy } from "../../kit/reverse-proxies/start-proxy.js";
-import { startHttpServer } from "./backend.js";
+import { startEdgeDeployment, type EdgeDeployment } from "../../api/edge/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { type ProxyName, startProxy } from "../../kit/reverse-proxies/start-proxy.ts";
+import { startHttpServer } from "./backend.ts";
 
 export const RULES = {
   public: { session: "optional" },

@@ -9,10 +9,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { describe, expect, it } from "vitest";
 
-import { SUPPORTED } from "../../compat/support/releases.js";
-import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
-import { ALL_PROXIES, send, type HttpRequest } from "./backend.js";
-import { deploy, type Deployment, releasedSample, RULES } from "./deployment.js";
+import { SUPPORTED } from "../../compat/support/releases.ts";
+import { PROXIES } from "../../kit/reverse-proxies/start-proxy.ts";
+import { ALL_PROXIES, send, type HttpRequest } from "./backend.ts";
+import { deploy, type Deployment, releasedSample, RULES } from "./deployment.ts";
 
 const HAS_IPV6 = Object.values(networkInterfaces())
   .flat()

@@ -1,4 +1,4 @@
-import { caddy, haproxy, nginx, python, traefik } from "../../kit/reverse-proxies/programs.js";
+import { caddy, haproxy, nginx, python, traefik } from "../../kit/reverse-proxies/programs.ts";
 
 /** Installs the programs up front, so that tests neither race to install them nor time out. */
 export function setup(): void {

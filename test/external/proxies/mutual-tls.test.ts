@@ -2,11 +2,11 @@ import { copyFileSync } from "node:fs";
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
-import { send } from "./backend.js";
-import { deploy, type Deployment } from "./deployment.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { PROXIES } from "../../kit/reverse-proxies/start-proxy.ts";
+import { send } from "./backend.ts";
+import { deploy, type Deployment } from "./deployment.ts";
 
 type Name = (typeof PROXIES)[number];
 

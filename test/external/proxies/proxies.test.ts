@@ -3,20 +3,20 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, request } from "node:http";
 
-import { identityHeaders } from "#server/edge/identity.js";
+import { identityHeaders } from "#server/edge/identity.ts";
 import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { listeningPort } from "../../kit/process/free-port.js";
-import { print } from "../../kit/process/print.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { listeningPort } from "../../kit/process/free-port.ts";
+import { print } from "../../kit/process/print.ts";
 import {
   type Ports,
   PROXIES,
   type ProxyName,
   startProxy,
-} from "../../kit/reverse-proxies/start-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/reverse-proxies/start-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 import {
   ALL_PROXIES,
   type HttpResponse,
@@ -27,7 +27,7 @@ import {
   type HttpRequest,
   startEdgeProcess,
   startBackend,
-} from "./backend.js";
+} from "./backend.ts";
 
 const IDENTITY = Object.keys(identityHeaders());
 const ROUTES = ["/", "/public/", "/payment", "/login"];

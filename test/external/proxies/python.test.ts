@@ -2,10 +2,10 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { startEdgeDeployment } from "../../api/edge/deployment.js";
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { python } from "../../kit/reverse-proxies/programs.js";
-import { PYTHON_ENV } from "./backend.js";
+import { startEdgeDeployment } from "../../api/edge/deployment.ts";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { python } from "../../kit/reverse-proxies/programs.ts";
+import { PYTHON_ENV } from "./backend.ts";
 
 const ANY_PORT = { host: "127.0.0.1", port: 0 };
 

@@ -3,8 +3,8 @@
 import { io } from "socket.io-client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { startBalancer } from "../../kit/reverse-proxies/balancer.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { startBalancer } from "../../kit/reverse-proxies/balancer.ts";
 
 /** With this many keys, the chance that one of three processes gets none is below 1e-8. */
 const KEYS = 60;

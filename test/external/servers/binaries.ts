@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../../kit/process/child.js";
+import { ROOT } from "../../kit/process/child.ts";
 
 const FOLDER = join(ROOT, "node_modules/.cache/coatcheck-servers");
 const INSTALL_TIMEOUT_MS = 300_000;

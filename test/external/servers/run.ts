@@ -10,10 +10,10 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { ROOT } from "../../kit/process/child.js";
-import { print } from "../../kit/process/print.js";
-import { productOfProgram } from "../../kit/redis/program.js";
-import { installServer, SERVERS } from "./binaries.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { print } from "../../kit/process/print.ts";
+import { productOfProgram } from "../../kit/redis/program.ts";
+import { installServer, SERVERS } from "./binaries.ts";
 
 /** The counts of Vitest's report. A file that does not load is in none of them. */
 interface VitestReport {

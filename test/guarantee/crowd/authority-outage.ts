@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type FleetReport, formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
-import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.js";
-import type { Finding } from "./findings.js";
-import { RedisLoad } from "./redis-load.js";
+import { type FleetReport, formatSeconds, sharedMs } from "../../kit/services/service-fleet.ts";
+import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.ts";
+import type { Finding } from "./findings.ts";
+import { RedisLoad } from "./redis-load.ts";
 
 /*
  * F-29: every authority instance is down for minutes, while services validate at their usual rate.

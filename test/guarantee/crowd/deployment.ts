@@ -5,11 +5,11 @@ import type {
   AuthorityProcess,
   Deployment,
   ProcessOptions,
-} from "../../kit/deployment/deployment.js";
-import type { Child } from "../../kit/process/child.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { type FleetOptions, ServiceFleet } from "../../kit/services/service-fleet.js";
-import type { Finding } from "./findings.js";
+} from "../../kit/deployment/deployment.ts";
+import type { Child } from "../../kit/process/child.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { type FleetOptions, ServiceFleet } from "../../kit/services/service-fleet.ts";
+import type { Finding } from "./findings.ts";
 
 /** The staleness bound L. It is long enough that leases do not expire on a busy machine. */
 export const BOUND_MS = 10_000;

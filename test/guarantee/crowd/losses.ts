@@ -1,5 +1,5 @@
-import type { FleetReport, ServiceFleet } from "../../kit/services/service-fleet.js";
-import type { Finding } from "./findings.js";
+import type { FleetReport, ServiceFleet } from "../../kit/services/service-fleet.ts";
+import type { Finding } from "./findings.ts";
 
 /** How long the last revocations may take to arrive. A Sync delivers those that a stream lost. */
 const DELIVERY_TIMEOUT_MS = 60_000;

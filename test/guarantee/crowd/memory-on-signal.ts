@@ -1,7 +1,7 @@
 // Preloaded into a process. On SIGUSR2 it collects garbage and prints the bytes still in use,
 // including those outside the heap.
 
-import { heapBytes } from "../../kit/process/heap-bytes.js";
+import { heapBytes } from "../../kit/process/heap-bytes.ts";
 
 let prints = 0;
 

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { formatSeconds } from "../../kit/services/service-fleet.js";
-import type { Scenario, CrowdDeployment } from "./deployment.js";
-import type { Finding } from "./findings.js";
-import { findLosses } from "./losses.js";
+import { formatSeconds } from "../../kit/services/service-fleet.ts";
+import type { Scenario, CrowdDeployment } from "./deployment.ts";
+import type { Finding } from "./findings.ts";
+import { findLosses } from "./losses.ts";
 
 /*
  * F-16: no session is revoked for minutes. The services' caches must stay fresh throughout, and

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
-import type { Scenario, CrowdDeployment } from "./deployment.js";
-import type { Finding } from "./findings.js";
-import { findLosses, total } from "./losses.js";
-import { RedisLoad } from "./redis-load.js";
+import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.ts";
+import type { Scenario, CrowdDeployment } from "./deployment.ts";
+import type { Finding } from "./findings.ts";
+import { findLosses, total } from "./losses.ts";
+import { RedisLoad } from "./redis-load.ts";
 
 /*
  * B-12, J-29: one of two authority instances is killed, and all its clients reconnect to the other

@@ -2,17 +2,17 @@ import { createHash } from "node:crypto";
 import { connect, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 
-import { POLL_MAX_MS } from "#server/authority/fixed-limits.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
+import { POLL_MAX_MS } from "#server/authority/fixed-limits.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
 import {
   loadScript,
   SCRIPT_NAMES,
   type ScriptName,
-} from "#server/store/redis/scripts/script-loader.js";
+} from "#server/store/redis/scripts/script-loader.ts";
 
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { sharedMs } from "../../kit/services/service-fleet.js";
-import type { Finding } from "./findings.js";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { sharedMs } from "../../kit/services/service-fleet.ts";
+import type { Finding } from "./findings.ts";
 
 /** B-12, F-29: the largest factor by which the load on Redis may grow after a fault. */
 const FACTOR_MAX = 3;

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
-import type { Scenario, CrowdDeployment } from "./deployment.js";
-import type { Finding } from "./findings.js";
-import { findLosses, total } from "./losses.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.ts";
+import type { Scenario, CrowdDeployment } from "./deployment.ts";
+import type { Finding } from "./findings.ts";
+import { findLosses, total } from "./losses.ts";
 
 /*
  * R10, F-25, B-14: each authority instance in turn drains on SIGTERM, and a new process takes its

@@ -11,16 +11,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { Deployment } from "../../kit/deployment/deployment.js";
-import { print } from "../../kit/process/print.js";
-import { formatSeconds } from "../../kit/services/service-fleet.js";
-import { AUTHORITY_OUTAGE } from "./authority-outage.js";
-import { type Scenario, CrowdDeployment } from "./deployment.js";
-import { chooseScenarios, type Finding, formatFindings } from "./findings.js";
-import { QUIET_LOG } from "./quiet-log.js";
-import { RECONNECT_STORM } from "./reconnect-storm.js";
-import { ROLLING_RESTART } from "./rolling-restart.js";
-import { STALLED_WATCHERS } from "./stalled-watchers.js";
+import { Deployment } from "../../kit/deployment/deployment.ts";
+import { print } from "../../kit/process/print.ts";
+import { formatSeconds } from "../../kit/services/service-fleet.ts";
+import { AUTHORITY_OUTAGE } from "./authority-outage.ts";
+import { type Scenario, CrowdDeployment } from "./deployment.ts";
+import { chooseScenarios, type Finding, formatFindings } from "./findings.ts";
+import { QUIET_LOG } from "./quiet-log.ts";
+import { RECONNECT_STORM } from "./reconnect-storm.ts";
+import { ROLLING_RESTART } from "./rolling-restart.ts";
+import { STALLED_WATCHERS } from "./stalled-watchers.ts";
 
 const SCENARIOS: readonly Scenario[] = [
   STALLED_WATCHERS,

@@ -2,11 +2,11 @@
 // shared sessions, log users in and out, and receive revocations. It prints a report every second.
 // SIGTERM stops only the load. SIGUSR2 blocks the event loop, as a long computation would.
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
 import type { SessionClient, Token } from "@coatcheck/client";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { type FleetOptions, type FleetReport, sharedMs } from "../../kit/services/service-fleet.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { type FleetOptions, type FleetReport, sharedMs } from "../../kit/services/service-fleet.ts";
 
 const TICK_MS = 20;
 const REPORT_MS = 1_000;

@@ -2,22 +2,22 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
+import { SessionApi } from "../../kit/clients/session-api.ts";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
 import {
   formatSeconds,
   lastJsonLine,
   type ServiceFleet,
   sharedMs,
-} from "../../kit/services/service-fleet.js";
-import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.js";
-import type { Finding } from "./findings.js";
-import { findLosses } from "./losses.js";
-import type { StuckOptions, StuckReport } from "./stuck-process.js";
+} from "../../kit/services/service-fleet.ts";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.ts";
+import type { Finding } from "./findings.ts";
+import { findLosses } from "./losses.ts";
+import type { StuckOptions, StuckReport } from "./stuck-process.ts";
 
 /*
  * B-11, F-11, J-16: four kinds of watchers stop reading. Two are raw streams that read nothing or
@@ -53,7 +53,7 @@ async function run(deployment: CrowdDeployment): Promise<readonly Finding[]> {
   const metrics = `127.0.0.1:${String(await freePort())}`;
   const instance = await deployment.startInstance({
     env: { COATCHECK_METRICS_LISTEN: metrics },
-    nodeArgs: ["--import=tsx", "--import=./test/guarantee/crowd/memory-on-signal.ts"],
+    nodeArgs: ["--import=./test/guarantee/crowd/memory-on-signal.ts"],
   });
   const request = await prepareBacklog(instance);
   const idleFleet = {

@@ -4,8 +4,8 @@
 
 import { constants } from "node:http2";
 
-import { StuckWatch } from "../../kit/clients/stuck-watch.js";
-import { sharedMs } from "../../kit/services/service-fleet.js";
+import { StuckWatch } from "../../kit/clients/stuck-watch.ts";
+import { sharedMs } from "../../kit/services/service-fleet.ts";
 
 const REPORT_MS = 250;
 /** Watchers connect in batches to avoid a connection storm. */

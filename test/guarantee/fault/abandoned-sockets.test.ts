@@ -7,14 +7,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { describe, expect, it, vi } from "vitest";
 
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 import {
   productionDeployment as deployment,
   suiteDeployment,
-} from "../../kit/deployment/vitest.js";
-import { startProcess } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+} from "../../kit/deployment/vitest.ts";
+import { startProcess } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const suite = suiteDeployment(PRODUCTION_TIMING);
 const authority = await suite.startAuthority();
@@ -114,7 +114,7 @@ it.each([
     await client.ready();
     await client.close();
     setTimeout(() => process.exit(7), 2_000).unref();`;
-    const flags = ["--conditions=@coatcheck/source", "--import=tsx", "--input-type=module"];
+    const flags = ["--conditions=@coatcheck/source", "--input-type=module"];
 
     const child = deployment.adopt(
       startProcess(process.execPath, [...flags, "--eval", program], {}),

@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 
-import { systemRandomness } from "#client/base/random.js";
+import { systemRandomness } from "#client/base/random.ts";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const STEP_SECONDS = 2;
 

@@ -3,11 +3,11 @@ import { once } from "node:events";
 
 import { beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const [FIRST, SECOND] = ["127.0.0.1", "127.0.0.2"];
 

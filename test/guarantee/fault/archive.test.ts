@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { RevocationReason } from "@coatcheck/proto";
 import { expect, inject, it } from "vitest";
 
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 it("loses no ended session if the instance that writes the archive is killed", async () => {
   const path = join(deployment.folder(), "archive.jsonl");

@@ -1,11 +1,11 @@
 import type { SessionClient, Token, Validation } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * The client's rows of docs/internals/faults.md, between healthy processes: replies that an event

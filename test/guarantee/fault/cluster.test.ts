@@ -1,11 +1,11 @@
-import { partitionOf } from "#server/session/partition.js";
+import { partitionOf } from "#server/session/partition.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { RedisCluster } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisCluster } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * F-17, F-20: services of two authority instances on a Redis Cluster, while one of its primaries is

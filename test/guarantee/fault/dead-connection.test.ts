@@ -1,12 +1,12 @@
 import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PacedClock } from "../../kit/time/paced-clock.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PacedClock } from "../../kit/time/paced-clock.ts";
 
 /*
  * F-05, J-10, J-11: a connection whose peer has silently vanished. TCP takes minutes to notice, and

@@ -3,11 +3,11 @@
 import type { SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
 
 const LONG_DEADLINE = { deadlineMs: 60_000 };
 const EVERYWHERE = { ...LONG_DEADLINE, propagation: "everywhere" } as const;

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect } from "vitest";
 
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
 
 /** The dial budget of P-118. */
 const BUDGET = { burst: 10, intervalMs: 4_000 };

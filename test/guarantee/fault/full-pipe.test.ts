@@ -9,11 +9,11 @@ import { join } from "node:path";
 
 import { describe, it, type TestContext } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { type Child, startChild, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { SessionApi } from "../../kit/clients/session-api.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, startChild, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const AUTHORITY = "server/src/main.ts";
 const COMMAND = "server/src/cli/coatcheck.ts";

@@ -16,7 +16,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 
-import { pick, seededRandom } from "../../kit/random/seeded-random.js";
+import { pick, seededRandom } from "../../kit/random/seeded-random.ts";
 
 type Method = MethodDefinition<unknown, unknown>;
 

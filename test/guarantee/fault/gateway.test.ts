@@ -8,11 +8,11 @@ import { startTestAuthority } from "@coatcheck/server/testing";
 import { beforeEach, expect, it } from "vitest";
 import { WebSocket } from "ws";
 
-import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 interface Client {
   readonly socket: WebSocket;

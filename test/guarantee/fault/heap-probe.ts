@@ -7,8 +7,8 @@ import { argv, stdout } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getHeapSnapshot } from "node:v8";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 
 const TOKEN = /cc1_0[0-9a-f][0-9A-Za-z]{71}/g;
 /** At least a token's length, so that the search finds a token that spans two chunks. */

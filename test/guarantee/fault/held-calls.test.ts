@@ -2,8 +2,8 @@
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 async function start(batching: boolean) {
   const authority = await deployment.startAuthority();

@@ -1,11 +1,11 @@
 import { type CreatedSession, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { SEED } from "../../kit/random/seed.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { GarblingAuthority } from "./garbling-authority.js";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { GarblingAuthority } from "./garbling-authority.ts";
 
 /*
  * J-33: an authority whose replies are garbled. A service must trust whatever it can decode, but

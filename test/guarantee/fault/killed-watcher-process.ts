@@ -2,8 +2,8 @@
 
 import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 
 const [target = "", folder = "", flag] = process.argv.slice(2);
 const saved = `${folder}/checkpoint`;

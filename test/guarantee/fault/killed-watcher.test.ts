@@ -7,11 +7,11 @@ import type { SessionClient } from "@coatcheck/client";
 import { buildSync } from "esbuild";
 import { beforeAll, expect, inject, it } from "vitest";
 
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
-import { createTemporaryFolder } from "../../kit/process/compile.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.ts";
+import { createTemporaryFolder } from "../../kit/process/compile.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const KILLS = repetitions(50, 3);
 const REVOCATIONS = 200 * KILLS;

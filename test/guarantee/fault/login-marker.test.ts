@@ -10,13 +10,13 @@ import passports from "passport";
 import { Strategy as LocalStrategy } from "passport-local";
 import { describe, expect, it } from "vitest";
 
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { listenDuringTest } from "../../kit/network/listen.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { SEED } from "../../kit/random/seed.js";
-import { seededRandom } from "../../kit/random/seeded-random.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { listenDuringTest } from "../../kit/network/listen.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { seededRandom } from "../../kit/random/seeded-random.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const UNCHECKED = { reason: "behind", metadata: new Map([["login_marker", "unchecked"]]) };
 const REVOKED = { reason: "session-not-live", metadata: new Map([["login_marker", "revoked"]]) };

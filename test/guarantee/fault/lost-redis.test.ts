@@ -2,17 +2,17 @@ import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { credentials } from "@grpc/grpc-js";
 import { afterEach, beforeAll, describe, expect, inject, it } from "vitest";
 
-import { HealthClient } from "../../kit/clients/health.js";
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { HealthClient } from "../../kit/clients/health.ts";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 import {
   productionDeployment as deployment,
   suiteDeployment,
-} from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { expectBoundedDials } from "./dial-rate.js";
+} from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { expectBoundedDials } from "./dial-rate.ts";
 
 /* P-118: authority instances lose their connections to a Redis that keeps running. */
 

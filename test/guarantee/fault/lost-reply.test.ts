@@ -9,10 +9,10 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { failure, type SessionApi } from "../../kit/clients/session-api.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * J-13, R5, INC-06: a connection dies in the middle of a mutation, and the

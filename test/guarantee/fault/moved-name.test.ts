@@ -4,10 +4,10 @@ import { createServer } from "node:net";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * J-35: a DNS name whose only address died, and that now resolves to a live one. The mock of

@@ -7,13 +7,13 @@ import express, { type RequestHandler } from "express";
 import passports from "passport";
 import { expect, it } from "vitest";
 
-import { Visitor } from "../../adapters/express-session/visitor.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { listenDuringTest } from "../../kit/network/listen.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { SEED } from "../../kit/random/seed.js";
-import { seededRandom } from "../../kit/random/seeded-random.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { Visitor } from "../../adapters/express-session/visitor.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { listenDuringTest } from "../../kit/network/listen.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { seededRandom } from "../../kit/random/seeded-random.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /** Starts an authority instance and an application, which calls `onReplaced` within `req.login`. */
 async function startInstance(redisUrl: string, onReplaced: (id: number) => unknown) {

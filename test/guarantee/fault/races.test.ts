@@ -7,8 +7,8 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
 
 /*
  * gRPC calls that race through two instances, so that only the Lua scripts can order them (S-06,

@@ -3,13 +3,13 @@ import { ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { HealthClient } from "../../kit/clients/health.js";
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { HealthClient } from "../../kit/clients/health.ts";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import { failure, type SessionApi } from "../../kit/clients/session-api.ts";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * J-05, J-11, S-47: Redis is killed or frozen, and then returns. Only Redis is restarted.

@@ -1,10 +1,10 @@
 import type { SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { warmCache } from "../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * F-19: the network splits. On one side are the old primary, whose disk is full, an authority and a

@@ -1,9 +1,9 @@
 import type { SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * F-01, B-14: two instances are behind one target, and one of them is killed under load.

@@ -15,13 +15,13 @@ import { dirname, join } from "node:path";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const GUIDE = readFileSync(join(ROOT, "docs/operations/backup.md"), "utf8");
 

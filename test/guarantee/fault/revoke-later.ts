@@ -5,8 +5,8 @@
 import { argv, stdout } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 
 const [, , address = "", sessionId = "", delayMs = "0"] = argv;
 const service = createTestClient(address, PRODUCTION_TIMING.client);

@@ -1,12 +1,12 @@
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import type { ValidationSummary } from "../../kit/services/messages.js";
-import { type ServiceProcess, startServiceProcess } from "../../kit/services/service-process.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import type { ValidationSummary } from "../../kit/services/messages.ts";
+import { type ServiceProcess, startServiceProcess } from "../../kit/services/service-process.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * F-03, F-04, F-05, F-07, J-10: an SDK on a failing network between healthy processes. I1 must

@@ -4,15 +4,15 @@ import { promises as dns } from "node:dns";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ScheduledChannel } from "#client/transport/scheduled-channel.js";
+import { ScheduledChannel } from "#client/transport/scheduled-channel.ts";
 import { systemClock } from "@coatcheck/client";
 import { beforeAll, expect, it, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { compile, createRoot, createTemporaryFolder } from "../../kit/process/compile.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { compile, createRoot, createTemporaryFolder } from "../../kit/process/compile.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /** Two clients connect, and the first closes. The second then keeps making calls. */
 const PROGRAM = `

@@ -1,16 +1,16 @@
 import type { SessionClient } from "@coatcheck/client";
 import { beforeAll, describe, expect, inject, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 import {
   productionDeployment as deployment,
   suiteDeployment,
-} from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { expectBoundedDials } from "./dial-rate.js";
+} from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { expectBoundedDials } from "./dial-rate.ts";
 
 /* P-31 and P-118: every instance in a client's subset fails. */
 

@@ -1,9 +1,9 @@
 import type { Rotation, SessionClient } from "@coatcheck/client";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /*
  * Two instances that share only Redis. The watchers of one see the other's changes within

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import type { SessionClient } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const ADMIN = { subject: "ada", attributes: { role: "admin" } };
 const DEMOTE = { set: { role: "guest" } };

@@ -2,10 +2,10 @@ import {
   ConnectionOwner,
   type OwnedChannel,
   type Role,
-} from "#client/transport/owner/connection-owner.js";
-import type { Timing } from "#client/transport/owner/peer.js";
+} from "#client/transport/owner/connection-owner.ts";
+import type { Timing } from "#client/transport/owner/peer.ts";
 
-import type { SimulatedInstance } from "./simulated-instance.js";
+import type { SimulatedInstance } from "./simulated-instance.ts";
 
 const ADDRESS = "instance";
 const DEADLINES_MS = { syncs: 750, calls: 1_000 };

@@ -1,6 +1,6 @@
-import type { Clock } from "#client/base/clock.js";
-import type { AttemptListener } from "#client/transport/owner/peer.js";
-import { HandshakeQueue } from "#server/overload/queues/handshake-queue.js";
+import type { Clock } from "#client/base/clock.ts";
+import type { AttemptListener } from "#client/transport/owner/peer.ts";
+import { HandshakeQueue } from "#server/overload/queues/handshake-queue.ts";
 
 /** The instance's CPU time for a handshake with mutual TLS, rounded up from the benchmark fleet/recovery. */
 export const HANDSHAKE_MS = 6;

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "#client/base/clock.js";
+import type { Clock, Timer } from "#client/base/clock.ts";
 
 const WHEEL_MS = 32_768;
 

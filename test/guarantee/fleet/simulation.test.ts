@@ -1,13 +1,13 @@
 // P-31 in simulated time. The benchmark fleet/recovery measures real clients.
 
-import { systemRandomness } from "#client/base/random.js";
+import { systemRandomness } from "#client/base/random.ts";
 import { describe, expect, it } from "vitest";
 
-import { SEED } from "../../kit/random/seed.js";
-import { seededRandom } from "../../kit/random/seeded-random.js";
-import { startClient } from "./simulated-client.js";
-import { type Fault, HANDSHAKE_MS, SimulatedInstance } from "./simulated-instance.js";
-import { createSimulationClock } from "./simulation-clock.js";
+import { SEED } from "../../kit/random/seed.ts";
+import { seededRandom } from "../../kit/random/seeded-random.ts";
+import { startClient } from "./simulated-client.ts";
+import { type Fault, HANDSHAKE_MS, SimulatedInstance } from "./simulated-instance.ts";
+import { createSimulationClock } from "./simulation-clock.ts";
 
 /** Starts a fleet, injects a fault, and waits until every channel has a live connection again. */
 function simulate(size: number, fault: Fault, { seconds = 0, seed = SEED, isCurrent = false }) {

@@ -1,15 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 
-import { print } from "../../kit/process/print.js";
-import { seededRandom } from "../../kit/random/seeded-random.js";
-import type { Violation } from "./checks/violation.js";
-import { L_MS, type SystemUnderTest } from "./deployment/deployment.js";
-import type { Episode } from "./faults/fault.js";
-import type { KeyRemovals } from "./faults/key-removals.js";
-import { OPERATIONS } from "./history.js";
-import { type Plan, scheduleKeepingCaches } from "./schedule.js";
+import { print } from "../../kit/process/print.ts";
+import { seededRandom } from "../../kit/random/seeded-random.ts";
+import type { Violation } from "./checks/violation.ts";
+import { L_MS, type SystemUnderTest } from "./deployment/deployment.ts";
+import type { Episode } from "./faults/fault.ts";
+import type { KeyRemovals } from "./faults/key-removals.ts";
+import { OPERATIONS } from "./history.ts";
+import { type Plan, scheduleKeepingCaches } from "./schedule.ts";
 
 /** Generous, so that a busy machine does not cause a violation. */
 const RECOVERY_TIMEOUT_MS = 120_000;

@@ -1,10 +1,10 @@
-import type { Evidence } from "./checks/evidence.js";
-import { findRemovedKeyResults, KEY_BOUND_MS } from "./checks/removed-keys.js";
-import { findStaleAccepts } from "./checks/staleness.js";
-import type { Violation } from "./checks/violation.js";
-import { type Episode, episodeAt } from "./faults/fault.js";
-import { type Family, filterFaults } from "./faults/faults.js";
-import type { CallCounts, TransportCounts, HistoryRecord, SignedSessionCounts } from "./history.js";
+import type { Evidence } from "./checks/evidence.ts";
+import { findRemovedKeyResults, KEY_BOUND_MS } from "./checks/removed-keys.ts";
+import { findStaleAccepts } from "./checks/staleness.ts";
+import type { Violation } from "./checks/violation.ts";
+import { type Episode, episodeAt } from "./faults/fault.ts";
+import { type Family, filterFaults } from "./faults/faults.ts";
+import type { CallCounts, TransportCounts, HistoryRecord, SignedSessionCounts } from "./history.ts";
 
 const COLUMNS = ["fault", "times", "max staleness", "max recovery", "violations"];
 

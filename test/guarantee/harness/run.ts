@@ -3,19 +3,19 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.ts";
 
-import { print } from "../../kit/process/print.js";
-import { SEED } from "../../kit/random/seed.js";
-import { CHECKS } from "./checks/checks.js";
-import { type Bounds, gatherEvidence } from "./checks/evidence.js";
-import type { CheckResult, Violation } from "./checks/violation.js";
-import { L_MS, MAX_LAG_MS, SystemUnderTest } from "./deployment/deployment.js";
-import { faultFamilies, faultFamiliesWithVotes, filterFaults } from "./faults/faults.js";
-import { KEY_REMOVAL_RUN_S, KeyRemovals } from "./faults/key-removals.js";
-import { PAIR_PREFIX } from "./faults/pairs.js";
-import { readHistories } from "./history.js";
-import { NO_FAULT, injectFaults } from "./inject-faults.js";
+import { print } from "../../kit/process/print.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { CHECKS } from "./checks/checks.ts";
+import { type Bounds, gatherEvidence } from "./checks/evidence.ts";
+import type { CheckResult, Violation } from "./checks/violation.ts";
+import { L_MS, MAX_LAG_MS, SystemUnderTest } from "./deployment/deployment.ts";
+import { faultFamilies, faultFamiliesWithVotes, filterFaults } from "./faults/faults.ts";
+import { KEY_REMOVAL_RUN_S, KeyRemovals } from "./faults/key-removals.ts";
+import { PAIR_PREFIX } from "./faults/pairs.ts";
+import { readHistories } from "./history.ts";
+import { NO_FAULT, injectFaults } from "./inject-faults.ts";
 import {
   countDelegations,
   countKeyRemovals,
@@ -26,8 +26,8 @@ import {
   formatSignedSessions,
   formatTable,
   totalTransportCounts,
-} from "./report.js";
-import type { Plan } from "./schedule.js";
+} from "./report.ts";
+import type { Plan } from "./schedule.ts";
 
 /*
  * Runs the whole system as processes under mixed traffic, injects one fault after another, and then

@@ -1,6 +1,6 @@
-import { seededRandom, shuffled } from "../../kit/random/seeded-random.js";
-import type { Fault } from "./faults/fault.js";
-import type { Family } from "./faults/faults.js";
+import { seededRandom, shuffled } from "../../kit/random/seeded-random.ts";
+import type { Fault } from "./faults/fault.ts";
+import type { Family } from "./faults/faults.ts";
 
 export interface Plan {
   /** At least one family, each with at least one fault. */

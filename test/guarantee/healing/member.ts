@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 
-import type { Child } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
+import type { Child } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 interface Program {
   readonly name: string;

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.ts";
 
-import { pick, shuffled } from "../../kit/random/seeded-random.js";
-import { slowLoad } from "../../kit/redis/slow-load.js";
-import { type Member, until } from "./member.js";
-import type { Setup } from "./setup.js";
+import { pick, shuffled } from "../../kit/random/seeded-random.ts";
+import { slowLoad } from "../../kit/redis/slow-load.ts";
+import { type Member, until } from "./member.ts";
+import type { Setup } from "./setup.ts";
 
 export interface Round {
   readonly setup: Setup;

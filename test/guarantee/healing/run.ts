@@ -17,14 +17,14 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect, parseArgs } from "node:util";
 
-import { onExit } from "../../kit/process/on-exit.js";
-import { print } from "../../kit/process/print.js";
-import { SEED } from "../../kit/random/seed.js";
-import { seededRandom, shuffled } from "../../kit/random/seeded-random.js";
-import { type Member, WAIT_MS_MAX } from "./member.js";
-import { OPERATIONS, type Round } from "./operations.js";
-import { Setup } from "./setup.js";
-import { Traffic } from "./traffic.js";
+import { onExit } from "../../kit/process/on-exit.ts";
+import { print } from "../../kit/process/print.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { seededRandom, shuffled } from "../../kit/random/seeded-random.ts";
+import { type Member, WAIT_MS_MAX } from "./member.ts";
+import { OPERATIONS, type Round } from "./operations.ts";
+import { Setup } from "./setup.ts";
+import { Traffic } from "./traffic.ts";
 
 const RECOVERY_MS_MAX = 90_000;
 

@@ -2,19 +2,19 @@ import assert from "node:assert/strict";
 import { mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import { readVoters } from "#server/store/redis/votes/elections.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
+import { readVoters } from "#server/store/redis/votes/elections.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { Redis } from "ioredis";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { bundlePrograms } from "../../kit/process/bundle.js";
-import { startProcess } from "../../kit/process/child.js";
-import { compiledEntry, compileTree } from "../../kit/process/compile.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { setupTls } from "../../kit/redis/setup-tls.js";
-import { Member, until } from "./member.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { bundlePrograms } from "../../kit/process/bundle.ts";
+import { startProcess } from "../../kit/process/child.ts";
+import { compiledEntry, compileTree } from "../../kit/process/compile.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { setupTls } from "../../kit/redis/setup-tls.ts";
+import { Member, until } from "./member.ts";
 
 const REPLY_MS_MAX = 2_000;
 

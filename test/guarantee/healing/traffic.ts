@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.ts";
 import type { SessionClient } from "@coatcheck/client";
 
-import { validationOutcome } from "../../kit/clients/sdk.js";
-import { SEED } from "../../kit/random/seed.js";
-import { pick, seededRandom } from "../../kit/random/seeded-random.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { Member } from "./member.js";
-import type { Setup } from "./setup.js";
+import { validationOutcome } from "../../kit/clients/sdk.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { pick, seededRandom } from "../../kit/random/seeded-random.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { Member } from "./member.ts";
+import type { Setup } from "./setup.ts";
 
 /** Sessions wait in a pool, so that a stale primary knows some of those that are logged out later. */
 const POOL_SIZE = 64;

@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 
-import { searchHeap } from "./heap.js";
+import { searchHeap } from "./heap.ts";
 
 it("the search of a heap reveals a signed session that is retained on purpose", async () => {
   const { secrets } = await searchHeap({ sessions: 20, validations: 40, isPlanted: true });

@@ -1,11 +1,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { Deployment } from "../../kit/deployment/deployment.js";
-import { keysSection } from "../../kit/deployment/encryption-keys.js";
-import { Canaries } from "./canaries.js";
-import { delegate, delegateForHeader, type Issued } from "./traffic.js";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { Deployment } from "../../kit/deployment/deployment.ts";
+import { keysSection } from "../../kit/deployment/encryption-keys.ts";
+import { Canaries } from "./canaries.ts";
+import { delegate, delegateForHeader, type Issued } from "./traffic.ts";
 
 interface HeapFindings {
   readonly bytes: number;

@@ -2,21 +2,21 @@ import { createWriteStream, readdirSync, readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 
-import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.js";
+import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.ts";
 import { ListAuditEventsRequest } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 
-import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
-import { Deployment } from "../../kit/deployment/deployment.js";
-import { keysSection } from "../../kit/deployment/encryption-keys.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { type OtlpReceiver, startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
-import { scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { Canaries } from "./canaries.js";
-import { addDecryptionKeys, exerciseSession, serialize, type TrafficRecord } from "./traffic.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.ts";
+import { Deployment } from "../../kit/deployment/deployment.ts";
+import { keysSection } from "../../kit/deployment/encryption-keys.ts";
+import type { Child } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { type OtlpReceiver, startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.ts";
+import { scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { Canaries } from "./canaries.ts";
+import { addDecryptionKeys, exerciseSession, serialize, type TrafficRecord } from "./traffic.ts";
 
 /*
  * Sends thousands of requests to an authority at debug level, on a Redis with all logging and
@@ -149,8 +149,7 @@ class LeakScanner {
         ...env,
         PLANTED: planted === undefined ? undefined : withDigest(planted),
       },
-      nodeArgs:
-        planted === undefined ? [] : ["--import=tsx", "--import=./test/guarantee/leaks/plant.ts"],
+      nodeArgs: planted === undefined ? [] : ["--import=./test/guarantee/leaks/plant.ts"],
     });
     [this.#authority, this.#api] = [child, api];
   }

@@ -3,9 +3,9 @@
 //
 //   npm run suite -- leaks 20000     with another number of requests
 
-import { print } from "../../kit/process/print.js";
-import { searchHeap } from "./heap.js";
-import { leakScan, type ScanResult } from "./leak-scan.js";
+import { print } from "../../kit/process/print.ts";
+import { searchHeap } from "./heap.ts";
+import { leakScan, type ScanResult } from "./leak-scan.ts";
 
 const REQUESTS = 100_000;
 const TRACED_REQUESTS = 1_000;

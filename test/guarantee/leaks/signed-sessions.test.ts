@@ -9,14 +9,14 @@ import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporte
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { expect, it } from "vitest";
 
-import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../../kit/deployment/delegation.js";
-import { CHAIN, SIGNED_HEADER, usageOf } from "../../kit/deployment/signed-sessions.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { scrape } from "../../kit/telemetry/prometheus.js";
-import { traceService } from "../../kit/telemetry/service-traces.js";
-import { Canaries } from "./canaries.js";
-import { addDecryptionKeys, serialize } from "./traffic.js";
+import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../../kit/deployment/delegation.ts";
+import { CHAIN, SIGNED_HEADER, usageOf } from "../../kit/deployment/signed-sessions.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { scrape } from "../../kit/telemetry/prometheus.ts";
+import { traceService } from "../../kit/telemetry/service-traces.ts";
+import { Canaries } from "./canaries.ts";
+import { addDecryptionKeys, serialize } from "./traffic.ts";
 
 const IN_FULL = {
   depth: 12,

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { tokenDigest } from "#server/session/token.js";
+import { tokenDigest } from "#server/session/token.ts";
 import {
   DelegateSessionRequest,
   GetSessionRequest,
@@ -10,8 +10,8 @@ import {
 } from "@coatcheck/proto";
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 
-import { invoke, type SessionApi } from "../../kit/clients/session-api.js";
-import type { Canaries } from "./canaries.js";
+import { invoke, type SessionApi } from "../../kit/clients/session-api.ts";
+import type { Canaries } from "./canaries.ts";
 
 /** The secrets and responses that the traffic collects for the search. */
 export interface TrafficRecord {

@@ -1,9 +1,9 @@
-import type { Budget, Scope } from "./budget.js";
-import type { AuthorityInput, AuthorityView } from "./components/authority.js";
-import type { ModelSession } from "./components/sessions.js";
-import type { Configuration } from "./configurations.js";
-import type { Exchange, ValidateRequest } from "./exchanges.js";
-import type { SystemState } from "./system.js";
+import type { Budget, Scope } from "./budget.ts";
+import type { AuthorityInput, AuthorityView } from "./components/authority.ts";
+import type { ModelSession } from "./components/sessions.ts";
+import type { Configuration } from "./configurations.ts";
+import type { Exchange, ValidateRequest } from "./exchanges.ts";
+import type { SystemState } from "./system.ts";
 
 /** A transition that the model checker can take. */
 export type Action =

@@ -1,8 +1,8 @@
-import type { CacheLimits } from "#client/cache/validation-cache.js";
+import type { CacheLimits } from "#client/cache/validation-cache.ts";
 
-import type { Scope } from "./budget.js";
-import { UNLIMITED } from "./components/fingerprint.js";
-import { modelSession, type ModelSession } from "./components/sessions.js";
+import type { Scope } from "./budget.ts";
+import { UNLIMITED } from "./components/fingerprint.ts";
+import { modelSession, type ModelSession } from "./components/sessions.ts";
 
 /** The staleness bound L that the authority grants, in ms. */
 export const L_MS = 3_000;

@@ -1,7 +1,7 @@
-import { PropagationWaiter } from "#server/rpc/common/propagation.js";
+import { PropagationWaiter } from "#server/rpc/common/propagation.ts";
 import { Propagation } from "@coatcheck/proto";
 
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const TICKS_MAX = 100;
 

@@ -1,4 +1,4 @@
-import type { AuthorityInput, AuthorityOutput } from "./components/authority.js";
+import type { AuthorityInput, AuthorityOutput } from "./components/authority.ts";
 
 /** A request that the authority may serve at any moment while it is in flight. */
 export type ReadRequest = Extract<AuthorityInput, { kind: "validate" | "sync" }>;

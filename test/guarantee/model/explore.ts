@@ -1,6 +1,6 @@
-import type { Configuration } from "./configurations.js";
-import { System } from "./system.js";
-import { formatTrace } from "./trace.js";
+import type { Configuration } from "./configurations.ts";
+import { System } from "./system.ts";
+import { formatTrace } from "./trace.ts";
 
 interface Exploration {
   readonly states: number;

@@ -1,5 +1,5 @@
-import type { Action } from "./actions.js";
-import type { StateView, SystemState } from "./system.js";
+import type { Action } from "./actions.ts";
+import type { StateView, SystemState } from "./system.ts";
 
 interface Step {
   readonly action: Action;

@@ -1,4 +1,4 @@
-import type { AuthorityView } from "./components/authority.js";
+import type { AuthorityView } from "./components/authority.ts";
 
 /** What has actually happened and how long ago, which no client knows. Instances are interned. */
 export interface GroundTruth {

@@ -1,10 +1,10 @@
-import { compareRevisions, type Revision } from "#client/base/revision.js";
+import { compareRevisions, type Revision } from "#client/base/revision.ts";
 
-import type { AuthorityView } from "./components/authority.js";
-import type { AcceptedSession, ClientOutput, ClientView } from "./components/client.js";
-import type { ModelSession } from "./components/sessions.js";
-import type { Configuration } from "./configurations.js";
-import { type GroundTruth, NEVER_ENDED } from "./ground-truth.js";
+import type { AuthorityView } from "./components/authority.ts";
+import type { AcceptedSession, ClientOutput, ClientView } from "./components/client.ts";
+import type { ModelSession } from "./components/sessions.ts";
+import type { Configuration } from "./configurations.ts";
+import { type GroundTruth, NEVER_ENDED } from "./ground-truth.ts";
 
 /** The time limits of the invariants, in ticks. */
 export interface Bounds {

@@ -1,8 +1,8 @@
 import { describe, expect, inject, it } from "vitest";
 
-import { type Configuration, CONFIGURATIONS } from "./configurations.js";
-import { explore } from "./explore.js";
-import { missingPairs } from "./features.js";
+import { type Configuration, CONFIGURATIONS } from "./configurations.ts";
+import { explore } from "./explore.ts";
+import { missingPairs } from "./features.ts";
 
 declare module "vitest" {
   interface ProvidedContext {

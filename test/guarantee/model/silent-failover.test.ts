@@ -1,8 +1,8 @@
 import { describe, expect, inject, it } from "vitest";
 
-import { SEED } from "../../kit/random/seed.js";
-import { pick, seededRandom } from "../../kit/random/seeded-random.js";
-import { ACTIONS, type Rule, type Step, type Violation, World } from "./silent-failover.js";
+import { SEED } from "../../kit/random/seed.ts";
+import { pick, seededRandom } from "../../kit/random/seeded-random.ts";
+import { ACTIONS, type Rule, type Step, type Violation, World } from "./silent-failover.ts";
 
 const TIMEOUT_MS = 3_600_000;
 const RUNS = inject("isModelDeep") ? 100_000 : 1_000;

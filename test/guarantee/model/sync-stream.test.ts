@@ -1,7 +1,7 @@
 import { describe, expect, inject, it } from "vitest";
 
-import { exploreSyncs } from "./sync-stream/explore.js";
-import { Run } from "./sync-stream/run.js";
+import { exploreSyncs } from "./sync-stream/explore.ts";
+import { Run } from "./sync-stream/run.ts";
 
 const TIMEOUT_MS = 3_600_000;
 

@@ -1,11 +1,11 @@
-import { type Action, enabledActions } from "./actions.js";
-import { Budget } from "./budget.js";
-import type { AuthorityInput, AuthorityOutput, AuthorityView } from "./components/authority.js";
-import type { ClientInput, ClientOutput, ClientView } from "./components/client.js";
-import { type Components, createComponents } from "./components/create-components.js";
-import type { Transition } from "./components/state-graph.js";
-import { type Configuration, L_MS } from "./configurations.js";
-import { ticksUntilEverywhere } from "./everywhere-wait.js";
+import { type Action, enabledActions } from "./actions.ts";
+import { Budget } from "./budget.ts";
+import type { AuthorityInput, AuthorityOutput, AuthorityView } from "./components/authority.ts";
+import type { ClientInput, ClientOutput, ClientView } from "./components/client.ts";
+import { type Components, createComponents } from "./components/create-components.ts";
+import type { Transition } from "./components/state-graph.ts";
+import { type Configuration, L_MS } from "./configurations.ts";
+import { ticksUntilEverywhere } from "./everywhere-wait.ts";
 import {
   type Exchange,
   Exchanges,
@@ -13,10 +13,10 @@ import {
   type ReadRequest,
   type Response,
   type ValidateRequest,
-} from "./exchanges.js";
-import { featuresOf } from "./features.js";
-import { type GroundTruth, GroundTruths, NEVER_ENDED } from "./ground-truth.js";
-import { type Bounds, checkNoRevival, findViolation } from "./invariants.js";
+} from "./exchanges.ts";
+import { featuresOf } from "./features.ts";
+import { type GroundTruth, GroundTruths, NEVER_ENDED } from "./ground-truth.ts";
+import { type Bounds, checkNoRevival, findViolation } from "./invariants.ts";
 
 type Message = Extract<AuthorityOutput, { kind: "message" }>;
 type Outputs = readonly AuthorityOutput[];

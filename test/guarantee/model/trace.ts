@@ -1,12 +1,12 @@
-import type { RevocationEvent } from "#client/base/event.js";
-import type { Revision } from "#client/base/revision.js";
+import type { RevocationEvent } from "#client/base/event.ts";
+import type { Revision } from "#client/base/revision.ts";
 
-import { byPartition, showPosition, showTime } from "../protocol/notation.js";
-import type { Action } from "./actions.js";
-import type { AuthorityInput, AuthorityOutput } from "./components/authority.js";
-import { FIRST_GENERATION, type Write } from "./components/failover-store.js";
-import { nameOf } from "./components/sessions.js";
-import type { System, SystemState } from "./system.js";
+import { byPartition, showPosition, showTime } from "../protocol/notation.ts";
+import type { Action } from "./actions.ts";
+import type { AuthorityInput, AuthorityOutput } from "./components/authority.ts";
+import { FIRST_GENERATION, type Write } from "./components/failover-store.ts";
+import { nameOf } from "./components/sessions.ts";
+import type { System, SystemState } from "./system.ts";
 
 /** Describes each step of a run, given as action indexes, and then its violation. */
 export async function formatTrace(

@@ -1,8 +1,8 @@
 import { describe, expect, inject, it } from "vitest";
 
-import { SEED } from "../../kit/random/seed.js";
-import { pick, seededRandom } from "../../kit/random/seeded-random.js";
-import { ACTIONS, type Condition, type Step, World } from "./votes.js";
+import { SEED } from "../../kit/random/seed.ts";
+import { pick, seededRandom } from "../../kit/random/seeded-random.ts";
+import { ACTIONS, type Condition, type Step, World } from "./votes.ts";
 
 const TIMEOUT_MS = 3_600_000;
 const RUNS = inject("isModelDeep") ? 500_000 : 5_000;

@@ -1,6 +1,6 @@
 import { describe, expect, inject, it } from "vitest";
 
-import { exploreWrites } from "./write-stream.js";
+import { exploreWrites } from "./write-stream.ts";
 
 const TIMEOUT_MS = 3_600_000;
 const IS_DEEP = inject("isModelDeep");

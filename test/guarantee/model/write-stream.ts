@@ -1,20 +1,20 @@
-import { SessionAuthorityError } from "#client/base/errors.js";
-import { itemMethod } from "#client/transport/item-backlog.js";
-import { ItemQueue } from "#client/transport/item-queue.js";
-import { createAuthorityContext } from "#server/authority/context.js";
-import { sessionContext } from "#server/authority/grpc-server.js";
-import { LOCAL_CALLER } from "#server/configuration/callers/caller.js";
-import type { AdmittedCall } from "#server/rpc/pipeline/admitted-call.js";
-import { sharedHandlers } from "#server/rpc/session/session-service.js";
+import { SessionAuthorityError } from "#client/base/errors.ts";
+import { itemMethod } from "#client/transport/item-backlog.ts";
+import { ItemQueue } from "#client/transport/item-queue.ts";
+import { createAuthorityContext } from "#server/authority/context.ts";
+import { sessionContext } from "#server/authority/grpc-server.ts";
+import { LOCAL_CALLER } from "#server/configuration/callers/caller.ts";
+import type { AdmittedCall } from "#server/rpc/pipeline/admitted-call.ts";
+import { sharedHandlers } from "#server/rpc/session/session-service.ts";
 import * as wire from "@coatcheck/proto";
 import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import { status } from "@grpc/grpc-js";
 
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 import {
   type FakeValidationCall,
   FakeValidationChannel,
-} from "../../unit/client/support/fake-validation-streams.js";
+} from "../../unit/client/support/fake-validation-streams.ts";
 
 /*
  * Explores updates on a write stream that breaks. The SDK's real queue and streams send them to the

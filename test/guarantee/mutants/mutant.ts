@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../../kit/process/child.js";
+import { ROOT } from "../../kit/process/child.ts";
 
 const MUTANTS_FOLDER = join(ROOT, "test/guarantee/mutants");
 

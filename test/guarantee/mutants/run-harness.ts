@@ -11,7 +11,7 @@ export async function runHarness(
   const child = spawn(
     process.execPath,
     [
-      ...["--conditions=@coatcheck/source", "--import=tsx", "test/guarantee/harness/run.ts"],
+      ...["--conditions=@coatcheck/source", "test/guarantee/harness/run.ts"],
       ...["--seconds", String(SECONDS), ...faults],
     ],
     // The histories are deleted with the tree.

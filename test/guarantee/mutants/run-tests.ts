@@ -2,8 +2,8 @@ import { spawn } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../../kit/process/child.js";
-import { onExit } from "../../kit/process/on-exit.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { onExit } from "../../kit/process/on-exit.ts";
 
 /** Enough random schedules to kill each mutant that depends on them many times over. */
 const SCHEDULES = "2000";

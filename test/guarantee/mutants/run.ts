@@ -3,13 +3,13 @@ import { rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { parseArgs, styleText } from "node:util";
 
-import { ROOT } from "../../kit/process/child.js";
-import { print } from "../../kit/process/print.js";
-import { acquireRedis } from "../../kit/redis/acquire.js";
-import { loadMutants, type Mutant, problemsOf } from "./mutant.js";
-import { runHarness } from "./run-harness.js";
-import { SHORT_TIMEOUT_MS, type Run, runTests } from "./run-tests.js";
-import { copyTree, withMutant } from "./tree.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { print } from "../../kit/process/print.ts";
+import { acquireRedis } from "../../kit/redis/acquire.ts";
+import { loadMutants, type Mutant, problemsOf } from "./mutant.ts";
+import { runHarness } from "./run-harness.ts";
+import { SHORT_TIMEOUT_MS, type Run, runTests } from "./run-tests.ts";
+import { copyTree, withMutant } from "./tree.ts";
 
 /*
  * Checks that each safety check has a test that fails without it (S-56). The run fails if a mutant

@@ -11,8 +11,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../../kit/process/child.js";
-import type { Mutant } from "./mutant.js";
+import { ROOT } from "../../kit/process/child.ts";
+import type { Mutant } from "./mutant.ts";
 
 const WORKSPACES = ["proto", "client", "server"];
 const COPIED = [

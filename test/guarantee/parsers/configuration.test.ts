@@ -1,24 +1,24 @@
 import {
   EnvironmentError,
   readEnvironment,
-} from "#server/configuration/environment/read-environment.js";
-import { VARIABLES } from "#server/configuration/environment/variables.js";
+} from "#server/configuration/environment/read-environment.ts";
+import { VARIABLES } from "#server/configuration/environment/variables.ts";
 import {
   ConfigurationFileError,
   FILE_BYTES_MAX,
   parseConfigurationFile,
   parseYaml,
-} from "#server/configuration/read-file.js";
-import { buildSettings, limitsOf } from "#server/configuration/settings.js";
-import { noticesOf, warningsOf } from "#server/configuration/warnings.js";
-import { edgeSchema } from "#server/edge/schema.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+} from "#server/configuration/read-file.ts";
+import { buildSettings, limitsOf } from "#server/configuration/settings.ts";
+import { noticesOf, warningsOf } from "#server/configuration/warnings.ts";
+import { edgeSchema } from "#server/edge/schema.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { filesUnder } from "../../kit/docs/files.js";
-import { fuzz, resultOrError } from "./fuzz.js";
+import { filesUnder } from "../../kit/docs/files.ts";
+import { fuzz, resultOrError } from "./fuzz.ts";
 
 const SECRET = "0123456789abcdef".repeat(4);
 

@@ -1,16 +1,16 @@
 import { createHmac } from "node:crypto";
 
-import { unsignedId } from "#client/web/imported-cookie.js";
-import { readCookie } from "#client/web/session-cookies.js";
-import { TokenStripper } from "#server/edge/strip-token.js";
-import { formatToken } from "#server/session/token.js";
+import { unsignedId } from "#client/web/imported-cookie.ts";
+import { readCookie } from "#client/web/session-cookies.ts";
+import { TokenStripper } from "#server/edge/strip-token.ts";
+import { formatToken } from "#server/session/token.ts";
 import type { Session } from "@coatcheck/client";
 import { SessionCookies } from "@coatcheck/client/cookies";
 import { parseCookie } from "cookie";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { fuzz } from "./fuzz.js";
+import { fuzz } from "./fuzz.ts";
 
 const SESSION_ID = `03${"a".repeat(22)}`;
 const TOKEN = formatToken(SESSION_ID, "b".repeat(43));

@@ -3,9 +3,9 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import * as fc from "fast-check";
 import { inject } from "vitest";
 
-import { print } from "../../kit/process/print.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { applyEdit, edits } from "./edits.js";
+import { print } from "../../kit/process/print.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { applyEdit, edits } from "./edits.ts";
 
 declare module "vitest" {
   interface ProvidedContext {

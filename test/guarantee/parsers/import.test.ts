@@ -1,13 +1,13 @@
-import { member } from "#server/cli/import/fields.js";
-import { JAVA_MAGIC, parseJava } from "#server/cli/import/java-stream.js";
-import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
-import { DecodeError, UnreadableError } from "#server/cli/import/unreadable.js";
+import { member } from "#server/cli/import/fields.ts";
+import { JAVA_MAGIC, parseJava } from "#server/cli/import/java-stream.ts";
+import { type Mapping, mapRecord } from "#server/cli/import/mapping.ts";
+import { DecodeError, UnreadableError } from "#server/cli/import/unreadable.ts";
 import { ForeignSession } from "@coatcheck/proto";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { SPRING_RECORDS } from "../../kit/spring/records.js";
-import { fuzz, resultOrError } from "./fuzz.js";
+import { SPRING_RECORDS } from "../../kit/spring/records.ts";
+import { fuzz, resultOrError } from "./fuzz.ts";
 
 const RECORD_BYTES_MAX = 4_194_304;
 const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";

@@ -6,7 +6,7 @@ import {
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { fuzz, resultOrError } from "./fuzz.js";
+import { fuzz, resultOrError } from "./fuzz.ts";
 
 const FIELDS = new Set([2, 5, 6, 7]);
 const UINT32 = fc.integer({ min: 0, max: 2 ** 32 - 1 });

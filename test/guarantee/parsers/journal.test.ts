@@ -6,11 +6,11 @@ import {
   SEGMENT_BYTES,
   stateLine,
   summarize,
-} from "#server/store/redis/journal/segment.js";
+} from "#server/store/redis/journal/segment.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { fuzz } from "./fuzz.js";
+import { fuzz } from "./fuzz.ts";
 
 const PARTITIONS = [1, 11];
 const number = fc.maxSafeNat();

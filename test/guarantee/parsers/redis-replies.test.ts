@@ -1,17 +1,17 @@
-import { ScriptRunner } from "#server/store/redis/connection/script-runner.js";
+import { ScriptRunner } from "#server/store/redis/connection/script-runner.ts";
 import {
   decodeRecord,
   packHistory,
   unpackHistory,
-} from "#server/store/redis/scripts/decode-session.js";
-import type { Reply } from "#server/store/redis/scripts/reply.js";
-import { StoreBehindError } from "#server/store/store-error.js";
+} from "#server/store/redis/scripts/decode-session.ts";
+import type { Reply } from "#server/store/redis/scripts/reply.ts";
+import { StoreBehindError } from "#server/store/store-error.ts";
 import * as fc from "fast-check";
 import { expect, inject, it, onTestFinished, vi } from "vitest";
 
-import { createRedisHarness } from "../../kit/redis/harness.js";
-import { cause, World } from "../../store/contract/world.js";
-import { fuzz, resultOrError } from "./fuzz.js";
+import { createRedisHarness } from "../../kit/redis/harness.ts";
+import { cause, World } from "../../store/contract/world.ts";
+import { fuzz, resultOrError } from "./fuzz.ts";
 
 const UNEXPECTED = /^Unexpected reply from a Redis script|^A Redis script returned the unknown/;
 const REASON = "You logged out on another device";

@@ -1,8 +1,8 @@
 import { createPublicKey, createSecretKey, hash } from "node:crypto";
 
-import { fromValidateResponse } from "#client/transport/session-messages.js";
-import { decodeSignedSession } from "#client/transport/signed-session-codec.js";
-import { DerivedKeys } from "#server/session/signed-session-keys.js";
+import { fromValidateResponse } from "#client/transport/session-messages.ts";
+import { decodeSignedSession } from "#client/transport/signed-session-codec.ts";
+import { DerivedKeys } from "#server/session/signed-session-keys.ts";
 import {
   Session,
   SessionState,
@@ -18,7 +18,7 @@ import {
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { fuzz } from "./fuzz.js";
+import { fuzz } from "./fuzz.ts";
 
 const PREFIX = "ccs1_";
 /** The shape in docs/protocol/signed-sessions.md. */

@@ -4,19 +4,19 @@ import {
   sessionIdOf,
   sessionIdOfDelegation,
   sessionIdOfRecoveryToken,
-} from "#client/base/token.js";
-import { hasValidMac, parseDelegation, signDelegation } from "#server/session/delegation-token.js";
+} from "#client/base/token.ts";
+import { hasValidMac, parseDelegation, signDelegation } from "#server/session/delegation-token.ts";
 import {
   checksum,
   formatRecoveryToken,
   formatToken,
   parseRecoveryToken,
   parseToken,
-} from "#server/session/token.js";
+} from "#server/session/token.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { fuzz } from "./fuzz.js";
+import { fuzz } from "./fuzz.ts";
 
 /** The format of docs/protocol/tokens.md. */
 const TOKEN =

@@ -29,12 +29,12 @@ import {
 import { openSignedSession, recipientOf } from "@coatcheck/proto/internal/signed-session";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 
-import { invoke } from "../../kit/clients/session-api.js";
-import { keyedCaller } from "../../kit/deployment/callers.js";
-import { ADA, delegatingConfiguration } from "../../kit/deployment/delegation.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { type Directive, showTime } from "./notation.js";
+import { invoke } from "../../kit/clients/session-api.ts";
+import { keyedCaller } from "../../kit/deployment/callers.ts";
+import { ADA, delegatingConfiguration } from "../../kit/deployment/delegation.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { type Directive, showTime } from "./notation.ts";
 
 type Output = readonly string[];
 type Instance = Awaited<ReturnType<typeof startInstance>>;

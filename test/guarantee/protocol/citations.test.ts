@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { filesUnder } from "../../kit/docs/files.js";
-import { parseScenario, scenarioFiles } from "./scenario.js";
+import { filesUnder } from "../../kit/docs/files.ts";
+import { parseScenario, scenarioFiles } from "./scenario.ts";
 
 const PROTOCOL = filesUnder("docs/protocol", ".md")
   .map(({ text }) => text)

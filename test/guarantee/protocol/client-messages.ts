@@ -5,18 +5,18 @@ import type {
   SyncReply,
   Tenants,
   WatchMessage,
-} from "#client/base/event.js";
-import type { Revision, RevisionRange } from "#client/base/revision.js";
+} from "#client/base/event.ts";
+import type { Revision, RevisionRange } from "#client/base/revision.ts";
 import type {
   RevocationReason,
   RotationTrigger,
   Session,
   ValidationOutcome,
   ValidationReply,
-} from "#client/base/session.js";
+} from "#client/base/session.ts";
 
-import { L_MS, reply, revoked, session, syncReply } from "../../unit/client/support/fixtures.js";
-import { Directive, parseRange, parseRevision, parseTime } from "./notation.js";
+import { L_MS, reply, revoked, session, syncReply } from "../../unit/client/support/fixtures.ts";
+import { Directive, parseRange, parseRevision, parseTime } from "./notation.ts";
 
 /*
  * Builds the authority's messages from a scenario's directives.

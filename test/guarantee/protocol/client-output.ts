@@ -1,16 +1,16 @@
-import type { RevocationEvent } from "#client/base/event.js";
-import { ageMs, type Instant } from "#client/base/instant.js";
-import type { Revision } from "#client/base/revision.js";
-import type { SessionEnd } from "#client/base/session.js";
-import type { LogChanges } from "#client/cache/log-follower.js";
-import type { PartitionState } from "#client/cache/partition-state.js";
-import type { ValidationCache } from "#client/cache/validation-cache.js";
-import type { ResponseVerdict } from "#client/cache/verdict.js";
-import { partitionFreshness } from "#client/sync/cache-synchronizer.js";
-import type { ConditionVerdict } from "#client/validation/conditions.js";
+import type { RevocationEvent } from "#client/base/event.ts";
+import { ageMs, type Instant } from "#client/base/instant.ts";
+import type { Revision } from "#client/base/revision.ts";
+import type { SessionEnd } from "#client/base/session.ts";
+import type { LogChanges } from "#client/cache/log-follower.ts";
+import type { PartitionState } from "#client/cache/partition-state.ts";
+import type { ValidationCache } from "#client/cache/validation-cache.ts";
+import type { ResponseVerdict } from "#client/cache/verdict.ts";
+import { partitionFreshness } from "#client/sync/cache-synchronizer.ts";
+import type { ConditionVerdict } from "#client/validation/conditions.ts";
 
-import type { SessionTable } from "./client-messages.js";
-import { byPartition, showPosition, showTime } from "./notation.js";
+import type { SessionTable } from "./client-messages.ts";
+import { byPartition, showPosition, showTime } from "./notation.ts";
 
 export function showChanges(
   { events, resets }: LogChanges,

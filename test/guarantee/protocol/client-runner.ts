@@ -1,10 +1,10 @@
-import type { WatchMessage } from "#client/base/event.js";
-import { ageMs, type Instant } from "#client/base/instant.js";
-import type { PendingSync } from "#client/cache/log-follower.js";
-import type { OwnMutation } from "#client/cache/mutation-applier.js";
-import { ValidationCache } from "#client/cache/validation-cache.js";
-import type { PendingValidation } from "#client/cache/verdict.js";
-import { checkConditions, type ResolvedConditions } from "#client/validation/conditions.js";
+import type { WatchMessage } from "#client/base/event.ts";
+import { ageMs, type Instant } from "#client/base/instant.ts";
+import type { PendingSync } from "#client/cache/log-follower.ts";
+import type { OwnMutation } from "#client/cache/mutation-applier.ts";
+import { ValidationCache } from "#client/cache/validation-cache.ts";
+import type { PendingValidation } from "#client/cache/verdict.ts";
+import { checkConditions, type ResolvedConditions } from "#client/validation/conditions.ts";
 
 import {
   parseMessage,
@@ -13,10 +13,10 @@ import {
   SessionTable,
   STORE_START_MS,
   storeTimeOf,
-} from "./client-messages.js";
-import { showChanges, showHit, showRejection, showState, showVerdict } from "./client-output.js";
-import { Directive, parseTime, showPosition, showRevision, showTime } from "./notation.js";
-import { parseOwnMutations } from "./own-mutations.js";
+} from "./client-messages.ts";
+import { showChanges, showHit, showRejection, showState, showVerdict } from "./client-output.ts";
+import { Directive, parseTime, showPosition, showRevision, showTime } from "./notation.ts";
+import { parseOwnMutations } from "./own-mutations.ts";
 
 /*
  * Runs a `client` scenario on the real cache, with simulated clocks and no network.

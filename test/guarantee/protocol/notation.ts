@@ -1,4 +1,4 @@
-import type { Revision, RevisionRange } from "#client/base/revision.js";
+import type { Revision, RevisionRange } from "#client/base/revision.ts";
 
 /*
  * Parses directives, revisions and durations. A revision is `p3:2/7` (partition, generation,

@@ -1,4 +1,4 @@
-import type { OwnMutation } from "#client/cache/mutation-applier.js";
+import type { OwnMutation } from "#client/cache/mutation-applier.ts";
 import {
   updatesAfterCreate,
   updatesAfterRecover,
@@ -6,7 +6,7 @@ import {
   updatesAfterRevokeSubject,
   updatesAfterRevokeTenant,
   updatesAfterRotate,
-} from "#client/mutations/cache-updates.js";
+} from "#client/mutations/cache-updates.ts";
 import type {
   CreateReply,
   RecoverReply,
@@ -14,11 +14,11 @@ import type {
   RevokeSubjectCall,
   RevokeSubjectReply,
   RotateReply,
-} from "#client/transport/transport.js";
+} from "#client/transport/transport.ts";
 
-import { session } from "../../unit/client/support/fixtures.js";
-import type { SessionTable } from "./client-messages.js";
-import type { Directive } from "./notation.js";
+import { session } from "../../unit/client/support/fixtures.ts";
+import type { SessionTable } from "./client-messages.ts";
+import type { Directive } from "./notation.ts";
 
 /*
  * Builds the responses to the client's own mutations from `own` directives. The real client code

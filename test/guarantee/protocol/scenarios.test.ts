@@ -2,18 +2,18 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { AuthorityRunner } from "./authority-runner.js";
-import { ClientRunner } from "./client-runner.js";
-import { Directive } from "./notation.js";
+import { AuthorityRunner } from "./authority-runner.ts";
+import { ClientRunner } from "./client-runner.ts";
+import { Directive } from "./notation.ts";
 import {
   formatScenario,
   parseScenario,
   type Scenario,
   scenarioFiles,
   type Step,
-} from "./scenario.js";
-import { ServerRunner } from "./server-runner.js";
-import { ServiceRunner } from "./service-runner.js";
+} from "./scenario.ts";
+import { ServerRunner } from "./server-runner.ts";
+import { ServiceRunner } from "./service-runner.ts";
 
 /*
  * Runs every scenario against the real code and compares the output. With COATCHECK_TEST_REWRITE=1

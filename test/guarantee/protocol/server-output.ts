@@ -1,5 +1,5 @@
-import type { SyncResult } from "#server/revocations/sync/sync-result.js";
-import type { Revision } from "#server/session/revision.js";
+import type { SyncResult } from "#server/revocations/sync/sync-result.ts";
+import type { Revision } from "#server/session/revision.ts";
 import {
   ErrorInfo,
   type Range,
@@ -9,7 +9,7 @@ import {
   type WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
-import { byPartition, showPosition, showTime } from "./notation.js";
+import { byPartition, showPosition, showTime } from "./notation.ts";
 
 /** Maps a log generation to its number in the scenario. */
 type ScenarioGeneration = (generation: number) => number;

@@ -25,26 +25,26 @@
  * - `drain T`: Shuts the instance down.
  */
 
-import { IncidentTracker } from "#server/revocations/log/incident-tracker.js";
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
-import type { CloseCause } from "#server/revocations/stream/watcher-types.js";
-import { toWireRevision } from "#server/session/codec/convert.js";
-import type { Revision } from "#server/session/revision.js";
+import { IncidentTracker } from "#server/revocations/log/incident-tracker.ts";
+import { createTenantFilter } from "#server/revocations/log/tenant-filter.ts";
+import type { CloseCause } from "#server/revocations/stream/watcher-types.ts";
+import { toWireRevision } from "#server/session/codec/convert.ts";
+import type { Revision } from "#server/session/revision.ts";
 import { StreamSyncsRequest, StreamSyncsResponse, SyncRevocationsRequest } from "@coatcheck/proto";
 
 import {
   byPartition,
   FIRST_GENERATION,
   ScriptedLog,
-} from "../../unit/server/revocations/scripted-log.js";
+} from "../../unit/server/revocations/scripted-log.ts";
 import {
   MAX_STALENESS_MS,
   ScriptedSink,
   WatchBench,
-} from "../../unit/server/revocations/watch-bench.js";
-import { type Directive, parseRevision, parseTime, showTime } from "./notation.js";
-import { showItemResult, showMessage, showSync } from "./server-output.js";
-import { type ServedCall, SyncService } from "./sync-service.js";
+} from "../../unit/server/revocations/watch-bench.ts";
+import { type Directive, parseRevision, parseTime, showTime } from "./notation.ts";
+import { showItemResult, showMessage, showSync } from "./server-output.ts";
+import { type ServedCall, SyncService } from "./sync-service.ts";
 
 /*
  * Runs a `replica` scenario on the real log tails, streams and Sync code, with a scripted log and a

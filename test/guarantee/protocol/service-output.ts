@@ -1,11 +1,11 @@
-import type { Revision } from "#client/base/revision.js";
-import type { FollowedSession, ReportCall } from "#client/transport/transport.js";
-import type { Validation } from "#client/validation/validation.js";
+import type { Revision } from "#client/base/revision.ts";
+import type { FollowedSession, ReportCall } from "#client/transport/transport.ts";
+import type { Validation } from "#client/validation/validation.ts";
 
-import type { FakeTransport } from "../../unit/client/support/fake-transport.js";
-import type { SessionTable } from "./client-messages.js";
-import { showRejection } from "./client-output.js";
-import { byPartition, showPosition, showTime } from "./notation.js";
+import type { FakeTransport } from "../../unit/client/support/fake-transport.ts";
+import type { SessionTable } from "./client-messages.ts";
+import { showRejection } from "./client-output.ts";
+import { byPartition, showPosition, showTime } from "./notation.ts";
 
 type ValidationCall = FakeTransport["validations"][number];
 type Sync = FakeTransport["syncs"][number];

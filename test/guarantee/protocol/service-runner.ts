@@ -40,19 +40,19 @@
  *   and is due for renewal after 30 minutes, and the signed session `sn` unless it is `alone`.
  */
 
-import type { FailureReason } from "#client/base/errors.js";
-import type { WatchMessage } from "#client/base/event.js";
-import type { Revision } from "#client/base/revision.js";
-import type { ValidationOutcome } from "#client/base/session.js";
-import type { SessionClient } from "#client/session-client.js";
-import { ADAPTER_REQUEST, type AdapterRequest } from "#client/validation/delegator.js";
-import type { ValidateOptions } from "#client/validation/validate-options.js";
-import type { Validation } from "#client/validation/validation.js";
+import type { FailureReason } from "#client/base/errors.ts";
+import type { WatchMessage } from "#client/base/event.ts";
+import type { Revision } from "#client/base/revision.ts";
+import type { ValidationOutcome } from "#client/base/session.ts";
+import type { SessionClient } from "#client/session-client.ts";
+import { ADAPTER_REQUEST, type AdapterRequest } from "#client/validation/delegator.ts";
+import type { ValidateOptions } from "#client/validation/validate-options.ts";
+import type { Validation } from "#client/validation/validation.ts";
 
-import { createClientOn } from "../../kit/clients/on-transport.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { fakeToken } from "../../unit/client/support/fake-token.js";
-import { allPartitionsAt, authorityError } from "../../unit/client/support/fake-transport.js";
+import { createClientOn } from "../../kit/clients/on-transport.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { fakeToken } from "../../unit/client/support/fake-token.ts";
+import { allPartitionsAt, authorityError } from "../../unit/client/support/fake-transport.ts";
 import {
   parseMessage,
   parseSync,
@@ -60,10 +60,10 @@ import {
   parseValidationReply,
   SessionTable,
   STORE_START_MS,
-} from "./client-messages.js";
-import { type Directive, parseTime, showTime } from "./notation.js";
-import { CallLog, showValidation } from "./service-output.js";
-import { delegationTokenOf, SigningTransport } from "./signing-transport.js";
+} from "./client-messages.ts";
+import { type Directive, parseTime, showTime } from "./notation.ts";
+import { CallLog, showValidation } from "./service-output.ts";
+import { delegationTokenOf, SigningTransport } from "./signing-transport.ts";
 
 /*
  * Runs a `service` scenario on the whole client, with its timers and loops. The scenario acts as

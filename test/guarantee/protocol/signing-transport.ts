@@ -1,28 +1,28 @@
 import { hash, createSecretKey } from "node:crypto";
 
-import type { SignedSessionKey, SyncReply } from "#client/base/event.js";
-import type { Session } from "#client/base/session.js";
-import { Token } from "#client/base/token.js";
+import type { SignedSessionKey, SyncReply } from "#client/base/event.ts";
+import type { Session } from "#client/base/session.ts";
+import { Token } from "#client/base/token.ts";
 import type {
   CallOptions,
   DelegateCall,
   DelegateReply,
   SyncCall,
-} from "#client/transport/transport.js";
-import type { Clock } from "#server/base/clock.js";
+} from "#client/transport/transport.ts";
+import type { Clock } from "#server/base/clock.ts";
 import {
   millisToDuration,
   millisToTimestamp,
   toWireOutcome,
   toWireRevision,
-} from "#server/session/codec/convert.js";
-import { DerivedKeys } from "#server/session/signed-session-keys.js";
+} from "#server/session/codec/convert.ts";
+import { DerivedKeys } from "#server/session/signed-session-keys.ts";
 import { SessionState, ValidateSessionResponse } from "@coatcheck/proto";
 import { sealSignedSession } from "@coatcheck/proto/internal/signed-session";
 
-import { withChecksum } from "../../unit/client/support/fake-token.js";
-import { FakeTransport } from "../../unit/client/support/fake-transport.js";
-import { type Directive, parseRevision } from "./notation.js";
+import { withChecksum } from "../../unit/client/support/fake-token.ts";
+import { FakeTransport } from "../../unit/client/support/fake-transport.ts";
+import { type Directive, parseRevision } from "./notation.ts";
 
 const CALLER = "service";
 const HOUR_MS = 3_600_000;

@@ -1,14 +1,14 @@
 import { EventEmitter } from "node:events";
 
-import type { Clock } from "#server/base/clock.js";
-import type { Caller } from "#server/configuration/callers/caller.js";
-import { SyncClientRegistry } from "#server/revocations/sync/sync-client-registry.js";
-import { ItemStreamRegistry } from "#server/rpc/pipeline/item-stream-registry.js";
-import type { ItemStream, ItemStreamCall } from "#server/rpc/pipeline/item-stream.js";
-import type { StreamContext } from "#server/rpc/pipeline/stream-items.js";
-import type { RevocationContext } from "#server/rpc/revocation/revocation-context.js";
-import { createRevocationService } from "#server/rpc/revocation/revocation-service.js";
-import { parseSync, serveSync } from "#server/rpc/revocation/sync-revocations.js";
+import type { Clock } from "#server/base/clock.ts";
+import type { Caller } from "#server/configuration/callers/caller.ts";
+import { SyncClientRegistry } from "#server/revocations/sync/sync-client-registry.ts";
+import { ItemStreamRegistry } from "#server/rpc/pipeline/item-stream-registry.ts";
+import type { ItemStream, ItemStreamCall } from "#server/rpc/pipeline/item-stream.ts";
+import type { StreamContext } from "#server/rpc/pipeline/stream-items.ts";
+import type { RevocationContext } from "#server/rpc/revocation/revocation-context.ts";
+import { createRevocationService } from "#server/rpc/revocation/revocation-service.ts";
+import { parseSync, serveSync } from "#server/rpc/revocation/sync-revocations.ts";
 import {
   RevocationServiceService,
   type SyncRevocationsRequest,

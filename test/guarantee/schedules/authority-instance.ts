@@ -1,12 +1,12 @@
-import type { SyncReply, WatchMessage } from "#client/base/event.js";
-import type { ValidationReply } from "#client/base/session.js";
-import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.js";
-import { fromUpdateResponse, fromValidateResponse } from "#client/transport/session-messages.js";
-import type { Clock } from "#server/base/clock.js";
-import { PartitionTail, type TailCounters } from "#server/revocations/log/partition-tail.js";
-import type { TenantFilter } from "#server/revocations/log/tenant-filter.js";
-import { resolveWatchOptions } from "#server/revocations/log/watch-options.js";
-import { nextMessage, type NextStep } from "#server/revocations/stream/next-message.js";
+import type { SyncReply, WatchMessage } from "#client/base/event.ts";
+import type { ValidationReply } from "#client/base/session.ts";
+import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.ts";
+import { fromUpdateResponse, fromValidateResponse } from "#client/transport/session-messages.ts";
+import type { Clock } from "#server/base/clock.ts";
+import { PartitionTail, type TailCounters } from "#server/revocations/log/partition-tail.ts";
+import type { TenantFilter } from "#server/revocations/log/tenant-filter.ts";
+import { resolveWatchOptions } from "#server/revocations/log/watch-options.ts";
+import { nextMessage, type NextStep } from "#server/revocations/stream/next-message.ts";
 import {
   changeCursors,
   createStreamState,
@@ -16,20 +16,20 @@ import {
   startWriting,
   type StreamMessage,
   type StreamState,
-} from "#server/revocations/stream/stream-state.js";
-import { buildSyncResult } from "#server/revocations/sync/sync-result.js";
-import { encodeSyncResponse, eventCodec, toWireTimes } from "#server/rpc/wire/event-codec.js";
+} from "#server/revocations/stream/stream-state.ts";
+import { buildSyncResult } from "#server/revocations/sync/sync-result.ts";
+import { encodeSyncResponse, eventCodec, toWireTimes } from "#server/rpc/wire/event-codec.ts";
 import {
   encodeRejection,
   encodeValidateReply,
   validationAfterUpdate,
-} from "#server/rpc/wire/validate-reply.js";
-import type { RevocationEvent } from "#server/session/event.js";
-import type { Revision } from "#server/session/revision.js";
-import { sessionOf } from "#server/store/codec/session-codec.js";
-import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
-import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+} from "#server/rpc/wire/validate-reply.ts";
+import type { RevocationEvent } from "#server/session/event.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { sessionOf } from "#server/store/codec/session-codec.ts";
+import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
+import type { PullResult, RevocationLog } from "#server/store/revocation-log.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import {
   SyncRevocationsResponse,
   UpdateSessionResponse,
@@ -37,12 +37,12 @@ import {
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
-import { byPartition } from "../../unit/server/revocations/scripted-log.js";
-import { L_MS, PARTITIONS } from "./constants.js";
-import type { Primary } from "./primary.js";
-import { validate } from "./store-operations.js";
-import { createClock, type SimulatedTime } from "./time.js";
-import type { TokenTruth } from "./tokens.js";
+import { byPartition } from "../../unit/server/revocations/scripted-log.ts";
+import { L_MS, PARTITIONS } from "./constants.ts";
+import type { Primary } from "./primary.ts";
+import { validate } from "./store-operations.ts";
+import { createClock, type SimulatedTime } from "./time.ts";
+import type { TokenTruth } from "./tokens.ts";
 
 /** Shared, because creating an error is expensive. */
 const UNREACHABLE = new StoreUnavailableError("Cannot read the log: it is unreachable", "no");

@@ -1,17 +1,17 @@
-import type { RotationTrigger } from "#server/session/outcome.js";
-import type { Revision } from "#server/session/revision.js";
-import { createSession } from "#server/store/memory/create-session.js";
-import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
+import type { RotationTrigger } from "#server/session/outcome.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { createSession } from "#server/store/memory/create-session.ts";
+import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
 
-import { AuthorityInstance } from "./authority-instance.js";
-import type { CachingClient } from "./caching-client.js";
-import { LONG_LIFETIME_MS, PARTITIONS, SESSION_LIFETIME_MS, TENANTS } from "./constants.js";
-import type { PartitionTruth, SessionTruth } from "./invariants.js";
-import { Primary } from "./primary.js";
-import { sign, type SignedCopy } from "./signed-sessions.js";
-import { change, createCommand, rotate } from "./store-operations.js";
-import type { SimulatedTime } from "./time.js";
-import { endOf, issueTokens } from "./tokens.js";
+import { AuthorityInstance } from "./authority-instance.ts";
+import type { CachingClient } from "./caching-client.ts";
+import { LONG_LIFETIME_MS, PARTITIONS, SESSION_LIFETIME_MS, TENANTS } from "./constants.ts";
+import type { PartitionTruth, SessionTruth } from "./invariants.ts";
+import { Primary } from "./primary.ts";
+import { sign, type SignedCopy } from "./signed-sessions.ts";
+import { change, createCommand, rotate } from "./store-operations.ts";
+import type { SimulatedTime } from "./time.ts";
+import { endOf, issueTokens } from "./tokens.ts";
 
 const SESSIONS_MAX = 8;
 

@@ -1,9 +1,9 @@
 import * as fc from "fast-check";
 
-import { runDetails } from "../../kit/random/run-details.js";
-import { type Feature, FEATURES } from "./features.js";
-import { Simulation, type SimulationOptions } from "./simulation.js";
-import { SCHEDULE, SIMULATION_OPTIONS, type Step } from "./steps.js";
+import { runDetails } from "../../kit/random/run-details.ts";
+import { type Feature, FEATURES } from "./features.ts";
+import { Simulation, type SimulationOptions } from "./simulation.ts";
+import { SCHEDULE, SIMULATION_OPTIONS, type Step } from "./steps.ts";
 
 /** A number of schedules that are generated from one seed. */
 export interface Batch {

@@ -1,11 +1,11 @@
-import type { RevocationEvent } from "#client/base/event.js";
-import type { Instant } from "#client/base/instant.js";
-import { compareRevisions, type Revision } from "#client/base/revision.js";
-import { ValidationCache } from "#client/cache/validation-cache.js";
-import { createTenantFilter, type TenantFilter } from "#server/revocations/log/tenant-filter.js";
+import type { RevocationEvent } from "#client/base/event.ts";
+import type { Instant } from "#client/base/instant.ts";
+import { compareRevisions, type Revision } from "#client/base/revision.ts";
+import { ValidationCache } from "#client/cache/validation-cache.ts";
+import { createTenantFilter, type TenantFilter } from "#server/revocations/log/tenant-filter.ts";
 
-import { L_MS } from "./constants.js";
-import type { SimulatedTime } from "./time.js";
+import { L_MS } from "./constants.ts";
+import type { SimulatedTime } from "./time.ts";
 
 /** A client's clock reading, with the true time that the client does not know. */
 export interface TracedInstant extends Instant {

@@ -1,17 +1,17 @@
-import { compareRevisions, type Revision } from "#client/base/revision.js";
-import type { SessionEnd } from "#client/base/session.js";
-import type { CacheEntry } from "#client/cache/entry-table.js";
-import type { LogChanges } from "#client/cache/log-follower.js";
-import type { OwnMutation } from "#client/cache/mutation-applier.js";
-import { SIGNED_SEQUENCE } from "#client/cache/mutation-order.js";
-import { updatesAfterRevoke, updatesAfterRevokeSubject } from "#client/mutations/cache-updates.js";
-import type { StreamState } from "#server/revocations/stream/stream-state.js";
+import { compareRevisions, type Revision } from "#client/base/revision.ts";
+import type { SessionEnd } from "#client/base/session.ts";
+import type { CacheEntry } from "#client/cache/entry-table.ts";
+import type { LogChanges } from "#client/cache/log-follower.ts";
+import type { OwnMutation } from "#client/cache/mutation-applier.ts";
+import { SIGNED_SEQUENCE } from "#client/cache/mutation-order.ts";
+import { updatesAfterRevoke, updatesAfterRevokeSubject } from "#client/mutations/cache-updates.ts";
+import type { StreamState } from "#server/revocations/stream/stream-state.ts";
 
-import { type AuthorityInstance, carriedValidationOf } from "./authority-instance.js";
-import type { Authority } from "./authority.js";
-import type { CachingClient } from "./caching-client.js";
-import { CAUSE, L_MS, PARTITIONS } from "./constants.js";
-import type { Feature } from "./features.js";
+import { type AuthorityInstance, carriedValidationOf } from "./authority-instance.ts";
+import type { Authority } from "./authority.ts";
+import type { CachingClient } from "./caching-client.ts";
+import { CAUSE, L_MS, PARTITIONS } from "./constants.ts";
+import type { Feature } from "./features.ts";
 import {
   changedAtMs,
   checkAccepted,
@@ -23,12 +23,12 @@ import {
   isAfterRotation,
   type PartitionTruth,
   type SessionTruth,
-} from "./invariants.js";
-import type { Network } from "./network.js";
-import { replay } from "./signed-sessions.js";
-import type { Call, Step } from "./steps.js";
-import { announce, change, revoke, revokeGroup } from "./store-operations.js";
-import type { TokenTruth } from "./tokens.js";
+} from "./invariants.ts";
+import type { Network } from "./network.ts";
+import { replay } from "./signed-sessions.ts";
+import type { Call, Step } from "./steps.ts";
+import { announce, change, revoke, revokeGroup } from "./store-operations.ts";
+import type { TokenTruth } from "./tokens.ts";
 
 const END: SessionEnd = { ...CAUSE, atMs: undefined };
 const REVOKE_OPTIONS = { ...CAUSE, propagation: "committed", requestId: "" } as const;

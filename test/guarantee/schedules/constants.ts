@@ -1,4 +1,4 @@
-import type { RevocationCause } from "#server/store/commands/revoke-sessions.js";
+import type { RevocationCause } from "#server/store/commands/revoke-sessions.ts";
 
 /** The staleness bound L of the schedules, in ms. */
 export const L_MS = 3_000;

@@ -1,12 +1,12 @@
-import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/event.js";
-import { compareRevisions, isSameRevision } from "#client/base/revision.js";
-import type { SessionSnapshot } from "#client/cache/entry-table.js";
+import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/event.ts";
+import { compareRevisions, isSameRevision } from "#client/base/revision.ts";
+import type { SessionSnapshot } from "#client/cache/entry-table.ts";
 
-import type { CachingClient, ChangeEvent, TracedInstant } from "./caching-client.js";
-import { KEY_BOUND_MS, L_MS, PARTITIONS } from "./constants.js";
-import type { Primary } from "./primary.js";
-import type { SessionIdentity } from "./store-operations.js";
-import type { TokenTruth } from "./tokens.js";
+import type { CachingClient, ChangeEvent, TracedInstant } from "./caching-client.ts";
+import { KEY_BOUND_MS, L_MS, PARTITIONS } from "./constants.ts";
+import type { Primary } from "./primary.ts";
+import type { SessionIdentity } from "./store-operations.ts";
+import type { TokenTruth } from "./tokens.ts";
 
 // Checks for the invariants in docs/internals/invariants.md. Each throws on a violation.
 

@@ -1,5 +1,5 @@
-import type { CachingClient } from "./caching-client.js";
-import type { SimulatedTime } from "./time.js";
+import type { CachingClient } from "./caching-client.ts";
+import type { SimulatedTime } from "./time.ts";
 
 interface Arrival {
   readonly atMs: number;

@@ -1,15 +1,15 @@
-import type { RevocationEvent } from "#server/session/event.js";
-import { keyDigest } from "#server/session/partition.js";
-import { compareRevisions, type Revision } from "#server/session/revision.js";
-import type { Cutoff } from "#server/session/rules/cutoff.js";
-import { sweepRecords } from "#server/store/memory/cleanup.js";
-import type { CutoffScope } from "#server/store/memory/partition/cutoff-table.js";
-import { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
-import { revokeSession } from "#server/store/memory/revoke-sessions.js";
-import type { PullResult } from "#server/store/revocation-log.js";
+import type { RevocationEvent } from "#server/session/event.ts";
+import { keyDigest } from "#server/session/partition.ts";
+import { compareRevisions, type Revision } from "#server/session/revision.ts";
+import type { Cutoff } from "#server/session/rules/cutoff.ts";
+import { sweepRecords } from "#server/store/memory/cleanup.ts";
+import type { CutoffScope } from "#server/store/memory/partition/cutoff-table.ts";
+import { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
+import { revokeSession } from "#server/store/memory/revoke-sessions.ts";
+import type { PullResult } from "#server/store/revocation-log.ts";
 
-import { CAUSE, L_MS } from "./constants.js";
-import { createClock, type SimulatedTime } from "./time.js";
+import { CAUSE, L_MS } from "./constants.ts";
+import { createClock, type SimulatedTime } from "./time.ts";
 
 interface CommittedEvent extends RevocationEvent {
   readonly committedAtMs: number;

@@ -7,11 +7,11 @@ import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 
-import { ROOT } from "../../kit/process/child.js";
-import { print } from "../../kit/process/print.js";
-import { SEED } from "../../kit/random/seed.js";
-import type { Batch, BatchResult } from "./batch.js";
-import { type Feature, FEATURES } from "./features.js";
+import { ROOT } from "../../kit/process/child.ts";
+import { print } from "../../kit/process/print.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import type { Batch, BatchResult } from "./batch.ts";
+import { type Feature, FEATURES } from "./features.ts";
 
 const BATCH = 500;
 const SEEDS = 2 ** 31;

@@ -1,14 +1,14 @@
-import type { OpenedSession } from "#client/cache/signed-entry.js";
-import { fromValidateResponse } from "#client/transport/session-messages.js";
-import { encodeValidateReply } from "#server/rpc/wire/validate-reply.js";
-import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
+import type { OpenedSession } from "#client/cache/signed-entry.ts";
+import { fromValidateResponse } from "#client/transport/session-messages.ts";
+import { encodeValidateReply } from "#server/rpc/wire/validate-reply.ts";
+import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
 import { ValidateSessionResponse } from "@coatcheck/proto";
 
-import type { CachingClient } from "./caching-client.js";
-import type { Feature } from "./features.js";
-import type { SessionTruth } from "./invariants.js";
-import { validate } from "./store-operations.js";
-import type { TokenTruth } from "./tokens.js";
+import type { CachingClient } from "./caching-client.ts";
+import type { Feature } from "./features.ts";
+import type { SessionTruth } from "./invariants.ts";
+import { validate } from "./store-operations.ts";
+import type { TokenTruth } from "./tokens.ts";
 
 /** A signed session as its receiver has opened it. The schedules skip the cryptography. */
 export interface SignedCopy {

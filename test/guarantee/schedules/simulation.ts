@@ -1,13 +1,13 @@
-import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
+import type { RevocationScope } from "#server/store/commands/revoke-sessions.ts";
 
-import { Authority, type StoreOptions } from "./authority.js";
-import { CachingClient, type ClientOptions } from "./caching-client.js";
-import { ClientCalls } from "./client-calls.js";
-import type { Feature } from "./features.js";
-import { Network } from "./network.js";
-import type { Call, Step } from "./steps.js";
-import { revokeGroup } from "./store-operations.js";
-import type { SimulatedTime } from "./time.js";
+import { Authority, type StoreOptions } from "./authority.ts";
+import { CachingClient, type ClientOptions } from "./caching-client.ts";
+import { ClientCalls } from "./client-calls.ts";
+import type { Feature } from "./features.ts";
+import { Network } from "./network.ts";
+import type { Call, Step } from "./steps.ts";
+import { revokeGroup } from "./store-operations.ts";
+import type { SimulatedTime } from "./time.ts";
 
 export interface SimulationOptions extends StoreOptions {
   readonly first: ClientOptions;

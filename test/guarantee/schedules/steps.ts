@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 
-import type { ClientOptions } from "./caching-client.js";
-import { KEY_BOUND_MS, PARTITIONS, TENANTS } from "./constants.js";
+import type { ClientOptions } from "./caching-client.ts";
+import { KEY_BOUND_MS, PARTITIONS, TENANTS } from "./constants.ts";
 
 /** A call from one of the two clients to one of the two authority instances. */
 export interface Call {

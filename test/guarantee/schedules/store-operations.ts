@@ -1,20 +1,20 @@
-import type { RevokeReply } from "#client/transport/transport.js";
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-import type { Revision } from "#server/session/revision.js";
-import { encodeSessionData } from "#server/store/codec/session-codec.js";
-import type { CreateCommand } from "#server/store/commands/create-session.js";
-import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
-import type { RotateCommand } from "#server/store/commands/rotate-session.js";
-import type { AnnounceCommand, UpdateResult } from "#server/store/commands/update-session.js";
-import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
-import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
-import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
-import { rotateSession } from "#server/store/memory/rotate-session.js";
-import { announceChange, updateSession } from "#server/store/memory/update-session.js";
-import { validateSession } from "#server/store/memory/validate-session.js";
+import type { RevokeReply } from "#client/transport/transport.ts";
+import { DEFAULT_POLICY } from "#server/session/policy.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { encodeSessionData } from "#server/store/codec/session-codec.ts";
+import type { CreateCommand } from "#server/store/commands/create-session.ts";
+import type { RevocationScope } from "#server/store/commands/revoke-sessions.ts";
+import type { RotateCommand } from "#server/store/commands/rotate-session.ts";
+import type { AnnounceCommand, UpdateResult } from "#server/store/commands/update-session.ts";
+import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.ts";
+import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
+import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.ts";
+import { rotateSession } from "#server/store/memory/rotate-session.ts";
+import { announceChange, updateSession } from "#server/store/memory/update-session.ts";
+import { validateSession } from "#server/store/memory/validate-session.ts";
 import { Session } from "@coatcheck/proto";
 
-import { CAUSE, SESSION_LIFETIME_MS } from "./constants.js";
+import { CAUSE, SESSION_LIFETIME_MS } from "./constants.ts";
 
 /*
  * Runs the real memory store's mutations on one partition.

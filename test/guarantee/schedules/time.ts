@@ -1,4 +1,4 @@
-import type { Clock } from "#server/base/clock.js";
+import type { Clock } from "#server/base/clock.ts";
 
 /** The simulated time, shared by reference. */
 export interface SimulatedTime {

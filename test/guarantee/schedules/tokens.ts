@@ -1,7 +1,7 @@
-import { isSameRevision, type Revision } from "#client/base/revision.js";
-import type { MemoryRecord } from "#server/store/memory/partition/memory-record.js";
+import { isSameRevision, type Revision } from "#client/base/revision.ts";
+import type { MemoryRecord } from "#server/store/memory/partition/memory-record.ts";
 
-import { L_MS, LONG_LIFETIME_MS } from "./constants.js";
+import { L_MS, LONG_LIFETIME_MS } from "./constants.ts";
 
 /** The ground truth about a session token or a delegation token. Infinity means never. */
 export interface TokenTruth {

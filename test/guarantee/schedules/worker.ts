@@ -1,6 +1,6 @@
 // A worker process of `run.ts`. It runs each batch that it receives.
 
-import { type Batch, runBatch } from "./batch.js";
+import { type Batch, runBatch } from "./batch.ts";
 
 process.on("message", (batch: Batch) => {
   runBatch(batch).then(

@@ -1,6 +1,6 @@
-import { resolveOptions, type SessionClientOptions } from "#client/options/client-options.js";
-import { createClient, type SessionClient } from "#client/session-client.js";
-import type { Transport } from "#client/transport/transport.js";
+import { resolveOptions, type SessionClientOptions } from "#client/options/client-options.ts";
+import { createClient, type SessionClient } from "#client/session-client.ts";
+import type { Transport } from "#client/transport/transport.ts";
 
 /** Creates a client that calls `transport` instead of an authority. */
 export function createClientOn(

@@ -7,7 +7,7 @@ import {
   type ExportSubjectResponse,
 } from "@coatcheck/proto";
 
-import { invoke, type SessionApi } from "./session-api.js";
+import { invoke, type SessionApi } from "./session-api.ts";
 
 /** Erases a subject of the tenant acme. */
 export function erase(

@@ -1,6 +1,6 @@
 import { ProviderLogin, RevocationReason, RevokeProviderSessionsRequest } from "@coatcheck/proto";
 
-import { invoke, type SessionApi } from "./session-api.js";
+import { invoke, type SessionApi } from "./session-api.ts";
 
 /** Returns the claims of a token that the provider issued `second` seconds after a fixed time. */
 export function claims(overrides: Partial<ProviderLogin>, second = 0): ProviderLogin {

@@ -5,9 +5,9 @@ import {
   type TenantSessions,
 } from "@coatcheck/client";
 
-import { LONG_TIMING } from "../deployment/timing.js";
-import { sdkRandomness } from "../random/sdk-randomness.js";
-import { eventually } from "../time/eventually.js";
+import { LONG_TIMING } from "../deployment/timing.ts";
+import { sdkRandomness } from "../random/sdk-randomness.ts";
+import { eventually } from "../time/eventually.ts";
 
 /** An SDK client for tests: tenant "acme", plaintext, a long deadline, seeded jitter. */
 export function createTestClient(

@@ -1,9 +1,9 @@
-import { systemRandomness } from "#client/base/random.js";
+import { systemRandomness } from "#client/base/random.ts";
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 
-import { eventually } from "../time/eventually.js";
-import { ManualClock } from "../time/manual-clock.js";
-import { createTestClient } from "./sdk.js";
+import { eventually } from "../time/eventually.ts";
+import { ManualClock } from "../time/manual-clock.ts";
+import { createTestClient } from "./sdk.ts";
 
 /**
  * An SDK client on a real network whose clock the test moves from Sync to Sync. A pause of the

@@ -5,7 +5,7 @@ import {
   type IncomingHttpHeaders,
 } from "node:http2";
 
-import { grpcMessage } from "./http2-frames.js";
+import { grpcMessage } from "./http2-frames.ts";
 
 interface StuckWatchOptions {
   /** The flow-control window. 0 blocks even the first message. */

@@ -6,8 +6,8 @@ import {
 } from "@coatcheck/proto";
 import type { ClientDuplexStream, ServiceError } from "@grpc/grpc-js";
 
-import { eventually } from "../time/eventually.js";
-import { readDetails, readFailure, type SessionApi } from "./session-api.js";
+import { eventually } from "../time/eventually.ts";
+import { readDetails, readFailure, type SessionApi } from "./session-api.ts";
 
 type Form = "sync" | "renewal";
 type Request = Partial<SyncRevocationsRequest>;

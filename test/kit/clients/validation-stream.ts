@@ -8,8 +8,8 @@ import {
 } from "@coatcheck/proto";
 import type { ClientDuplexStream, ServiceError } from "@grpc/grpc-js";
 
-import { eventually } from "../time/eventually.js";
-import { readDetails, readFailure, type SessionApi } from "./session-api.js";
+import { eventually } from "../time/eventually.ts";
+import { readDetails, readFailure, type SessionApi } from "./session-api.ts";
 
 const OUTCOMES = new Map(Object.entries(ValidationOutcome).map(([name, value]) => [value, name]));
 

@@ -10,10 +10,10 @@ import {
 import { type GateOptions, SessionGate } from "@coatcheck/client/http";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 
-import { parseSeries, scrape } from "../telemetry/prometheus.js";
-import { callersSection, keyedCaller } from "./callers.js";
-import { type Keys, keysSection } from "./encryption-keys.js";
-import { deployment } from "./vitest.js";
+import { parseSeries, scrape } from "../telemetry/prometheus.ts";
+import { callersSection, keyedCaller } from "./callers.ts";
+import { type Keys, keysSection } from "./encryption-keys.ts";
+import { deployment } from "./vitest.ts";
 
 export const CALLERS = {
   gateway: keyedCaller("gateway", ["issuer", "validator", "revoker"], "*"),

@@ -1,16 +1,16 @@
 import { existsSync, readFileSync } from "node:fs";
 
-import { resolveOptions } from "#client/options/client-options.js";
-import { createAuthority } from "#server/authority/create-authority.js";
+import { resolveOptions } from "#client/options/client-options.ts";
+import { createAuthority } from "#server/authority/create-authority.ts";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { failure } from "../clients/session-api.js";
-import { type ChildOptions, startChild } from "../process/child.js";
-import { callersSection, newServiceKey } from "./callers.js";
-import { Deployment } from "./deployment.js";
-import { LONG_TIMING, PRODUCTION_TIMING } from "./timing.js";
-import { deployment, productionDeployment } from "./vitest.js";
+import { failure } from "../clients/session-api.ts";
+import { type ChildOptions, startChild } from "../process/child.ts";
+import { callersSection, newServiceKey } from "./callers.ts";
+import { Deployment } from "./deployment.ts";
+import { LONG_TIMING, PRODUCTION_TIMING } from "./timing.ts";
+import { deployment, productionDeployment } from "./vitest.ts";
 
 describe("a deployment", () => {
   it("stops in reverse order, continues after a failed step, and throws its error", async () => {

@@ -7,26 +7,26 @@ import {
   type Authority,
   type AuthorityOptions,
   createAuthority,
-} from "#server/authority/create-authority.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
+} from "#server/authority/create-authority.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 
-import { createTestClient } from "../clients/sdk.js";
-import { type ApiOptions, SessionApi } from "../clients/session-api.js";
-import { startTcpProxy, type TcpProxy, type TcpProxyOptions } from "../network/tcp-proxy.js";
-import { type Child, type ChildOptions, ROOT, startChild } from "../process/child.js";
-import { freePort } from "../process/free-port.js";
-import { SEED } from "../random/seed.js";
+import { createTestClient } from "../clients/sdk.ts";
+import { type ApiOptions, SessionApi } from "../clients/session-api.ts";
+import { startTcpProxy, type TcpProxy, type TcpProxyOptions } from "../network/tcp-proxy.ts";
+import { type Child, type ChildOptions, ROOT, startChild } from "../process/child.ts";
+import { freePort } from "../process/free-port.ts";
+import { SEED } from "../random/seed.ts";
 import {
   type RedisOptions,
   type StartedRedis,
   startRedis,
   type TopologyName,
-} from "../redis/start-redis.js";
-import { storeUnderTest } from "../store/wrapped-store.js";
-import { TestCa } from "../tls/certificates.js";
-import { ConfigurationOnDisk } from "./callers.js";
-import { PRODUCTION_TIMING, type Timing } from "./timing.js";
+} from "../redis/start-redis.ts";
+import { storeUnderTest } from "../store/wrapped-store.ts";
+import { TestCa } from "../tls/certificates.ts";
+import { ConfigurationOnDisk } from "./callers.ts";
+import { PRODUCTION_TIMING, type Timing } from "./timing.ts";
 
 /** The options of an authority instance that runs in this process. */
 export interface InstanceOptions extends AuthorityOptions {

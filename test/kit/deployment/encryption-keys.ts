@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Deployment } from "./deployment.js";
+import type { Deployment } from "./deployment.ts";
 
 /** Encryption keys by id. An id stands for the same key in every instance. */
 export interface Keys {

@@ -3,15 +3,15 @@ import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
-import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
 import { Redis } from "ioredis";
 
-import { exchange } from "../clients/migration.js";
-import type { SessionApi } from "../clients/session-api.js";
-import type { Child } from "../process/child.js";
-import { scanKeys } from "../redis/harness.js";
-import { boundStore } from "../store/wrapped-store.js";
-import { Deployment } from "./deployment.js";
+import { exchange } from "../clients/migration.ts";
+import type { SessionApi } from "../clients/session-api.ts";
+import type { Child } from "../process/child.ts";
+import { scanKeys } from "../redis/harness.ts";
+import { boundStore } from "../store/wrapped-store.ts";
+import { Deployment } from "./deployment.ts";
 
 /** A source store and an authority instance, in two databases of a dedicated Redis. */
 export interface ImportDeployment {

@@ -1,8 +1,8 @@
 import type { SessionClient, SessionClientOptions, Token } from "@coatcheck/client";
 import { delegationHeaders, type GateOptions } from "@coatcheck/client/http";
 
-import { parseSeries, scrape } from "../telemetry/prometheus.js";
-import { type CALLERS, gateOf, startDelegating } from "./delegation.js";
+import { parseSeries, scrape } from "../telemetry/prometheus.ts";
+import { type CALLERS, gateOf, startDelegating } from "./delegation.ts";
 
 export const SIGNED_HEADER = "coatcheck-signed-session";
 export const CHAIN = { audience: ["orders", "billing"] };

@@ -1,7 +1,7 @@
 import { afterAll, onTestFinished } from "vitest";
 
-import { Deployment } from "./deployment.js";
-import { LONG_TIMING, PRODUCTION_TIMING } from "./timing.js";
+import { Deployment } from "./deployment.ts";
+import { LONG_TIMING, PRODUCTION_TIMING } from "./timing.ts";
 
 class TestDeployment extends Deployment {
   override defer(cleanUp: () => unknown): void {

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-import { ROOT } from "../process/child.js";
+import { ROOT } from "../process/child.ts";
 
 /** Returns the first code block that contains `text` in a page of docs/operations. */
 export function docsCodeBlock(page: string, text: string): string {

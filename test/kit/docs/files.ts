@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../process/child.js";
+import { ROOT } from "../process/child.ts";
 
 const SKIPPED_FOLDERS = new Set(["node_modules", "dist", ".git", "gen", "google", "results"]);
 

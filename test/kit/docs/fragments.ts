@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 
-import type { SourceFile } from "./files.js";
-import { type Snippet, SnippetPackage } from "./snippets.js";
+import type { SourceFile } from "./files.ts";
+import { type Snippet, SnippetPackage } from "./snippets.ts";
 
 /** The variables that the text around a TypeScript fragment introduces. */
 const CONTEXT = `

@@ -4,10 +4,10 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 
-import { type Child, ROOT, startProcess } from "../process/child.js";
-import { compiledEntry, createTemporaryFolder } from "../process/compile.js";
-import { eventually } from "../time/eventually.js";
-import type { CodeBlock } from "./code-blocks.js";
+import { type Child, ROOT, startProcess } from "../process/child.ts";
+import { compiledEntry, createTemporaryFolder } from "../process/compile.ts";
+import { eventually } from "../time/eventually.ts";
+import type { CodeBlock } from "./code-blocks.ts";
 
 /** The first line of a program or a diff names its file, and for an addition also the position. */
 const HEADER = /^ ?\/\/ ([\w.]+\.(?:mjs|proto))(?:: add before (.+))?\n/;

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ROOT } from "../process/child.js";
+import { ROOT } from "../process/child.ts";
 
 export interface MetricRow {
   readonly name: string;

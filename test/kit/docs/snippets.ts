@@ -4,8 +4,8 @@ import { join } from "node:path";
 
 import ts from "typescript";
 
-import { ROOT, startChild, type Child } from "../process/child.js";
-import type { SourceFile } from "./files.js";
+import { ROOT, startChild, type Child } from "../process/child.ts";
+import type { SourceFile } from "./files.ts";
 
 /** A complete example program from the documentation. */
 export interface Snippet {

@@ -3,7 +3,7 @@ import type { Server } from "node:http";
 
 import { onTestFinished } from "vitest";
 
-import { listeningPort } from "../process/free-port.js";
+import { listeningPort } from "../process/free-port.ts";
 
 /** Listens on a free port until the test ends, and returns the port. */
 export async function listenDuringTest(server: Server): Promise<number> {

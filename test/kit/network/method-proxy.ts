@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import type { status } from "@grpc/grpc-js";
 import { onTestFinished } from "vitest";
 
-import { deployment } from "../deployment/vitest.js";
+import { deployment } from "../deployment/vitest.ts";
 
 /** Handles a call instead of the proxy, and returns true if it did. */
 type Interfere = (stream: ServerHttp2Stream, forward: Forward) => boolean;

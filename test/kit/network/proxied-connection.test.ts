@@ -3,8 +3,8 @@ import { connect, createServer } from "node:net";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { listeningPort } from "../process/free-port.js";
-import { resetSocket } from "./proxied-connection.js";
+import { listeningPort } from "../process/free-port.ts";
+import { resetSocket } from "./proxied-connection.ts";
 
 it("closes a socket that is reset during its shutdown", async () => {
   const server = createServer((peer) => peer.on("error", () => undefined).resume());

@@ -1,10 +1,10 @@
 import { connect, type Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 
-import { systemClock, type Timer } from "#server/base/clock.js";
+import { systemClock, type Timer } from "#server/base/clock.ts";
 
-import { SEED } from "../random/seed.js";
-import { seededRandom } from "../random/seeded-random.js";
+import { SEED } from "../random/seed.ts";
+import { seededRandom } from "../random/seeded-random.ts";
 
 const random = seededRandom(SEED);
 

@@ -5,10 +5,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { expect, it } from "vitest";
 
-import { deployment } from "../deployment/vitest.js";
-import { eventually } from "../time/eventually.js";
-import { rewriteCommands, seamlessRedirect } from "./resp.js";
-import type { TcpProxy } from "./tcp-proxy.js";
+import { deployment } from "../deployment/vitest.ts";
+import { eventually } from "../time/eventually.ts";
+import { rewriteCommands, seamlessRedirect } from "./resp.ts";
+import type { TcpProxy } from "./tcp-proxy.ts";
 
 function clientOf(proxy: TcpProxy): Redis {
   const client = new Redis(proxy.redisUrl);

@@ -1,6 +1,6 @@
 // Transforms and selectors for a TcpProxy in front of Redis.
 
-import type { Transform } from "./proxied-connection.js";
+import type { Transform } from "./proxied-connection.ts";
 
 /** The client names of a store's two main connections, for `stall` and `resetAll`. */
 export const CALLS = "coatcheck-calls";

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Transform } from "./proxied-connection.js";
+import type { Transform } from "./proxied-connection.ts";
 
 const PACKET_BYTES = 8_192;
 

@@ -5,10 +5,10 @@ import { connect as connectTls } from "node:tls";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../deployment/vitest.js";
-import { listeningPort } from "../process/free-port.js";
-import { eventually } from "../time/eventually.js";
-import { startTcpProxy, type TcpProxy } from "./tcp-proxy.js";
+import { deployment } from "../deployment/vitest.ts";
+import { listeningPort } from "../process/free-port.ts";
+import { eventually } from "../time/eventually.ts";
+import { startTcpProxy, type TcpProxy } from "./tcp-proxy.ts";
 
 /** Long enough for loopback to deliver any bytes that are in flight. */
 const QUIET_MS = 60;

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket, type TlsOptions } from "node:tls";
 
-import { listeningPort } from "../process/free-port.js";
+import { listeningPort } from "../process/free-port.ts";
 import {
   type Direction,
   type Faults,
@@ -10,7 +10,7 @@ import {
   type ProxyState,
   resetSocket,
   type Transform,
-} from "./proxied-connection.js";
+} from "./proxied-connection.ts";
 
 export interface TcpProxyOptions {
   /**

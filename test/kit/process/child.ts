@@ -2,8 +2,8 @@ import { spawn, type ChildProcess } from "node:child_process";
 import type { Stream } from "node:stream";
 import { fileURLToPath } from "node:url";
 
-import { compiledEntry, compileTree, isCompiled } from "./compile.js";
-import { onExit } from "./on-exit.js";
+import { compiledEntry, compileTree, isCompiled } from "./compile.ts";
+import { onExit } from "./on-exit.ts";
 
 /** The repository's root folder, ending in a slash. */
 export const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
@@ -20,7 +20,7 @@ export interface ChildOptions {
   readonly input?: string | Buffer | undefined;
   /** The destination of stdout and stderr. @default collected in `Child` */
   readonly output?: number | Stream | undefined;
-  /** Runs it through tsx, as `npm start` does. @default true, unless `isCompiled` */
+  /** Runs it from source, as `npm start` does. @default true, unless `isCompiled` */
   readonly fromSource?: boolean;
 }
 
@@ -35,12 +35,12 @@ let compiledRoot = process.env["COATCHECK_TEST_BUILD"];
 /**
  * Starts a TypeScript entry, given by its path from the repository's root. There is no wrapper
  * process, so signals reach the entry. The server and the tests' own programs run compiled, because
- * tsx more than doubles their start-up time.
+ * stripping their types would slow each start.
  */
 export function startChild(entry: string, options: ChildOptions = {}): Child {
   const { args = [], nodeArgs = [], fromSource = !isCompiled(entry) } = options;
   const program = fromSource
-    ? ["--conditions=@coatcheck/source", "--import=tsx", ...nodeArgs, entry]
+    ? ["--conditions=@coatcheck/source", ...nodeArgs, entry]
     : [...nodeArgs, compiledEntry((compiledRoot ??= compileTree()), entry)];
   return startProcess(process.execPath, [...program, ...args], options);
 }

@@ -7,17 +7,19 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { buildSync } from "esbuild";
 
-import { onExit } from "./on-exit.js";
+import { onExit } from "./on-exit.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 export const WORKSPACES = ["proto", "client", "server"];
 /** The directories with other programs that tests start. */
 const PROGRAMS = ["test", "examples/gateway"];
+/** esbuild has no counterpart of TypeScript's `rewriteRelativeImportExtensions`. */
+const RELATIVE_IMPORT = /((?:from |import |import\()"\.[^"]+)\.ts"/g;
 
 /**
  * Compiles the workspaces and the tests' programs, file by file, into a copy of the repository's
@@ -60,7 +62,7 @@ export function createRoot(root: string): string {
   for (const name of WORKSPACES) {
     symlinkSync(join(root, name), join(root, "node_modules/@coatcheck", name));
   }
-  const imports = { "#server/*": "./server/dist/*", "#client/*": "./client/dist/*" };
+  const imports = { "#server/*.ts": "./server/dist/*.js", "#client/*.ts": "./client/dist/*.js" };
   writeFileSync(join(root, "package.json"), JSON.stringify({ type: "module", imports }));
   return root;
 }
@@ -77,13 +79,18 @@ export function compiledEntry(root: string, entry: string): string {
 
 /** Compiles each TypeScript file under `outbase`, except tests, to the same path under `outdir`. */
 export function compile(outbase: string, outdir: string): void {
-  buildSync({
+  const { outputFiles } = buildSync({
     entryPoints: sourcesIn(outbase),
     outbase,
     outdir,
     target: "es2025",
     platform: "node",
+    write: false,
   });
+  for (const { path, text } of outputFiles) {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text.replaceAll(RELATIVE_IMPORT, '$1.js"'));
+  }
 }
 
 function sourcesIn(folder: string): string[] {

@@ -1,9 +1,9 @@
 import { spawnSync } from "node:child_process";
 import { delimiter } from "node:path";
 
-import { GHZ_MODULE } from "#server/cli/load/ghz.js";
+import { GHZ_MODULE } from "#server/cli/load/ghz.ts";
 
-import { ROOT } from "./child.js";
+import { ROOT } from "./child.ts";
 
 const INSTALL_FOLDER = `${ROOT}node_modules/.cache/ghz`;
 

@@ -1,4 +1,4 @@
-import { type ChildExit, startChild } from "./child.js";
+import { type ChildExit, startChild } from "./child.ts";
 
 export interface CliResult extends ChildExit {
   readonly stdout: string;

@@ -1,7 +1,7 @@
 import type { ChildProcess } from "node:child_process";
 import { subscribe } from "node:diagnostics_channel";
 
-import { onExit } from "./on-exit.js";
+import { onExit } from "./on-exit.ts";
 
 /**
  * Lets Vitest's workers clean up if a signal ends the run. They exit when its main process does, but

@@ -1,8 +1,8 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { runDetails } from "./run-details.js";
-import { SEED } from "./seed.js";
+import { runDetails } from "./run-details.ts";
+import { SEED } from "./seed.ts";
 
 describe("a property test without options", () => {
   it("uses the seed of the run", async () => {

@@ -1,8 +1,8 @@
 import * as fc from "fast-check";
 import { beforeEach } from "vitest";
 
-import { seedSdks } from "./sdk-randomness.js";
-import { SEED } from "./seed.js";
+import { seedSdks } from "./sdk-randomness.ts";
+import { SEED } from "./seed.ts";
 
 // By default fast-check draws about ten elements, however large `maxLength` is.
 fc.configureGlobal({ seed: SEED, defaultSizeToMaxWhenMaxSpecified: true });

@@ -1,6 +1,6 @@
-import { type Randomness, systemRandomness } from "#client/base/random.js";
+import { type Randomness, systemRandomness } from "#client/base/random.ts";
 
-import { seededRandom } from "./seeded-random.js";
+import { seededRandom } from "./seeded-random.ts";
 
 let seeds: (() => number) | undefined;
 

@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 
 import { Redis } from "ioredis";
 
-import { ROOT } from "../process/child.js";
-import { type RedisServer, startRedis } from "./start-redis.js";
+import { ROOT } from "../process/child.ts";
+import { type RedisServer, startRedis } from "./start-redis.ts";
 
 const NAME = "coatcheck";
 

@@ -1,6 +1,6 @@
 // Holds the shared Redis as a test run does, and releases it on any IPC message.
 
-import { acquireRedis } from "./acquire.js";
+import { acquireRedis } from "./acquire.ts";
 
 const [redis] = await Promise.all([
   acquireRedis(),

@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../deployment/vitest.js";
-import { Child, ROOT } from "../process/child.js";
-import { MockEngine } from "./mock-engine.js";
+import { deployment } from "../deployment/vitest.ts";
+import { Child, ROOT } from "../process/child.ts";
+import { MockEngine } from "./mock-engine.ts";
 
 interface Run {
   readonly engine: MockEngine;
@@ -20,7 +20,7 @@ async function startRun(variables: NodeJS.ProcessEnv = {}): Promise<Run> {
   const engine = new MockEngine((await deployment.startRedis()).port);
   deployment.defer(engine.close.bind(engine));
   const DOCKER_HOST = await engine.listen();
-  const leader = spawn(process.execPath, ["--import=tsx", "test/kit/redis/acquire-process.ts"], {
+  const leader = spawn(process.execPath, ["test/kit/redis/acquire-process.ts"], {
     cwd: ROOT,
     // The user's variables and home directory could select a real engine.
     env: { PATH: process.env["PATH"], HOME: deployment.folder(), DOCKER_HOST, ...variables },

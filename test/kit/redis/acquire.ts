@@ -13,16 +13,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { parseDocument } from "yaml";
 
-import { ROOT } from "../process/child.js";
-import type { KeeperReport } from "./container-keeper.js";
+import { ROOT } from "../process/child.ts";
+import type { KeeperReport } from "./container-keeper.ts";
 import {
   configuredProgram,
   productOfInfo,
   productOfProgram,
   REDIS_PROGRAM,
   type RedisProduct,
-} from "./program.js";
-import { startRedis } from "./start-redis.js";
+} from "./program.ts";
+import { startRedis } from "./start-redis.ts";
 
 /** A running Redis, and the function that releases it. */
 interface AcquiredRedis {
@@ -89,7 +89,7 @@ async function fromContainer(): Promise<AcquiredRedis | undefined> {
   const image = String(compose.getIn(["services", "redis", "image"]));
   const keeper = fork(`${ROOT}test/kit/redis/container-keeper.ts`, [image], {
     cwd: ROOT,
-    execArgv: ["--import=tsx"],
+    execArgv: [],
     stdio: ["ignore", "ignore", "inherit", "ipc"],
     // The keeper must outlive a signal to this process group.
     detached: true,

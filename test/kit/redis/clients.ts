@@ -1,26 +1,26 @@
 // The three programs that connect to Redis, for tests that try one setup with each of them.
 
-import { systemClock } from "#server/base/clock.js";
-import { silentLog } from "#server/base/log.js";
-import { ForeignRedis } from "#server/cli/import/foreign-redis.js";
+import { systemClock } from "#server/base/clock.ts";
+import { silentLog } from "#server/base/log.ts";
+import { ForeignRedis } from "#server/cli/import/foreign-redis.ts";
 import {
   type RedisCredentialFiles,
   redisCredentials,
-} from "#server/configuration/redis-credentials.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import type { Revision } from "#server/session/revision.js";
-import type { RedisCredentials } from "#server/store/redis/connection/login.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import type { Finding } from "#server/store/redis/doctor/finding.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import type { Store } from "#server/store/store.js";
+} from "#server/configuration/redis-credentials.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import type { Revision } from "#server/session/revision.ts";
+import type { RedisCredentials } from "#server/store/redis/connection/login.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import type { Finding } from "#server/store/redis/doctor/finding.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
+import type { Store } from "#server/store/store.ts";
 import type { Redis } from "ioredis";
 import { onTestFinished } from "vitest";
 
-import { CollectedLog } from "../telemetry/collected-log.js";
-import { eventually } from "../time/eventually.js";
-import { storeOptions } from "./harness.js";
+import { CollectedLog } from "../telemetry/collected-log.ts";
+import { eventually } from "../time/eventually.ts";
+import { storeOptions } from "./harness.ts";
 
 /** A Redis URL and the login settings that go with it. */
 export interface RedisAccess extends Partial<RedisCredentialFiles> {

@@ -1,12 +1,12 @@
-import { freePort } from "../process/free-port.js";
-import { eventually } from "../time/eventually.js";
+import { freePort } from "../process/free-port.ts";
+import { eventually } from "../time/eventually.ts";
 import {
   closeOnFailure,
   type RedisConfig,
   RedisServer,
   type RedisServerOptions,
   type RedisTopology,
-} from "./redis-server.js";
+} from "./redis-server.ts";
 
 const SLOT_COUNT = 16_384;
 const PRIMARIES = 3;

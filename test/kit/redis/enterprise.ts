@@ -3,12 +3,12 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Deployment } from "../deployment/deployment.js";
-import type { Transform } from "../network/proxied-connection.js";
-import { encodeCommand, respDecoder, seamlessRedirect } from "../network/resp.js";
-import type { TcpProxy } from "../network/tcp-proxy.js";
-import { eventually } from "../time/eventually.js";
-import type { RedisServer } from "./start-redis.js";
+import type { Deployment } from "../deployment/deployment.ts";
+import type { Transform } from "../network/proxied-connection.ts";
+import { encodeCommand, respDecoder, seamlessRedirect } from "../network/resp.ts";
+import type { TcpProxy } from "../network/tcp-proxy.ts";
+import { eventually } from "../time/eventually.ts";
+import type { RedisServer } from "./start-redis.ts";
 
 const SLOT_COUNT = 16_384;
 

@@ -1,5 +1,5 @@
-import type { Selection } from "../global-setup.js";
-import { acquireRedis, TestRedisMissing } from "./acquire.js";
+import type { Selection } from "../global-setup.ts";
+import { acquireRedis, TestRedisMissing } from "./acquire.ts";
 
 declare module "vitest" {
   /** The values that `inject()` gives to the tests. */

@@ -1,12 +1,12 @@
-import { systemClock } from "#server/base/clock.js";
-import { randomBase62 } from "#server/base/random.js";
-import { partitionOf } from "#server/session/partition.js";
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { createKeySpace, type KeySpace } from "#server/store/redis/scripts/keys.js";
+import { systemClock } from "#server/base/clock.ts";
+import { randomBase62 } from "#server/base/random.ts";
+import { partitionOf } from "#server/session/partition.ts";
+import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import { createKeySpace, type KeySpace } from "#server/store/redis/scripts/keys.ts";
 import { Redis } from "ioredis";
 
-import type { StoreHarness } from "../store/store-harness.js";
-import { ManualClock } from "../time/manual-clock.js";
+import type { StoreHarness } from "../store/store-harness.ts";
+import { ManualClock } from "../time/manual-clock.ts";
 
 /** A Redis store in its own namespace, and a direct connection to its Redis. */
 export interface RedisHarness extends StoreHarness {

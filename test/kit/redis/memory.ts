@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis } from "ioredis";
 
-import { eventually } from "../time/eventually.js";
+import { eventually } from "../time/eventually.ts";
 
 /** Returns Redis's `used_memory`. */
 export async function usedBytes(redis: Redis): Promise<number> {

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import { json } from "node:stream/consumers";
 
-import { listeningPort } from "../process/free-port.js";
+import { listeningPort } from "../process/free-port.ts";
 
 interface ContainerConfig {
   readonly Image: string;

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 
-import { ROOT } from "../process/child.js";
+import { ROOT } from "../process/child.ts";
 
 /**
  * The server that tests start: alone, in clusters and as Sentinels. A path, or a name on the PATH.

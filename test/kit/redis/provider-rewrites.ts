@@ -1,6 +1,6 @@
 // Makes a real Redis behave like a managed service. Use the rewrites with `rewriteCommands`.
 
-import type { Rewrite } from "../network/resp.js";
+import type { Rewrite } from "../network/resp.ts";
 
 /** Returns the directives that remove commands from Redis. */
 export function withoutCommands(...commands: readonly string[]): Record<string, string> {

@@ -5,11 +5,11 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { type Child, startProcess } from "../process/child.js";
-import { freePort } from "../process/free-port.js";
-import { onExit } from "../process/on-exit.js";
-import { eventually } from "../time/eventually.js";
-import { REDIS_PROGRAM } from "./program.js";
+import { type Child, startProcess } from "../process/child.ts";
+import { freePort } from "../process/free-port.ts";
+import { onExit } from "../process/on-exit.ts";
+import { eventually } from "../time/eventually.ts";
+import { REDIS_PROGRAM } from "./program.ts";
 
 /** Directives as in redis.conf: `{ appendonly: "yes" }`. */
 export type RedisConfig = Readonly<Record<string, string>>;

@@ -2,16 +2,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis } from "ioredis";
 
-import { startTcpProxy, type TcpProxy } from "../network/tcp-proxy.js";
-import { SEED } from "../random/seed.js";
-import { seededRandom } from "../random/seeded-random.js";
-import { eventually } from "../time/eventually.js";
+import { startTcpProxy, type TcpProxy } from "../network/tcp-proxy.ts";
+import { SEED } from "../random/seed.ts";
+import { seededRandom } from "../random/seeded-random.ts";
+import { eventually } from "../time/eventually.ts";
 import {
   closeOnFailure,
   type RedisConfig,
   RedisServer,
   type RedisTopology,
-} from "./redis-server.js";
+} from "./redis-server.ts";
 
 const random = seededRandom(SEED);
 

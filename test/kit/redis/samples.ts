@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 import type { Redis } from "ioredis";
 
-import { ROOT } from "../process/child.js";
-import type { TestCa } from "../tls/certificates.js";
-import type { RedisConfig, RedisServerOptions, RedisTopology } from "./redis-server.js";
-import { type RedisServer, startRedis } from "./start-redis.js";
+import { ROOT } from "../process/child.ts";
+import type { TestCa } from "../tls/certificates.ts";
+import type { RedisConfig, RedisServerOptions, RedisTopology } from "./redis-server.ts";
+import { type RedisServer, startRedis } from "./start-redis.ts";
 
 /** A Redis node or a Sentinel, and a connection to it as the user `admin`. */
 export interface SampleNode {

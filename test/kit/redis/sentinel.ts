@@ -1,10 +1,10 @@
-import { eventually } from "../time/eventually.js";
+import { eventually } from "../time/eventually.ts";
 import {
   closeOnFailure,
   type RedisConfig,
   RedisServer,
   type RedisTopology,
-} from "./redis-server.js";
+} from "./redis-server.ts";
 
 /**
  * Shorter Sentinel periods, in ms; the defaults are up to 10 s. A Sentinel that misses a promotion

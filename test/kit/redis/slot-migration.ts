@@ -1,6 +1,6 @@
 import type { Redis } from "ioredis";
 
-import type { RedisCluster } from "./cluster.js";
+import type { RedisCluster } from "./cluster.ts";
 
 /** The migration of a key's hash slot to another cluster node. */
 export class SlotMigration {

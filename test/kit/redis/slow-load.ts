@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { eventually } from "../time/eventually.js";
+import { eventually } from "../time/eventually.ts";
 
 type Call = (command: string, ...args: string[]) => Promise<unknown>;
 

@@ -3,8 +3,8 @@ import { join } from "node:path";
 
 import type { Redis } from "ioredis";
 
-import { scanKeys } from "./harness.js";
-import type { RedisServer } from "./start-redis.js";
+import { scanKeys } from "./harness.ts";
+import type { RedisServer } from "./start-redis.ts";
 
 /** Returns every key of a namespace with its `DUMP` value. */
 export async function dumpKeys(

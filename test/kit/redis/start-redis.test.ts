@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../deployment/vitest.js";
-import { startRedis, withLogin } from "./start-redis.js";
+import { deployment } from "../deployment/vitest.ts";
+import { startRedis, withLogin } from "./start-redis.ts";
 
 describe("startRedis", () => {
   it.each([

@@ -1,7 +1,7 @@
-import { type ClusterOptions, RedisCluster } from "./cluster.js";
-import { RedisServer, type RedisServerOptions } from "./redis-server.js";
-import { type ReplicatedOptions, ReplicatedRedis } from "./replicated.js";
-import { type SentinelOptions, SentinelRedis } from "./sentinel.js";
+import { type ClusterOptions, RedisCluster } from "./cluster.ts";
+import { RedisServer, type RedisServerOptions } from "./redis-server.ts";
+import { type ReplicatedOptions, ReplicatedRedis } from "./replicated.ts";
+import { type SentinelOptions, SentinelRedis } from "./sentinel.ts";
 
 export type { RedisCluster, RedisServer, SentinelRedis };
 

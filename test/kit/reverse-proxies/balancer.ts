@@ -1,10 +1,10 @@
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { docsCodeBlock } from "../docs/code-blocks.js";
-import { freePort } from "../process/free-port.js";
-import { eventually } from "../time/eventually.js";
-import { launch, type Scope } from "./start-proxy.js";
+import { docsCodeBlock } from "../docs/code-blocks.ts";
+import { freePort } from "../process/free-port.ts";
+import { eventually } from "../time/eventually.ts";
+import { launch, type Scope } from "./start-proxy.ts";
 
 /**
  * Starts nginx with the block of docs/operations/sticky-sessions.md in front of the given origins,

@@ -5,10 +5,10 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 
-import { deployment } from "../deployment/vitest.js";
-import { freePort } from "../process/free-port.js";
-import { eventually } from "../time/eventually.js";
-import { FILES, launch } from "./start-proxy.js";
+import { deployment } from "../deployment/vitest.ts";
+import { freePort } from "../process/free-port.ts";
+import { eventually } from "../time/eventually.ts";
+import { FILES, launch } from "./start-proxy.ts";
 
 const HOST = "127.0.0.1";
 

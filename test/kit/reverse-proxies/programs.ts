@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-import { ROOT } from "../process/child.js";
+import { ROOT } from "../process/child.ts";
 
 // Each function returns the path of a program, and installs the program first if necessary.
 

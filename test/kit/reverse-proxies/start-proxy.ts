@@ -1,10 +1,10 @@
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { type Child, ROOT, startProcess } from "../process/child.js";
-import { freePort } from "../process/free-port.js";
-import { eventually } from "../time/eventually.js";
-import { caddy, envoy, haproxy, nginx, traefik } from "./programs.js";
+import { type Child, ROOT, startProcess } from "../process/child.ts";
+import { freePort } from "../process/free-port.ts";
+import { eventually } from "../time/eventually.ts";
+import { caddy, envoy, haproxy, nginx, traefik } from "./programs.ts";
 
 export const PROXIES = ["nginx", "Caddy", "Envoy"] as const;
 export type ProxyName = (typeof PROXIES)[number] | "Traefik";

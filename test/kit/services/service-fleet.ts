@@ -1,5 +1,5 @@
-import type { Child } from "../process/child.js";
-import { eventually } from "../time/eventually.js";
+import type { Child } from "../process/child.ts";
+import { eventually } from "../time/eventually.ts";
 
 export interface FleetOptions {
   /** The gRPC target of the authority instances. */

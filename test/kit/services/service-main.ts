@@ -1,19 +1,19 @@
 import { crc32 } from "node:zlib";
 
-import { machineNowMs, systemClock } from "#server/base/clock.js";
+import { machineNowMs, systemClock } from "#server/base/clock.ts";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
-import { endWithParent } from "../process/end-with-parent.js";
-import { sdkRandomness, seedSdks } from "../random/sdk-randomness.js";
-import { SEED } from "../random/seed.js";
-import { eventually } from "../time/eventually.js";
+import { endWithParent } from "../process/end-with-parent.ts";
+import { sdkRandomness, seedSdks } from "../random/sdk-randomness.ts";
+import { SEED } from "../random/seed.ts";
+import { eventually } from "../time/eventually.ts";
 import type {
   CallMessage,
   CallName,
   ReplyMessage,
   ServiceCalls,
   ValidationSummary,
-} from "./messages.js";
+} from "./messages.ts";
 
 // A service process that uses the SDK, and serves its parent's calls over the IPC channel.
 

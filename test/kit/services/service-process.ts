@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from "node:child_process";
 
-import type { CallMessage, CallName, ReplyMessage, ServiceCalls } from "./messages.js";
+import type { CallMessage, CallName, ReplyMessage, ServiceCalls } from "./messages.ts";
 
 /** A child process with an IPC channel. */
 export interface ForkedProcess {
@@ -27,7 +27,7 @@ interface ServiceTargets {
   readonly watchTarget: string;
 }
 
-/** Runs a TypeScript entry through tsx. `title` names the process in the error of `ended`. */
+/** Runs a TypeScript entry from source. `title` names the process in the error of `ended`. */
 export function forkEntry(
   title: string,
   entry: URL,
@@ -35,7 +35,7 @@ export function forkEntry(
 ): ForkedProcess {
   const child = fork(entry, args, {
     env: { ...process.env, ...env },
-    execArgv: ["--conditions=@coatcheck/source", "--import=tsx"],
+    execArgv: ["--conditions=@coatcheck/source"],
     stdio: ["ignore", "ignore", "inherit", "ipc"],
   });
   const ended = new Promise<never>((_resolve, reject) => {

@@ -1,8 +1,8 @@
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import type { StoreOptions } from "#server/store/store.js";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import type { StoreOptions } from "#server/store/store.ts";
 
-import { ManualClock } from "../time/manual-clock.js";
-import type { StoreHarness } from "./store-harness.js";
+import { ManualClock } from "../time/manual-clock.ts";
+import type { StoreHarness } from "./store-harness.ts";
 
 /** Starts a memory store on a clock of its own. Its reaper is off. */
 export async function createMemoryHarness(options?: Partial<StoreOptions>): Promise<StoreHarness> {

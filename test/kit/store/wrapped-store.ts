@@ -1,7 +1,7 @@
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import type { SessionStore } from "#server/store/session-store.js";
-import type { Store } from "#server/store/store.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import type { SessionStore } from "#server/store/session-store.ts";
+import type { Store } from "#server/store/store.ts";
 
 type Method = Exclude<keyof SessionStore, "held">;
 

@@ -1,4 +1,4 @@
-import type { Log } from "#server/base/log.js";
+import type { Log } from "#server/base/log.ts";
 
 type Level = keyof Log;
 

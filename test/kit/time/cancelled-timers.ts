@@ -1,6 +1,6 @@
-import type { Clock } from "#server/base/clock.js";
+import type { Clock } from "#server/base/clock.ts";
 
-import { heapBytes } from "../process/heap-bytes.js";
+import { heapBytes } from "../process/heap-bytes.ts";
 
 const TIMERS = 50_000;
 /** No delay is used twice, because Node would reuse what it has retained for it. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "./manual-clock.js";
+import { ManualClock } from "./manual-clock.ts";
 
 describe("ManualClock", () => {
   it("runs due timers in order, each at its due time", () => {

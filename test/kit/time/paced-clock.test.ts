@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../deployment/vitest.js";
-import { PacedClock } from "./paced-clock.js";
+import { deployment } from "../deployment/vitest.ts";
+import { PacedClock } from "./paced-clock.ts";
 
 describe("PacedClock", () => {
   it("runs its timers by itself, and does not count a stall of the process", async () => {

@@ -1,4 +1,4 @@
-import { ManualClock } from "./manual-clock.js";
+import { ManualClock } from "./manual-clock.ts";
 
 const STEP_MS = 5;
 

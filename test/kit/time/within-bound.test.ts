@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { readWithinBound } from "./within-bound.js";
+import { readWithinBound } from "./within-bound.ts";
 
 it.each([
   { first: "200", forMs: 3_000, result: "401" },

@@ -1,4 +1,4 @@
-import { createIdentity, type Identity, signCertificate } from "./x509.js";
+import { createIdentity, type Identity, signCertificate } from "./x509.ts";
 
 export const DAY_MS = 86_400_000;
 

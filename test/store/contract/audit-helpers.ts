@@ -1,6 +1,6 @@
-import type { AuditEntry, AuditStream } from "#server/store/audit-trail.js";
+import type { AuditEntry, AuditStream } from "#server/store/audit-trail.ts";
 
-import { PARTITION, type World } from "./world.js";
+import { PARTITION, type World } from "./world.ts";
 
 /** The method and caller that these tests record in the audit trail. */
 export const AUDIT = { method: "coatcheck.v1.SessionService/Anything", caller: "identity" };

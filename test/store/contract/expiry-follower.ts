@@ -1,6 +1,6 @@
-import type { Caller } from "#server/configuration/callers/caller.js";
-import { listExpiries } from "#server/rpc/revocation/list-expiries.js";
-import type { Store } from "#server/store/store.js";
+import type { Caller } from "#server/configuration/callers/caller.ts";
+import { listExpiries } from "#server/rpc/revocation/list-expiries.ts";
+import type { Store } from "#server/store/store.ts";
 import { ExpiryGap } from "@coatcheck/proto";
 
 /** Follows a store's expiries through the handler of ListExpiries. */

@@ -1,5 +1,5 @@
-import { createMemoryHarness } from "../../kit/store/memory-harness.js";
-import { describeRevocationLog, describeSessionStore } from "./store.contract.js";
+import { createMemoryHarness } from "../../kit/store/memory-harness.ts";
+import { describeRevocationLog, describeSessionStore } from "./store.contract.ts";
 
 describeSessionStore("memory", createMemoryHarness);
 describeRevocationLog("memory", createMemoryHarness);

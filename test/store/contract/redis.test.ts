@@ -1,10 +1,10 @@
 import { beforeAll, inject } from "vitest";
 
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { createRedisHarness } from "../../kit/redis/harness.js";
-import { loadScriptsOnce } from "../../kit/redis/load-scripts-once.js";
-import type { CreateHarness } from "../../kit/store/store-harness.js";
-import { describeRevocationLog, describeSessionStore } from "./store.contract.js";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import { createRedisHarness } from "../../kit/redis/harness.ts";
+import { loadScriptsOnce } from "../../kit/redis/load-scripts-once.ts";
+import type { CreateHarness } from "../../kit/store/store-harness.ts";
+import { describeRevocationLog, describeSessionStore } from "./store.contract.ts";
 
 loadScriptsOnce();
 

@@ -1,14 +1,14 @@
 import * as fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
-import { repetitions } from "../../kit/random/scale.js";
-import { SEED } from "../../kit/random/seed.js";
-import { createRedisHarness } from "../../kit/redis/harness.js";
-import { createMemoryHarness } from "../../kit/store/memory-harness.js";
-import type { StoreHarness } from "../../kit/store/store-harness.js";
-import { SequenceRun, SessionNames } from "./sequences/sequence-run.js";
-import { sequenceOf, type Step } from "./sequences/step.js";
-import { PARTITION, START_MS } from "./world.js";
+import { repetitions } from "../../kit/random/scale.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { createRedisHarness } from "../../kit/redis/harness.ts";
+import { createMemoryHarness } from "../../kit/store/memory-harness.ts";
+import type { StoreHarness } from "../../kit/store/store-harness.ts";
+import { SequenceRun, SessionNames } from "./sequences/sequence-run.ts";
+import { sequenceOf, type Step } from "./sequences/step.ts";
+import { PARTITION, START_MS } from "./world.ts";
 
 // The contract cases cover situations that were anticipated. Random sequences of operations find
 // other differences between the two stores. `npm run suite -- stores` runs 100,000 steps.

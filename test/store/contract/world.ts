@@ -1,32 +1,32 @@
 import { createHash, randomBytes } from "node:crypto";
 
-import type { RevocationEvent } from "#server/session/event.js";
-import type { RevocationReason, RotationTrigger } from "#server/session/outcome.js";
-import { subjectPartition } from "#server/session/partition.js";
-import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
-import type { Revision } from "#server/session/revision.js";
-import { mintSessionId } from "#server/session/token.js";
-import type { AuditOrigin, IdempotentRequest } from "#server/store/commands/common.js";
-import type { CreateCommand, CreateResult } from "#server/store/commands/create-session.js";
+import type { RevocationEvent } from "#server/session/event.ts";
+import type { RevocationReason, RotationTrigger } from "#server/session/outcome.ts";
+import { subjectPartition } from "#server/session/partition.ts";
+import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import type { AuditOrigin, IdempotentRequest } from "#server/store/commands/common.ts";
+import type { CreateCommand, CreateResult } from "#server/store/commands/create-session.ts";
 import type {
   RevocationCause,
   RevokeCommand,
   RevokeDeviceCommand,
   RevokeResult,
   RevokeScopeResult,
-} from "#server/store/commands/revoke-sessions.js";
-import type { RotateCommand, RotateResult } from "#server/store/commands/rotate-session.js";
-import type { SessionTouch } from "#server/store/commands/touch-sessions.js";
-import type { UpdateCommand, UpdateResult } from "#server/store/commands/update-session.js";
-import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
-import type { Store, StoreOptions } from "#server/store/store.js";
+} from "#server/store/commands/revoke-sessions.ts";
+import type { RotateCommand, RotateResult } from "#server/store/commands/rotate-session.ts";
+import type { SessionTouch } from "#server/store/commands/touch-sessions.ts";
+import type { UpdateCommand, UpdateResult } from "#server/store/commands/update-session.ts";
+import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.ts";
+import type { Store, StoreOptions } from "#server/store/store.ts";
 import { expect, it } from "vitest";
 
 import type {
   ContractOptions,
   CreateHarness,
   StoreHarness,
-} from "../../kit/store/store-harness.js";
+} from "../../kit/store/store-harness.ts";
 
 /**
  * The store's time at the start of every test. It is far in the future, so the store's clock stays

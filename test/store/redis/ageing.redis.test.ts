@@ -1,20 +1,20 @@
 // Redis only: once their retention has ended, events and audit entries are in no key's bytes. The
 // store's user has only the documented permissions.
 
-import { systemClock } from "#server/base/clock.js";
-import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { TRIM_DELAY_MS } from "#server/store/revocation-log.js";
+import { systemClock } from "#server/base/clock.ts";
+import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import { TRIM_DELAY_MS } from "#server/store/revocation-log.ts";
 import { describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { startRestrictedRedis } from "../../kit/redis/acl.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.js";
-import { PARTITION, START_MS, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { startRestrictedRedis } from "../../kit/redis/acl.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.ts";
+import { PARTITION, START_MS, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 const RETENTION_MS = 60_000;
 const DUE_MS = RETENTION_MS + TRIM_DELAY_MS;

@@ -1,15 +1,15 @@
 // Tests the behaviour of the session archive and the statistics that is specific to Redis.
 
-import { systemClock } from "#server/base/clock.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import { DAY_MS } from "#server/store/statistics.js";
+import { systemClock } from "#server/base/clock.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
+import { DAY_MS } from "#server/store/statistics.ts";
 import { beforeEach, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { PARTITION, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { PARTITION, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 const STEP = {
   partition: PARTITION,

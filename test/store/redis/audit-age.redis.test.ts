@@ -1,12 +1,12 @@
 // Redis only: the age of audit entries if Redis's clock was ahead (R6).
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
 import { expect, inject, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { startHarness } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { startHarness } from "./fixtures.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -8,10 +8,10 @@ import { promisify } from "node:util";
 import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const PARTITIONS = 16;
 const UNDISTURBED = { marker: "accepted", gaps: [] };

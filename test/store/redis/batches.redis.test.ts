@@ -1,17 +1,17 @@
 // Redis only: the writes of one event loop turn share a script call, and must not affect each other.
 
-import { keyDigest } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
-import { SESSIONS_PER_STEP } from "#server/store/steps.js";
+import { keyDigest } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { SESSIONS_PER_STEP } from "#server/store/steps.ts";
 import * as fc from "fast-check";
 import type { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { type HarnessOptions, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { AUDIT, readTrail } from "../contract/audit-helpers.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { type HarnessOptions, type RedisHarness, scanKeys } from "../../kit/redis/harness.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { AUDIT, readTrail } from "../contract/audit-helpers.ts";
 import {
   cause,
   freshDigest,
@@ -21,8 +21,8 @@ import {
   SUBJECT,
   TENANT,
   type World,
-} from "../contract/world.js";
-import { joinWorld, openWorld } from "./fixtures.js";
+} from "../contract/world.ts";
+import { joinWorld, openWorld } from "./fixtures.ts";
 
 const UNLIMITED = { policy: { maxSessionsPerSubject: 0 } };
 

@@ -9,13 +9,13 @@ import { Client, credentials } from "@grpc/grpc-js";
 import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
 import { expect, it, onTestFinished } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { callersSection } from "../../kit/deployment/callers.js";
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, ROOT } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { type Certificate, RenewedFiles } from "../../kit/tls/certificates.js";
+import { createTestClient } from "../../kit/clients/sdk.ts";
+import { callersSection } from "../../kit/deployment/callers.ts";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, ROOT } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { type Certificate, RenewedFiles } from "../../kit/tls/certificates.ts";
 
 /*
  * Replaces every certificate and the CA of a deployment under load, as the manual describes: two

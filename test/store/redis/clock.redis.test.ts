@@ -2,10 +2,10 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { freshDigest, PARTITION, START_MS, type World } from "../contract/world.js";
-import { joinWorld, openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { freshDigest, PARTITION, START_MS, type World } from "../contract/world.ts";
+import { joinWorld, openWorld } from "./fixtures.ts";
 
 const IDLE = { idleTimeoutMs: 60_000 };
 const HOUR_MS = 3_600_000;

@@ -1,18 +1,18 @@
 // Redis only: cluster failovers and slot migrations while sessions are created and revoked (F-20).
 
-import { systemClock } from "#server/base/clock.js";
-import type { Revision } from "#server/session/revision.js";
+import { systemClock } from "#server/base/clock.ts";
+import type { Revision } from "#server/session/revision.ts";
 import type { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { SlotMigration } from "../../kit/redis/slot-migration.js";
-import type { RedisCluster } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { World } from "../contract/world.js";
-import { startHarness } from "./fixtures.js";
-import { SessionLoad } from "./session-load.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { SlotMigration } from "../../kit/redis/slot-migration.ts";
+import type { RedisCluster } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { World } from "../contract/world.ts";
+import { startHarness } from "./fixtures.ts";
+import { SessionLoad } from "./session-load.ts";
 
 /** A partition on the first node, which has a replica. Partitions are in slot order. */
 const REPLACED = 0;

@@ -1,15 +1,15 @@
 // Redis only: store operations during the migration of a cluster slot.
 
-import { systemClock } from "#server/base/clock.js";
-import { mintSessionId } from "#server/session/token.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import type { Store } from "#server/store/store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
+import type { Store } from "#server/store/store.ts";
 import { Cluster } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { SlotMigration } from "../../kit/redis/slot-migration.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { SlotMigration } from "../../kit/redis/slot-migration.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 import {
   liveCount,
   PARTITION,
@@ -18,8 +18,8 @@ import {
   SUBJECT,
   TENANT,
   World,
-} from "../contract/world.js";
-import { createStore, harnessOf } from "./fixtures.js";
+} from "../contract/world.ts";
+import { createStore, harnessOf } from "./fixtures.ts";
 
 const NAMESPACE = "cc:";
 const AUDIT = { method: "coatcheck.v1.SessionService/Test", caller: "shop" };

@@ -1,12 +1,12 @@
-import { mintSessionId } from "#server/session/token.js";
-import { applyJournals } from "#server/store/redis/restore.js";
+import { mintSessionId } from "#server/session/token.ts";
+import { applyJournals } from "#server/store/redis/restore.ts";
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { createRedisHarness } from "../../kit/redis/harness.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { subjectOf, World } from "../contract/world.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { createRedisHarness } from "../../kit/redis/harness.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { subjectOf, World } from "../contract/world.ts";
 
 it("applies a journal to the one cluster node that was restored (F-23)", async () => {
   const cluster = await deployment.startRedis({ topology: "cluster" });

@@ -3,11 +3,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import tls, { type TLSSocket } from "node:tls";
 
-import { SLOT_MAP_TIMEOUT_MS } from "#server/store/redis/connection/create-client.js";
-import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
+import { SLOT_MAP_TIMEOUT_MS } from "#server/store/redis/connection/create-client.ts";
+import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.ts";
 import { beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
 import {
   allowImport,
   connectionsTo,
@@ -16,9 +16,9 @@ import {
   runImporter,
   startStore,
   untilServing,
-} from "../../kit/redis/clients.js";
-import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/redis/clients.ts";
+import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 describe("rediss+cluster://", () => {
   const suite = suiteDeployment();

@@ -1,22 +1,22 @@
 // Runs the store on a Redis Cluster, to show that every script accesses only one hash slot.
 
-import { systemClock } from "#server/base/clock.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import type { Store } from "#server/store/store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
+import type { Store } from "#server/store/store.ts";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { TestValidationStream } from "../../kit/clients/validation-stream.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.js";
-import { storeOptions } from "../../kit/redis/harness.js";
-import { type RedisCluster, withLogin } from "../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { cause, freshDigest, request, subjectOf, TENANT, World } from "../contract/world.js";
-import { createStore, harnessOf } from "./fixtures.js";
+import { TestValidationStream } from "../../kit/clients/validation-stream.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.ts";
+import { storeOptions } from "../../kit/redis/harness.ts";
+import { type RedisCluster, withLogin } from "../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { cause, freshDigest, request, subjectOf, TENANT, World } from "../contract/world.ts";
+import { createStore, harnessOf } from "./fixtures.ts";
 
 describe("the store on a Redis Cluster of three nodes", () => {
   const suite = suiteDeployment();

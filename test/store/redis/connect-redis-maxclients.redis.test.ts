@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 import {
   type RedisAccess,
   runDoctor,
@@ -11,9 +11,9 @@ import {
   startStore,
   untilLogged,
   untilServing,
-} from "../../kit/redis/clients.js";
-import type { RedisConfig, RedisServer } from "../../kit/redis/redis-server.js";
-import { tlsConfig } from "../../kit/redis/samples.js";
+} from "../../kit/redis/clients.ts";
+import type { RedisConfig, RedisServer } from "../../kit/redis/redis-server.ts";
+import { tlsConfig } from "../../kit/redis/samples.ts";
 
 /** Leaves only the admin's connection, and no capacity for another. */
 async function fill({ admin }: RedisServer): Promise<void> {

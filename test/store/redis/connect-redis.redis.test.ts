@@ -8,17 +8,17 @@ import { createClient } from "redis";
 import { CookieJar } from "tough-cookie";
 import { expect, it, onTestFinished } from "vitest";
 
-import { serve } from "../../adapters/web/frameworks/framework.js";
-import { onNode } from "../../adapters/web/frameworks/http.js";
+import { serve } from "../../adapters/web/frameworks/framework.ts";
+import { onNode } from "../../adapters/web/frameworks/http.ts";
 import {
   Browser,
   FRAMEWORKS,
   openSite,
   type Site,
   startApplication,
-} from "../../adapters/web/site.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
+} from "../../adapters/web/site.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 
 const SECRET = "keyboard cat";
 

@@ -1,23 +1,23 @@
 // Redis only: a store has one connection for calls and one for revocations. These tests stall or
 // break one of them and check the other.
 
-import { createAuthority } from "#server/authority/create-authority.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { loadScript } from "#server/store/redis/scripts/script-loader.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { createAuthority } from "#server/authority/create-authority.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import { loadScript } from "#server/store/redis/scripts/script-loader.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import type { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { CALLS, REVOCATIONS } from "../../kit/network/resp.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { PARTITION } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { CALLS, REVOCATIONS } from "../../kit/network/resp.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { PARTITION } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 /** The command timeout of the tests that wait for a timeout. It is long, for a busy machine. */
 const WAIT_MS = 1_000;

@@ -2,16 +2,16 @@
 
 import { inspect } from "node:util";
 
-import { toStoreError } from "#server/store/redis/connection/redis-error.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.js";
+import { toStoreError } from "#server/store/redis/connection/redis-error.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.ts";
 import { describe, expect, it } from "vitest";
 
-import { startChild } from "../../kit/process/child.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { PARTITION, START_MS } from "../contract/world.js";
-import { openWorld, startHarness } from "./fixtures.js";
+import { startChild } from "../../kit/process/child.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { PARTITION, START_MS } from "../contract/world.ts";
+import { openWorld, startHarness } from "./fixtures.ts";
 
 describe("a Redis URL", () => {
   it.each([

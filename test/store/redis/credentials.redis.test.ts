@@ -3,18 +3,18 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { systemClock } from "#server/base/clock.js";
-import { silentLog } from "#server/base/log.js";
-import { redisCredentials } from "#server/configuration/redis-credentials.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import type { Store } from "#server/store/store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { silentLog } from "#server/base/log.ts";
+import { redisCredentials } from "#server/configuration/redis-credentials.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
+import type { Store } from "#server/store/store.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { createStore } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { createStore } from "./fixtures.ts";
 
 describe("a password in a file", () => {
   let folder = "";

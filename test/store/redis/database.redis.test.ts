@@ -2,19 +2,19 @@
 
 import { once } from "node:events";
 
-import { systemClock } from "#server/base/clock.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createPlainClient } from "#server/store/redis/connection/create-client.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import { systemClock } from "#server/base/clock.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { createPlainClient } from "#server/store/redis/connection/create-client.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { productOfProgram, REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { createStore } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { productOfProgram, REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { createStore } from "./fixtures.ts";
 
 const PRODUCT = productOfProgram(REDIS_PROGRAM);
 /** Valkey 9 has databases in cluster mode, and allows SELECT while a script blocks it. */

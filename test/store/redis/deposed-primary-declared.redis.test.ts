@@ -4,20 +4,20 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { systemClock } from "#server/base/clock.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import type { DeclaredReplicas } from "#server/store/redis/connection/replica-declaration.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import { systemClock } from "#server/base/clock.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import type { DeclaredReplicas } from "#server/store/redis/connection/replica-declaration.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { startStore } from "../../kit/redis/clients.js";
-import type { HarnessOptions } from "../../kit/redis/harness.js";
-import { withoutCommands } from "../../kit/redis/provider-rewrites.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { mustBe, World } from "../contract/world.js";
-import { startHarness } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { startStore } from "../../kit/redis/clients.ts";
+import type { HarnessOptions } from "../../kit/redis/harness.ts";
+import { withoutCommands } from "../../kit/redis/provider-rewrites.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { mustBe, World } from "../contract/world.ts";
+import { startHarness } from "./fixtures.ts";
 
 const NO_CONFIG = withoutCommands("CONFIG");
 const SINGLE = { total: 0, required: 0, maxLagMs: 3_000 };

@@ -2,18 +2,18 @@
 
 import { join } from "node:path";
 
-import { systemClock } from "#server/base/clock.js";
-import { randomBase62 } from "#server/base/random.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { randomBase62 } from "#server/base/random.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { CALLS, REVOCATIONS, seamlessRedirect } from "../../kit/network/resp.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { WallClock } from "../../kit/time/wall-clock.js";
-import { joinWorld, type WorldFixture } from "./fixtures.js";
-import { SessionLoad } from "./session-load.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { CALLS, REVOCATIONS, seamlessRedirect } from "../../kit/network/resp.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { WallClock } from "../../kit/time/wall-clock.ts";
+import { joinWorld, type WorldFixture } from "./fixtures.ts";
+import { SessionLoad } from "./session-load.ts";
 
 const REQUIRES_REPLICA = { "min-replicas-to-write": "1", "min-replicas-max-lag": "3" };
 

@@ -1,24 +1,24 @@
 // Runs the doctor and the authority on a Redis with the restrictions of the providers in
 // docs/operations/redis-providers.md.
 
-import { systemClock } from "#server/base/clock.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { systemClock } from "#server/base/clock.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
 import { Propagation, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { HealthClient } from "../../kit/clients/health.js";
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Rewrite, rewriteCommands } from "../../kit/network/resp.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { beforeScriptCalls, editInfo, withoutCommands } from "../../kit/redis/provider-rewrites.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { HealthClient } from "../../kit/clients/health.ts";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Rewrite, rewriteCommands } from "../../kit/network/resp.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import { beforeScriptCalls, editInfo, withoutCommands } from "../../kit/redis/provider-rewrites.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SAFE = { appendonly: "yes", maxmemory: "64mb" };
 const ADMINISTRATIVE = [

@@ -1,21 +1,21 @@
 // Runs the doctor against Redis servers that vary each setting that it checks.
 
-import { systemClock } from "#server/base/clock.js";
-import { InspectionError } from "#server/store/redis/connection/with-client.js";
-import type { Finding } from "#server/store/redis/doctor/finding.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { systemClock } from "#server/base/clock.ts";
+import { InspectionError } from "#server/store/redis/connection/with-client.ts";
+import type { Finding } from "#server/store/redis/doctor/finding.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import type { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { withoutCommands } from "../../kit/redis/provider-rewrites.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { withoutCommands } from "../../kit/redis/provider-rewrites.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PARTITION } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 const url = inject("redisUrl");
 

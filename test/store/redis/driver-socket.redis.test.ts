@@ -1,9 +1,9 @@
-import { createPlainClient } from "#server/store/redis/connection/create-client.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { createPlainClient } from "#server/store/redis/connection/create-client.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { rewriteCommands } from "../../kit/network/resp.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { rewriteCommands } from "../../kit/network/resp.ts";
 
 it("ioredis writes each command to `stream` at once, so corking it merges the writes", async () => {
   const { admin } = await deployment.startRedis();

@@ -1,18 +1,18 @@
 // Encrypted attributes and key rotation on a real Redis (S-58).
 
-import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
 import * as fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { startChild } from "../../kit/process/child.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { SEED } from "../../kit/random/seed.js";
-import { scanKeys } from "../../kit/redis/harness.js";
-import { boundStore } from "../../kit/store/wrapped-store.js";
-import { startHarness } from "./fixtures.js";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { startChild } from "../../kit/process/child.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { scanKeys } from "../../kit/redis/harness.ts";
+import { boundStore } from "../../kit/store/wrapped-store.ts";
+import { startHarness } from "./fixtures.ts";
 
 const url = inject("redisUrl");
 const CANARY = "canary/";

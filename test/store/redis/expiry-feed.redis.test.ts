@@ -2,10 +2,10 @@
 
 import { beforeEach, expect, inject, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import { ExpiryFollower } from "../contract/expiry-follower.js";
-import { PARTITION, World } from "../contract/world.js";
+import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.ts";
+import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.ts";
+import { ExpiryFollower } from "../contract/expiry-follower.ts";
+import { PARTITION, World } from "../contract/world.ts";
 
 const policy = { idleTimeoutMs: 1_000, recoveryWindowMs: 0 };
 

@@ -12,15 +12,15 @@ import { Strategy } from "openid-client/passport";
 import { createClient } from "redis";
 import { expect, inject, it, onTestFinished } from "vitest";
 
-import { type Routes, startApplication } from "../../adapters/express-session/application.js";
-import { renew } from "../../adapters/express-session/shop.js";
-import { Visitor } from "../../adapters/express-session/visitor.js";
-import { Browser, listen, OIDC_CLIENT, startProvider } from "../../adapters/oidc/provider.js";
-import { connect } from "../../adapters/web/site.js";
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { type Routes, startApplication } from "../../adapters/express-session/application.ts";
+import { renew } from "../../adapters/express-session/shop.ts";
+import { Visitor } from "../../adapters/express-session/visitor.ts";
+import { Browser, listen, OIDC_CLIENT, startProvider } from "../../adapters/oidc/provider.ts";
+import { connect } from "../../adapters/web/site.ts";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const PARALLEL = 20;
 const REDIRECTS = repetitions(10_000);

@@ -1,11 +1,11 @@
 import { randomUUID } from "node:crypto";
 
-import { loadScript, spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
+import { loadScript, spliceLibraries } from "#server/store/redis/scripts/script-loader.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
 
 /*
  * Compares the fast path of validate_session with the general path. Options, even empty ones,

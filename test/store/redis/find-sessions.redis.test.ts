@@ -2,9 +2,9 @@
 
 import { beforeEach, expect, it } from "vitest";
 
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, SUBJECT, TENANT, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { PARTITION, SUBJECT, TENANT, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 let harness: RedisHarness;
 let world: World;

@@ -1,18 +1,18 @@
 // Stores that close with the running test. The default URL is the run's shared Redis.
 
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import type { Store } from "#server/store/store.js";
+import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import type { Store } from "#server/store/store.ts";
 import { inject } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
 import {
   createRedisHarness,
   type HarnessOptions,
   type RedisHarness,
   storeOptions,
-} from "../../kit/redis/harness.js";
-import type { StoreHarness } from "../../kit/store/store-harness.js";
-import { World } from "../contract/world.js";
+} from "../../kit/redis/harness.ts";
+import type { StoreHarness } from "../../kit/store/store-harness.ts";
+import { World } from "../contract/world.ts";
 
 export interface WorldFixture {
   readonly harness: RedisHarness;

@@ -1,16 +1,16 @@
-import { partitionOf } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { partitionOf } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { Propagation } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { PRODUCTION_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.ts";
+import { failure, type SessionApi } from "../../kit/clients/session-api.ts";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 /*
  * Redis drops a session without an event if its clock jumps ahead or the key is deleted. Caches

@@ -8,13 +8,13 @@ import type { ConnectionOptions } from "node:tls";
 import { Redis } from "ioredis";
 import { expect, onTestFinished } from "vitest";
 
-import { Child, ROOT } from "../../kit/process/child.js";
-import { compiledEntry, compileTree } from "../../kit/process/compile.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { onExit } from "../../kit/process/on-exit.js";
-import { testFolder } from "../../kit/process/test-folder.js";
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { Child, ROOT } from "../../kit/process/child.ts";
+import { compiledEntry, compileTree } from "../../kit/process/compile.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { onExit } from "../../kit/process/on-exit.ts";
+import { testFolder } from "../../kit/process/test-folder.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SENTINEL_PORTS = ["26379", "26380", "26381"];
 const PORTS = ["7379", "7380", "7381", "7443", "7444", "7445", ...SENTINEL_PORTS];

@@ -1,13 +1,13 @@
 // Redis only: an instance updates a session that it has seen recently without reading it first.
 
-import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
 import { describe, expect, inject, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { PARTITION, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { PARTITION, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 /** Starts two instances on one namespace, and creates a session that only `holder` has seen. */
 async function twoInstances() {

@@ -2,11 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { mustBe, PARTITION, revokeTimes } from "../contract/world.js";
-import { joinWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { mustBe, PARTITION, revokeTimes } from "../contract/world.ts";
+import { joinWorld } from "./fixtures.ts";
 
 const DEBUG = { "enable-debug-command": "yes" };
 

@@ -1,12 +1,12 @@
 // Redis only: the scripts treat a caller's strings as data, and return them unchanged (S-34).
 
-import { subjectPartition } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
 import { beforeAll, describe, expect, inject, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import { cause, request, World } from "../contract/world.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.ts";
+import { cause, request, World } from "../contract/world.ts";
 
 const AUDIT_METHOD = "coatcheck.v1.SessionService/CreateSession";
 

@@ -2,9 +2,9 @@
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { codeBlocksOf } from "../../kit/docs/code-blocks.js";
-import { runCli } from "../../kit/process/run-cli.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { codeBlocksOf } from "../../kit/docs/code-blocks.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 
 const cookie = { expires: null, originalMaxAge: null, path: "/", httpOnly: true };
 const cart = ["tea"];

@@ -2,21 +2,21 @@ import { randomUUID } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { type ForeignPage, ForeignRedis } from "#server/cli/import/foreign-redis.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { type ForeignPage, ForeignRedis } from "#server/cli/import/foreign-redis.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
 import { RotationTrigger } from "@coatcheck/proto";
 import { Cluster } from "ioredis";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { exchange, importOne } from "../../kit/clients/migration.js";
+import { exchange, importOne } from "../../kit/clients/migration.ts";
 import {
   type ImportDeployment,
   killAndResume,
   startImportDeployment,
-} from "../../kit/deployment/killed-import.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { dumpKeys } from "../../kit/redis/snapshots.js";
-import { SPRING_RECORDS } from "../../kit/spring/records.js";
+} from "../../kit/deployment/killed-import.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { dumpKeys } from "../../kit/redis/snapshots.ts";
+import { SPRING_RECORDS } from "../../kit/spring/records.ts";
 
 async function start(): Promise<ImportDeployment> {
   const world = await startImportDeployment();

@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 import { expect, inject, it } from "vitest";
 
-import { delegated } from "../../kit/deployment/delegation.js";
-import { keysSection } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
+import { delegated } from "../../kit/deployment/delegation.ts";
+import { keysSection } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 
 const KEY = "secrets/delegation-1.key";
 

@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 function start(...args: string[]): Child {
   return deployment.startChild("server/src/cli/coatcheck.ts", { args });

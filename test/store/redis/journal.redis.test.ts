@@ -3,18 +3,18 @@
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
-import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 import {
   cause,
   freshDigest,
@@ -25,8 +25,8 @@ import {
   subjectOf,
   TENANT,
   type World,
-} from "../contract/world.js";
-import { joinWorld } from "./fixtures.js";
+} from "../contract/world.ts";
+import { joinWorld } from "./fixtures.ts";
 
 const HOUR_MS = 3_600_000;
 

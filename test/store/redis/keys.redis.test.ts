@@ -1,11 +1,11 @@
 // Checks the names, hash slots and contents of the store's Redis keys.
 
-import { createKeySpace, HASH_TAGS } from "#server/store/redis/scripts/keys.js";
+import { createKeySpace, HASH_TAGS } from "#server/store/redis/scripts/keys.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import { PARTITION, request, START_MS, type World } from "../contract/world.js";
-import { openWorld, startHarness } from "./fixtures.js";
+import { type RedisHarness, scanKeys } from "../../kit/redis/harness.ts";
+import { PARTITION, request, START_MS, type World } from "../contract/world.ts";
+import { openWorld, startHarness } from "./fixtures.ts";
 
 const SLOTS = 16_384;
 

@@ -1,17 +1,17 @@
 // Redis only: the number of commands per script if a subject has very many sessions.
 
-import { keyDigest, subjectPartition } from "#server/session/partition.js";
-import { LIMIT_ACTIONS } from "#server/session/policy.js";
-import { encodeCreate } from "#server/store/redis/create-session.js";
-import { loadScript } from "#server/store/redis/scripts/script-loader.js";
+import { keyDigest, subjectPartition } from "#server/session/partition.ts";
+import { LIMIT_ACTIONS } from "#server/session/policy.ts";
+import { encodeCreate } from "#server/store/redis/create-session.ts";
+import { loadScript } from "#server/store/redis/scripts/script-loader.ts";
 import type { Redis } from "ioredis";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { PARTITION, SUBJECT, TENANT, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { PARTITION, SUBJECT, TENANT, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 const UNLIMITED = { maxSessionsPerSubject: 0 };
 const LIMITED = { maxSessionsPerSubject: 3 };

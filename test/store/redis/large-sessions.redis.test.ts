@@ -16,11 +16,11 @@ import type { RequestHandler } from "express";
 import expressSession from "express-session";
 import { expect, inject, it } from "vitest";
 
-import { startApplication } from "../../adapters/express-session/application.js";
-import { Visitor } from "../../adapters/express-session/visitor.js";
-import { failure } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
+import { startApplication } from "../../adapters/express-session/application.ts";
+import { Visitor } from "../../adapters/express-session/visitor.ts";
+import { failure } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 
 const POLICY = {
   max_attribute_bytes: 65_536,

@@ -3,8 +3,8 @@
 import { Redis } from "ioredis";
 import { expect, inject, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 
 const SESSIONS = 10_000;
 const AT_ONCE = 50;

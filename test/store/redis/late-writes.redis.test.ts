@@ -4,10 +4,10 @@ import type { SessionClientOptions } from "@coatcheck/client";
 import { UpdateSessionRequest } from "@coatcheck/proto";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { TestWriteStream } from "../../kit/clients/write-stream.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
+import { TestWriteStream } from "../../kit/clients/write-stream.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
 
 const DEADLINE_MS = 150;
 const SOON = { deadlineMs: DEADLINE_MS };

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 
-import { leakScan } from "../../guarantee/leaks/leak-scan.js";
+import { leakScan } from "../../guarantee/leaks/leak-scan.ts";
 
 /** `npm run suite -- leaks` does the same with 100,000. */
 const REQUESTS = 3_000;

@@ -4,20 +4,20 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { createAuditFile } from "#server/audit/audit-file.js";
-import { systemClock } from "#server/base/clock.js";
-import { silentLog } from "#server/base/log.js";
-import { listAuditEvents } from "#server/rpc/admin/list-audit-events.js";
-import { AUDIT_RETENTION_MS, type ExportBatch } from "#server/store/audit-trail.js";
-import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
+import { createAuditFile } from "#server/audit/audit-file.ts";
+import { systemClock } from "#server/base/clock.ts";
+import { silentLog } from "#server/base/log.ts";
+import { listAuditEvents } from "#server/rpc/admin/list-audit-events.ts";
+import { AUDIT_RETENTION_MS, type ExportBatch } from "#server/store/audit-trail.ts";
+import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.ts";
 import { ListAuditEventsRequest } from "@coatcheck/proto";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, START_MS, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { PARTITION, START_MS, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 const adminUrl = inject("redisUrl");
 const AUDIT = { method: "coatcheck.v1.SessionService/CreateSession", caller: "login" };

@@ -1,8 +1,8 @@
 // The session lifecycle through gRPC, on Redis. rpc.redis.test.ts and
 // subject-changes.redis.test.ts run the other handlers' tests.
 
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { describeApiTests, useRedisStore } from "./use-store.js";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { describeApiTests, useRedisStore } from "./use-store.ts";
 
 useRedisStore({ namespace: freshNamespace() });
 

@@ -1,14 +1,14 @@
 // Redis only: full memory and a full disk.
 
-import { StoreFullError } from "#server/store/store-error.js";
+import { StoreFullError } from "#server/store/store-error.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, request, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type RedisHarness, scanKeys } from "../../kit/redis/harness.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PARTITION, request, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 let server: RedisServer;
 let harness: RedisHarness;

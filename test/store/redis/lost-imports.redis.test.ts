@@ -4,27 +4,27 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import { applyJournals } from "#server/store/redis/restore.js";
-import type { Store } from "#server/store/store.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
+import { applyJournals } from "#server/store/redis/restore.ts";
+import type { Store } from "#server/store/store.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { session } from "@coatcheck/client/express-session";
 import { EraseSubjectRequest, RevocationReason, RevokeAllSessionsRequest } from "@coatcheck/proto";
 import expressSession from "express-session";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { startApplication } from "../../adapters/express-session/application.js";
-import { Visitor } from "../../adapters/express-session/visitor.js";
-import { invoke, type SessionApi } from "../../kit/clients/session-api.js";
-import { Deployment } from "../../kit/deployment/deployment.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { scanKeys } from "../../kit/redis/harness.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { startApplication } from "../../adapters/express-session/application.ts";
+import { Visitor } from "../../adapters/express-session/visitor.ts";
+import { invoke, type SessionApi } from "../../kit/clients/session-api.ts";
+import { Deployment } from "../../kit/deployment/deployment.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import { scanKeys } from "../../kit/redis/harness.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const DAY_MS = 86_400_000;
 const OPTIONS = { namespace: "t:", ...LONG_TIMING.authority, commandTimeoutMs: 10_000 };

@@ -4,18 +4,18 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { keyDigest } from "#server/session/partition.js";
-import { encodeSessionData } from "#server/store/codec/session-codec.js";
-import { valuesDigest } from "#server/store/codec/values-digest.js";
+import { keyDigest } from "#server/session/partition.ts";
+import { encodeSessionData } from "#server/store/codec/session-codec.ts";
+import { valuesDigest } from "#server/store/codec/values-digest.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { Session } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const [ADMIN, MEMBER] = [{ set: { role: "admin" } }, { set: { role: "member" } }];
 const REMOVE = { remove: ["role"] };

@@ -13,11 +13,11 @@ import {
 import type { Redis } from "ioredis";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { SEED } from "../../kit/random/seed.js";
-import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { SEED } from "../../kit/random/seed.ts";
+import { drawBytes, seededRandom } from "../../kit/random/seeded-random.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
 
 const TOKENS = 10_000;
 const AT_ONCE = 200;

@@ -2,8 +2,8 @@
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 
 const IDLE_ONLY = { COATCHECK_EVICT_IDLE_SESSIONS_AFTER: "1h" };
 const NOTICE = /carts.* idle for 1h.*COATCHECK_EVICT_IDLE_SESSIONS_AFTER=off/g;

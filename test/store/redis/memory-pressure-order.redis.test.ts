@@ -1,16 +1,16 @@
 // Redis only: unused sessions are evicted before security history.
 
-import { StoreFullError } from "#server/store/store-error.js";
+import { StoreFullError } from "#server/store/store-error.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { startRestrictedRedis } from "../../kit/redis/acl.js";
-import type { HarnessOptions, RedisHarness } from "../../kit/redis/harness.js";
-import { fillTo, idleBuffersFreed, steadyLuaMemory, usedBytes } from "../../kit/redis/memory.js";
-import { AUDIT } from "../contract/audit-helpers.js";
-import { PARTITION, START_MS, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
-import { startTrimmer } from "./trim-rounds.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { startRestrictedRedis } from "../../kit/redis/acl.ts";
+import type { HarnessOptions, RedisHarness } from "../../kit/redis/harness.ts";
+import { fillTo, idleBuffersFreed, steadyLuaMemory, usedBytes } from "../../kit/redis/memory.ts";
+import { AUDIT } from "../contract/audit-helpers.ts";
+import { PARTITION, START_MS, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
+import { startTrimmer } from "./trim-rounds.ts";
 
 const LIMIT = 32 * 2 ** 20;
 const AGE_MS = 900_000;

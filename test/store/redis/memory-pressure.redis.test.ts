@@ -4,32 +4,32 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { connect } from "node:net";
 
-import { systemClock } from "#server/base/clock.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
-import { type AuditStream, ownerOf } from "#server/store/audit-trail.js";
-import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
-import { StoreFullError } from "#server/store/store-error.js";
+import { systemClock } from "#server/base/clock.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { type AuditStream, ownerOf } from "#server/store/audit-trail.ts";
+import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.ts";
+import { StoreFullError } from "#server/store/store-error.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { startRestrictedRedis } from "../../kit/redis/acl.js";
-import type { HarnessOptions, RedisHarness } from "../../kit/redis/harness.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { startRestrictedRedis } from "../../kit/redis/acl.ts";
+import type { HarnessOptions, RedisHarness } from "../../kit/redis/harness.ts";
 import {
   addBallast,
   bytesOfKeys,
   fillTo,
   steadyLuaMemory,
   usedBytes,
-} from "../../kit/redis/memory.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { WallClock } from "../../kit/time/wall-clock.js";
-import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.js";
-import { PARTITION, request, START_MS, World } from "../contract/world.js";
-import { harnessOf, createStore, openWorld, startHarness } from "./fixtures.js";
-import { startTrimmer } from "./trim-rounds.js";
+} from "../../kit/redis/memory.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { WallClock } from "../../kit/time/wall-clock.ts";
+import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.ts";
+import { PARTITION, request, START_MS, World } from "../contract/world.ts";
+import { harnessOf, createStore, openWorld, startHarness } from "./fixtures.ts";
+import { startTrimmer } from "./trim-rounds.ts";
 
 const LIMIT = 32 * 2 ** 20;
 const UPDATE = { ...AUDIT, method: "coatcheck.v1.SessionService/UpdateSession" };

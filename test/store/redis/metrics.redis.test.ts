@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { metricValue, parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { metricValue, parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 describe("the metrics of an instance on Redis", () => {
   it("show its scripts, its connection, and a Redis outage and recovery", async () => {

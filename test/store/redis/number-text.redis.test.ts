@@ -1,6 +1,6 @@
 // Redis only: Lua has no integers, and formats large numbers with an exponent.
 
-import { spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
+import { spliceLibraries } from "#server/store/redis/scripts/script-loader.ts";
 import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 

@@ -1,6 +1,6 @@
 // The admin service, the audit trail and the operator's command on Redis.
 
-import { describeApiTests, useRedisStore } from "./use-store.js";
+import { describeApiTests, useRedisStore } from "./use-store.ts";
 
 // Each authority needs its own namespace, because an audit trail covers a whole deployment.
 useRedisStore();

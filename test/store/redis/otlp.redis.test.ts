@@ -5,13 +5,13 @@ import { createServer } from "node:net";
 
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort, listeningPort } from "../../kit/process/free-port.js";
-import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
-import { traceService } from "../../kit/telemetry/service-traces.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.ts";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { freePort, listeningPort } from "../../kit/process/free-port.ts";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.ts";
+import { traceService } from "../../kit/telemetry/service-traces.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SERVICE = "coatcheck.v1.SessionService";
 

@@ -3,14 +3,14 @@
 import { session } from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
-import { startApplication } from "../../adapters/express-session/application.js";
-import { Visitor } from "../../adapters/express-session/visitor.js";
-import { WEB_FRAMEWORKS } from "../../adapters/web/frameworks/http.js";
-import { Browser, startApplication as startSite } from "../../adapters/web/site.js";
-import { warmCache } from "../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
+import { startApplication } from "../../adapters/express-session/application.ts";
+import { Visitor } from "../../adapters/express-session/visitor.ts";
+import { WEB_FRAMEWORKS } from "../../adapters/web/frameworks/http.ts";
+import { Browser, startApplication as startSite } from "../../adapters/web/site.ts";
+import { warmCache } from "../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
 
 const OUTAGE_MS = 20_000;
 /** The part of the outage that the test waits for. The SDK's clock skips the rest. */

@@ -1,16 +1,16 @@
 // Redis only: the store's behaviour during and after a Redis outage.
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import type { Revision } from "#server/session/revision.js";
-import { mintSessionId } from "#server/session/token.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, type World } from "../contract/world.js";
-import { openWorld, startHarness } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PARTITION, type World } from "../contract/world.ts";
+import { openWorld, startHarness } from "./fixtures.ts";
 
 const PERSISTENT = { appendonly: "yes", appendfsync: "always" };
 

@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION } from "../contract/world.js";
-import { joinWorld, openWorld } from "./fixtures.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PARTITION } from "../contract/world.ts";
+import { joinWorld, openWorld } from "./fixtures.ts";
 
 async function twoInstances() {
   const { harness, world } = await openWorld(undefined, { pubSub: true });

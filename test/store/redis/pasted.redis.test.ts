@@ -2,8 +2,8 @@ import { randomUUID } from "node:crypto";
 
 import { afterEach, describe, expect, inject, it } from "vitest";
 
-import { type Child, startChild, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
+import { type Child, startChild, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
 
 // Pastes the commands that `npm start` prints into a shell in the clone. Only the address of Redis
 // is replaced.

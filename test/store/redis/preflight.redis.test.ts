@@ -1,22 +1,22 @@
 // Checks that an authority refuses to start on a Redis that fails the preflight check.
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { readNodeState } from "#server/store/redis/doctor/node-state.js";
-import { UnsafeRedisError } from "#server/store/redis/doctor/preflight.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.js";
-import type { Store } from "#server/store/store.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { readNodeState } from "#server/store/redis/doctor/node-state.ts";
+import { UnsafeRedisError } from "#server/store/redis/doctor/preflight.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import { SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.ts";
+import type { Store } from "#server/store/store.ts";
 import { Redis } from "ioredis";
 import { beforeAll, describe, expect, it, vi } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import type { RedisConfig } from "../../kit/redis/redis-server.js";
-import type { RedisCluster, RedisServer } from "../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { createStore } from "./fixtures.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import type { Child } from "../../kit/process/child.ts";
+import type { RedisConfig } from "../../kit/redis/redis-server.ts";
+import type { RedisCluster, RedisServer } from "../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { createStore } from "./fixtures.ts";
 
 const SAFE = { appendonly: "yes", maxmemory: "64mb" };
 const UNSAFE = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };

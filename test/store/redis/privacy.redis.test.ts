@@ -2,20 +2,20 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { subjectPartition } from "#server/session/partition.js";
-import { TRIM_MARGIN_MS } from "#server/store/reaper.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import { TRIM_MARGIN_MS } from "#server/store/reaper.ts";
 import { Device, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import type { Redis } from "ioredis";
 import { expect, it } from "vitest";
 
-import { claims } from "../../kit/clients/provider-calls.js";
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { startRestrictedRedis } from "../../kit/redis/acl.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { subjectOf } from "../contract/world.js";
-import { describeApiTests, useRedisStore } from "./use-store.js";
+import { claims } from "../../kit/clients/provider-calls.ts";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { startRestrictedRedis } from "../../kit/redis/acl.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { subjectOf } from "../contract/world.ts";
+import { describeApiTests, useRedisStore } from "./use-store.ts";
 
 useRedisStore();
 

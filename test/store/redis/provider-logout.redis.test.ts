@@ -5,13 +5,13 @@ import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import type { ServiceError } from "@grpc/grpc-js";
 import { describe, expect, inject, it } from "vitest";
 
-import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { readFailure, type SessionApi } from "../../kit/clients/session-api.js";
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { describeApiTests, useRedisStore } from "./use-store.js";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.ts";
+import { readFailure, type SessionApi } from "../../kit/clients/session-api.ts";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { describeApiTests, useRedisStore } from "./use-store.ts";
 
 const namespace = freshNamespace();
 useRedisStore({ namespace });

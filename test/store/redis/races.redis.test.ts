@@ -2,10 +2,10 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, SUBJECT, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PARTITION, SUBJECT, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 describe("two instances on one Redis", () => {
   let first: World;

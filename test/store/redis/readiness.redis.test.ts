@@ -1,16 +1,16 @@
 // Redis only: an authority is not ready while its Redis user lacks a required permission.
 
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.ts";
+import { systemClock } from "#server/base/clock.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
 import { credentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { HealthClient } from "../../kit/clients/health.js";
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { HealthClient } from "../../kit/clients/health.ts";
+import type { SessionApi } from "../../kit/clients/session-api.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const SHARED =
   "~cc:* &cc:nudge -@all +eval +evalsha +script|load +info +time +publish +subscribe +get +set " +

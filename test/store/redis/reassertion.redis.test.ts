@@ -1,15 +1,15 @@
 // Redis only: the store replays the log events that a failover loses (D2).
 
-import type { RevokeScopeResult } from "#server/store/commands/revoke-sessions.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import type { RevokeScopeResult } from "#server/store/commands/revoke-sessions.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
 import { describe, expect, it } from "vitest";
 
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { REVOCATIONS } from "../../kit/network/resp.js";
-import type { HarnessOptions } from "../../kit/redis/harness.js";
-import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { REVOCATIONS } from "../../kit/network/resp.ts";
+import type { HarnessOptions } from "../../kit/redis/harness.ts";
+import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 import {
   cause,
   freshDigest,
@@ -19,8 +19,8 @@ import {
   SUBJECT,
   TENANT,
   type World,
-} from "../contract/world.js";
-import { joinWorld } from "./fixtures.js";
+} from "../contract/world.ts";
+import { joinWorld } from "./fixtures.ts";
 
 interface DataLocation {
   readonly url: string;

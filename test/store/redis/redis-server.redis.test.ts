@@ -3,7 +3,7 @@
 import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 describe("RedisServer", () => {
   it("keeps what was appended across kill -9 and a start on the same port", async () => {

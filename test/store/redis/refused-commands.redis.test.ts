@@ -2,13 +2,13 @@
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { rewriteCommands } from "../../kit/network/resp.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { runDoctor, runImporter, startStore, untilLogged } from "../../kit/redis/clients.js";
-import { withoutCommands } from "../../kit/redis/provider-rewrites.js";
-import { SampleRedis } from "../../kit/redis/samples.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { rewriteCommands } from "../../kit/network/resp.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { runDoctor, runImporter, startStore, untilLogged } from "../../kit/redis/clients.ts";
+import { withoutCommands } from "../../kit/redis/provider-rewrites.ts";
+import { SampleRedis } from "../../kit/redis/samples.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 async function startWithout(...commands: string[]) {
   return await deployment.startRedis({ config: withoutCommands(...commands) });

@@ -3,17 +3,17 @@
 import { once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { connectOnce } from "#server/store/redis/connection/connect-once.js";
-import { createScriptClient } from "#server/store/redis/connection/create-client.js";
-import { PrimaryProofs } from "#server/store/redis/connection/primary-proofs.js";
-import { UnverifiedPrimaryError } from "#server/store/redis/connection/redis-error.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { PROBE_GAP_MS, replicaProofs } from "#server/store/redis/connection/replica-proofs.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { connectOnce } from "#server/store/redis/connection/connect-once.ts";
+import { createScriptClient } from "#server/store/redis/connection/create-client.ts";
+import { PrimaryProofs } from "#server/store/redis/connection/primary-proofs.ts";
+import { UnverifiedPrimaryError } from "#server/store/redis/connection/redis-error.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { PROBE_GAP_MS, replicaProofs } from "#server/store/redis/connection/replica-proofs.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { withLogin } from "../../kit/redis/start-redis.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { withLogin } from "../../kit/redis/start-redis.ts";
 
 const CALL = { partition: 0, attempt: "read a session" };
 

@@ -3,10 +3,10 @@
 import type { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { mustBe } from "../contract/world.js";
-import { joinWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { mustBe } from "../contract/world.ts";
+import { joinWorld } from "./fixtures.ts";
 
 /** A time limit that even a busy machine meets. */
 const LONG_MS = 20_000;

@@ -11,21 +11,21 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-import { silentLog } from "#server/base/log.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
-import { Journal } from "#server/store/redis/journal/journal.js";
-import { SEGMENT_BYTES } from "#server/store/redis/journal/segment.js";
-import { applyJournals, revokeEverything } from "#server/store/redis/restore.js";
+import { silentLog } from "#server/base/log.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.ts";
+import { Journal } from "#server/store/redis/journal/journal.ts";
+import { SEGMENT_BYTES } from "#server/store/redis/journal/segment.ts";
+import { applyJournals, revokeEverything } from "#server/store/redis/restore.ts";
 import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { backUp, dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { PARTITION, World } from "../contract/world.js";
-import { startHarness } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../kit/redis/acl.ts";
+import { backUp, dumpKeys, rollBackTo } from "../../kit/redis/snapshots.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { PARTITION, World } from "../contract/world.ts";
+import { startHarness } from "./fixtures.ts";
 
 const url = inject("redisUrl");
 const MINUTE_MS = 60_000;

@@ -2,19 +2,19 @@
 
 import { readFileSync } from "node:fs";
 
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import type { Store } from "#server/store/store.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import type { Store } from "#server/store/store.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { CALLS, REVOCATIONS } from "../../kit/network/resp.js";
-import { ROOT } from "../../kit/process/child.js";
-import { ACL_RULES, startRestrictedRedis } from "../../kit/redis/acl.js";
-import { withLogin } from "../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { createStore } from "./fixtures.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { CALLS, REVOCATIONS } from "../../kit/network/resp.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { ACL_RULES, startRestrictedRedis } from "../../kit/redis/acl.ts";
+import { withLogin } from "../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { createStore } from "./fixtures.ts";
 
 const COMMANDS = ACL_RULES.filter((word) => word.startsWith("+")).map((word) => word.slice(1));
 

@@ -1,15 +1,15 @@
-import { subjectPartition } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { subjectPartition } from "#server/session/partition.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, inject, it } from "vitest";
 
-import { failure } from "../../kit/clients/session-api.js";
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { startHarness } from "./fixtures.js";
-import { describeApiTests, useRedisStore } from "./use-store.js";
+import { failure } from "../../kit/clients/session-api.ts";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { startHarness } from "./fixtures.ts";
+import { describeApiTests, useRedisStore } from "./use-store.ts";
 
 // The handlers' tests do not depend on the store, so they must also pass on Redis. All their
 // authorities share one namespace. The gate runs the other files, in lifecycle.redis.test.ts and

@@ -4,12 +4,12 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { ROOT } from "../../kit/process/child.js";
-import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.js";
-import { runDoctor, startStore, untilServing } from "../../kit/redis/clients.js";
-import { passwordOf, readSample, SampleRedis } from "../../kit/redis/samples.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.ts";
+import { runDoctor, startStore, untilServing } from "../../kit/redis/clients.ts";
+import { passwordOf, readSample, SampleRedis } from "../../kit/redis/samples.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const PAGE = readFileSync(`${ROOT}docs/operations/redis.md`, "utf8");
 

@@ -6,14 +6,14 @@ import {
   loadScript,
   SCRIPT_NAMES,
   spliceLibraries,
-} from "#server/store/redis/scripts/script-loader.js";
-import { StoreUnavailableError, UnsupportedSchemaError } from "#server/store/store-error.js";
+} from "#server/store/redis/scripts/script-loader.ts";
+import { StoreUnavailableError, UnsupportedSchemaError } from "#server/store/store-error.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ROOT } from "../../kit/process/child.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, START_MS, type World } from "../contract/world.js";
-import { openWorld, startHarness } from "./fixtures.js";
+import { ROOT } from "../../kit/process/child.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { PARTITION, START_MS, type World } from "../contract/world.ts";
+import { openWorld, startHarness } from "./fixtures.ts";
 
 const LUA_DIR = `${ROOT}server/lua/`;
 

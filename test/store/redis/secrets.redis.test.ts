@@ -11,13 +11,13 @@ import {
   formatToken,
   mintSessionId,
   tokenDigest,
-} from "#server/session/token.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+} from "#server/session/token.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import { PARTITION, request, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { type RedisHarness, scanKeys } from "../../kit/redis/harness.ts";
+import { PARTITION, request, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 describe("a dump of Redis", () => {
   let harness: RedisHarness;

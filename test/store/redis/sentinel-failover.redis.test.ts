@@ -1,15 +1,15 @@
 // Redis only: Sentinels promote a replica while sessions are created and revoked (J-06).
 
-import { systemClock } from "#server/base/clock.js";
+import { systemClock } from "#server/base/clock.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import type { SentinelRedis } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { World } from "../contract/world.js";
-import { joinWorld } from "./fixtures.js";
-import { SessionLoad } from "./session-load.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import type { SentinelRedis } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { World } from "../contract/world.ts";
+import { joinWorld } from "./fixtures.ts";
+import { SessionLoad } from "./session-load.ts";
 
 /**
  * Sentinels that detect a failure together may each vote for themselves, and retry only after ten

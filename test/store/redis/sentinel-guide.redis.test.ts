@@ -5,9 +5,9 @@ import { runInThisContext } from "node:vm";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { readWithinBound } from "../../kit/time/within-bound.js";
-import { createProject, FAILOVER, readPage, startShell, untilDiscovered } from "./guide-shell.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { readWithinBound } from "../../kit/time/within-bound.ts";
+import { createProject, FAILOVER, readPage, startShell, untilDiscovered } from "./guide-shell.ts";
 
 /** Calls the function `connect` of the page's sessions.mjs. */
 function connect(block: string, folder: string, name: string): SessionClient {

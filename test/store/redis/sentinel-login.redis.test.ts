@@ -2,9 +2,9 @@
 
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
 import {
   allowImport,
   connectionsTo,
@@ -14,9 +14,9 @@ import {
   startStore,
   untilLogged,
   untilServing,
-} from "../../kit/redis/clients.js";
-import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.js";
-import { eventually } from "../../kit/time/eventually.js";
+} from "../../kit/redis/clients.ts";
+import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const PASSWORD = passwordOf("coatcheck");
 const SESSION_ID = "a-session-of-the-old-store";

@@ -3,13 +3,13 @@
 import { ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { connectionsTo, startStore, untilServing } from "../../kit/redis/clients.js";
-import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.js";
-import type { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { connectionsTo, startStore, untilServing } from "../../kit/redis/clients.ts";
+import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.ts";
+import type { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 const PASSWORD = passwordOf("coatcheck");
 

@@ -2,9 +2,9 @@ import type * as Crypto from "node:crypto";
 
 import { expect, it, vi } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { startStore, untilServing } from "../../kit/redis/clients.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { startStore, untilServing } from "../../kit/redis/clients.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 // The random pause between two connection attempts, which starts at 25 ms, outlasts the test.
 vi.mock("node:crypto", async (original) => {

@@ -1,18 +1,18 @@
 // Redis only: finding the primary through Sentinels, before and after a failover, with and without
 // TLS.
 
-import { StoreUnavailableError } from "#server/store/store-error.js";
-import type { Store } from "#server/store/store.js";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
+import type { Store } from "#server/store/store.ts";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import type { RedisConfig } from "../../kit/redis/redis-server.js";
-import { tlsConfig } from "../../kit/redis/samples.js";
-import type { SentinelRedis } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import type { TestCa } from "../../kit/tls/certificates.js";
-import { createStore } from "./fixtures.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import type { RedisConfig } from "../../kit/redis/redis-server.ts";
+import { tlsConfig } from "../../kit/redis/samples.ts";
+import type { SentinelRedis } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import type { TestCa } from "../../kit/tls/certificates.ts";
+import { createStore } from "./fixtures.ts";
 
 const PARTITION = 5;
 

@@ -1,9 +1,9 @@
-import { sleep } from "#server/base/clock.js";
-import { mintSessionId } from "#server/session/token.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { sleep } from "#server/base/clock.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 
-import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, type SessionCredential, subjectOf, type World } from "../contract/world.js";
+import { eventually } from "../../kit/time/eventually.ts";
+import { PARTITION, type SessionCredential, subjectOf, type World } from "../contract/world.ts";
 
 /** The pause after a failed call, because calls fail at once without a connection. */
 const PAUSE_MS = 5;

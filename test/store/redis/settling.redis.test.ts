@@ -2,9 +2,9 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { liveCount, PARTITION, type World } from "../contract/world.js";
-import { openWorld, startHarness } from "./fixtures.js";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { liveCount, PARTITION, type World } from "../contract/world.ts";
+import { openWorld, startHarness } from "./fixtures.ts";
 
 let harness: RedisHarness;
 let other: RedisHarness;

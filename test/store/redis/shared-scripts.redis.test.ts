@@ -2,14 +2,14 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
+import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { PARTITION, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { PARTITION, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 let server: RedisServer;
 let harness: RedisHarness;

@@ -1,22 +1,22 @@
 // Redis only: signed sessions after lost writes, with skewed clocks, and in an outage (P-160 to P-166).
 
-import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import type { SessionClientOptions, Token } from "@coatcheck/client";
 import { delegationHeaders, type GateOptions } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../../kit/deployment/delegation.js";
-import type { InstanceOptions } from "../../kit/deployment/deployment.js";
-import { CHAIN, usageOf } from "../../kit/deployment/signed-sessions.js";
-import { LONG_TIMING } from "../../kit/deployment/timing.js";
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { EnterpriseRedis } from "../../kit/redis/enterprise.js";
-import { backUp } from "../../kit/redis/snapshots.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ShiftedClock } from "../../kit/time/shifted-clock.js";
-import { enterprise } from "./enterprise/fixtures.js";
+import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../../kit/deployment/delegation.ts";
+import type { InstanceOptions } from "../../kit/deployment/deployment.ts";
+import { CHAIN, usageOf } from "../../kit/deployment/signed-sessions.ts";
+import { LONG_TIMING } from "../../kit/deployment/timing.ts";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { EnterpriseRedis } from "../../kit/redis/enterprise.ts";
+import { backUp } from "../../kit/redis/snapshots.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
+import { enterprise } from "./enterprise/fixtures.ts";
 
 const L_MS = LONG_TIMING.authority.maxStalenessMs;
 

@@ -9,14 +9,14 @@ import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { ROOT, startProcess } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { type CliResult, runCli } from "../../kit/process/run-cli.js";
-import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.ts";
+import { ROOT, startProcess } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { type CliResult, runCli } from "../../kit/process/run-cli.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 
 /** A Redis node with an authority instance. */
 interface Setup {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { createStore } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { createStore } from "./fixtures.ts";
 
 describe("a store on a Redis that may evict a revocation (S-36)", () => {
   it("starts only if that very check is skipped", async () => {

@@ -2,19 +2,19 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { systemClock } from "#server/base/clock.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import { systemClock } from "#server/base/clock.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { session } from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
-import { startApplication } from "../../adapters/express-session/application.js";
-import { Visitor } from "../../adapters/express-session/visitor.js";
-import { startConsole } from "../../api/console/deployment.js";
-import { open } from "../../api/console/http.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { bytesOfKeys, fillTo, steadyLuaMemory } from "../../kit/redis/memory.js";
+import { startApplication } from "../../adapters/express-session/application.ts";
+import { Visitor } from "../../adapters/express-session/visitor.ts";
+import { startConsole } from "../../api/console/deployment.ts";
+import { open } from "../../api/console/http.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { bytesOfKeys, fillTo, steadyLuaMemory } from "../../kit/redis/memory.ts";
 
 const MIB = 2 ** 20;
 

@@ -1,16 +1,16 @@
 // Redis only: a failover loses a cutoff, and an unaware instance exempts a session that the cutoff
 // had revoked. The instance that remembers the cutoff replays it later.
 
-import { keyDigest } from "#server/session/partition.js";
-import { compareRevisions, type Revision } from "#server/session/revision.js";
+import { keyDigest } from "#server/session/partition.ts";
+import { compareRevisions, type Revision } from "#server/session/revision.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { repetitions } from "../../kit/random/scale.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import { PARTITION, type SessionCredential, SUBJECT, TENANT, World } from "../contract/world.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { repetitions } from "../../kit/random/scale.ts";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.ts";
+import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.ts";
+import { PARTITION, type SessionCredential, SUBJECT, TENANT, World } from "../contract/world.ts";
 
 type Dump = Awaited<ReturnType<typeof dumpKeys>>;
 

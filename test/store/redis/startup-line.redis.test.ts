@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 async function single(): Promise<string> {
   return (await deployment.startRedis()).url;

@@ -1,20 +1,20 @@
 // Checks that the store logs one line, with the reason, each time Redis's availability changes.
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import type { Store } from "#server/store/store.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import type { Store } from "#server/store/store.ts";
 import { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { type Child, startChild } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
-import type { RedisConfig } from "../../kit/redis/redis-server.js";
-import { type RedisServer, withLogin } from "../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { createStore } from "./fixtures.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { type Child, startChild } from "../../kit/process/child.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import type { RedisConfig } from "../../kit/redis/redis-server.ts";
+import { type RedisServer, withLogin } from "../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { createStore } from "./fixtures.ts";
 
 /** Enables snapshots, because the store would log a warning about a Redis without persistence. */
 const SNAPSHOTS = { save: "900 1" };

@@ -1,7 +1,7 @@
 // On Redis, no retry, recovery or login undoes a demotion or a revocation of a subject.
 
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { describeApiTests, useRedisStore } from "./use-store.js";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { describeApiTests, useRedisStore } from "./use-store.ts";
 
 useRedisStore({ namespace: freshNamespace() });
 

@@ -1,20 +1,20 @@
 // The warnings of the log and the doctor about the certificates of Redis and its Sentinels.
 
-import { ExpiryMonitor } from "#server/base/expiry-monitor.js";
-import { redisCredentials } from "#server/configuration/redis-credentials.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { ExpiryMonitor } from "#server/base/expiry-monitor.ts";
+import { redisCredentials } from "#server/configuration/redis-credentials.ts";
+import { createRedisStore } from "#server/store/redis/redis-store.ts";
 import { beforeEach, expect, it } from "vitest";
 
-import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
-import { runCli } from "../../kit/process/run-cli.js";
-import { connectionsTo, untilServing } from "../../kit/redis/clients.js";
-import { storeOptions } from "../../kit/redis/harness.js";
-import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.js";
-import { CollectedLog } from "../../kit/telemetry/collected-log.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { DatedCa, dateOf, DAY_MS, type Days, TODAY_MS } from "../../kit/tls/dated-ca.js";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
+import { runCli } from "../../kit/process/run-cli.ts";
+import { connectionsTo, untilServing } from "../../kit/redis/clients.ts";
+import { storeOptions } from "../../kit/redis/harness.ts";
+import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { DatedCa, dateOf, DAY_MS, type Days, TODAY_MS } from "../../kit/tls/dated-ca.ts";
 
 const LOGIN = `coatcheck:${passwordOf("coatcheck")}`;
 const CHECK_MS = 600_000;

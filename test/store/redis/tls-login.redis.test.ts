@@ -6,8 +6,8 @@ import tls from "node:tls";
 
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { freePort } from "../../kit/process/free-port.ts";
 import {
   allowImport,
   type RedisAccess,
@@ -16,9 +16,9 @@ import {
   startStore,
   untilLogged,
   untilServing,
-} from "../../kit/redis/clients.js";
-import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
-import type { TestCa } from "../../kit/tls/certificates.js";
+} from "../../kit/redis/clients.ts";
+import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.ts";
+import type { TestCa } from "../../kit/tls/certificates.ts";
 
 const LOGIN = `coatcheck:${passwordOf("coatcheck")}`;
 

@@ -2,14 +2,14 @@
 
 import { once } from "node:events";
 
-import { createPlainClient } from "#server/store/redis/connection/create-client.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import type { Store } from "#server/store/store.js";
+import { createPlainClient } from "#server/store/redis/connection/create-client.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import type { Store } from "#server/store/store.ts";
 import { describe, expect, it } from "vitest";
 
-import { suiteDeployment } from "../../kit/deployment/vitest.js";
-import { tlsConfig } from "../../kit/redis/samples.js";
-import { createStore } from "./fixtures.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { tlsConfig } from "../../kit/redis/samples.ts";
+import { createStore } from "./fixtures.ts";
 
 const suite = suiteDeployment();
 const [ca, other] = [suite.certificateAuthority(), suite.certificateAuthority()];

@@ -3,9 +3,9 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { freshDigest, PARTITION, type SessionCredential, type World } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { freshDigest, PARTITION, type SessionCredential, type World } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 describe("a session of a version without token families", () => {
   let harness: RedisHarness;

@@ -1,9 +1,9 @@
-import { systemClock } from "#server/base/clock.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
+import { systemClock } from "#server/base/clock.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
 
-import type { HarnessOptions } from "../../kit/redis/harness.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { startHarness } from "./fixtures.js";
+import type { HarnessOptions } from "../../kit/redis/harness.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { startHarness } from "./fixtures.ts";
 
 /** Starts an instance without traffic, whose reaper runs and whose monotonic time the test moves. */
 export async function startTrimmer(url: string, options: HarnessOptions) {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { PARTITION } from "../contract/world.js";
-import { openWorld } from "./fixtures.js";
+import { PARTITION } from "../contract/world.ts";
+import { openWorld } from "./fixtures.ts";
 
 describe("a creation with a checked revision (S-65)", () => {
   it("is outdated if the log has lost a later revocation of its subject", async () => {

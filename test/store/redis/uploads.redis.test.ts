@@ -7,19 +7,19 @@ import {
   preloadScripts,
   SCRIPT_NAMES,
   type ScriptName,
-} from "#server/store/redis/scripts/script-loader.js";
+} from "#server/store/redis/scripts/script-loader.ts";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import type { Instance } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { Transform } from "../../kit/network/proxied-connection.js";
-import { REVOCATIONS, respDecoder } from "../../kit/network/resp.js";
-import { slowLink } from "../../kit/network/slow-link.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { createStore } from "./fixtures.js";
+import type { Instance } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { Transform } from "../../kit/network/proxied-connection.ts";
+import { REVOCATIONS, respDecoder } from "../../kit/network/resp.ts";
+import { slowLink } from "../../kit/network/slow-link.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { createStore } from "./fixtures.ts";
 
 const WAIT = { timeoutMs: 30_000, intervalMs: 50 };
 

@@ -1,10 +1,10 @@
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.ts";
 import { afterAll, describe, inject } from "vitest";
 
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { ROOT } from "../../kit/process/child.js";
-import { loadScriptsOnce } from "../../kit/redis/load-scripts-once.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { ROOT } from "../../kit/process/child.ts";
+import { loadScriptsOnce } from "../../kit/redis/load-scripts-once.ts";
+import { storeUnderTest } from "../../kit/store/wrapped-store.ts";
 
 /**
  * Makes the tests that this file imports from test/api use the shared Redis, until the file ends.

@@ -1,19 +1,19 @@
 // Redis only: how an instance treats a log that it has not followed before (F-23, J-07).
 
-import type { Revision } from "#server/session/revision.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import type { Revision } from "#server/session/revision.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
 import { describe, expect, it } from "vitest";
 
-import { freshNamespace } from "../../kit/deployment/deployment.js";
-import { deployment } from "../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
-import type { RedisHarness } from "../../kit/redis/harness.js";
-import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
-import type { RedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { PARTITION, revokeTimes, type SessionCredential, World } from "../contract/world.js";
-import { startHarness } from "./fixtures.js";
+import { freshNamespace } from "../../kit/deployment/deployment.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.ts";
+import type { RedisHarness } from "../../kit/redis/harness.ts";
+import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.ts";
+import type { RedisServer } from "../../kit/redis/start-redis.ts";
+import { eventually } from "../../kit/time/eventually.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { PARTITION, revokeTimes, type SessionCredential, World } from "../contract/world.ts";
+import { startHarness } from "./fixtures.ts";
 
 interface Follower {
   readonly harness: RedisHarness;

@@ -5,8 +5,8 @@ import {
   helpText,
   parseArguments,
   selectionFor,
-} from "../../../bench/runner/arguments.js";
-import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.js";
+} from "../../../bench/runner/arguments.ts";
+import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.ts";
 
 // Loading every scenario can take longer than the timeout of a test.
 await Promise.allSettled(findScenarios([]).map(loadScenario));

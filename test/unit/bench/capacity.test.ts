@@ -4,15 +4,15 @@ import {
   type Constants,
   readConstants,
   SYMBOLS,
-} from "../../../bench/runner/manual/capacity/constants.js";
+} from "../../../bench/runner/manual/capacity/constants.ts";
 import {
   missesPerSession,
   redisBytes,
   sizeDeployment,
-} from "../../../bench/runner/manual/capacity/formulas.js";
-import { simulate, type Fleet } from "../../../bench/runner/manual/capacity/simulate.js";
-import { crossing, fitSlope, median } from "../../../bench/runner/statistics.js";
-import { seededRandom } from "../../kit/random/seeded-random.js";
+} from "../../../bench/runner/manual/capacity/formulas.ts";
+import { simulate, type Fleet } from "../../../bench/runner/manual/capacity/simulate.ts";
+import { crossing, fitSlope, median } from "../../../bench/runner/statistics.ts";
+import { seededRandom } from "../../kit/random/seeded-random.ts";
 
 describe("the simulated fan-out", () => {
   const costs = { singleWatcher: { p50: 3, p99: 3 }, message: 1, receive: 2, sync: 1, pulls: 0 };

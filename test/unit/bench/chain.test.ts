@@ -2,10 +2,10 @@ import { setImmediate } from "node:timers/promises";
 
 import { describe, expect, it, vi } from "vitest";
 
-import { onWait } from "../../../bench/load/chain/on-wait.js";
-import { cpuFigures } from "../../../bench/load/chain/rounds.js";
-import type { Chain } from "../../../bench/load/chain/start.js";
-import type { Click } from "../../../bench/load/chain/users.js";
+import { onWait } from "../../../bench/load/chain/on-wait.ts";
+import { cpuFigures } from "../../../bench/load/chain/rounds.ts";
+import type { Chain } from "../../../bench/load/chain/start.ts";
+import type { Click } from "../../../bench/load/chain/users.ts";
 
 describe("onWait", () => {
   it("ignores work that needs only microtasks", async () => {

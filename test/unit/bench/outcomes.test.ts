@@ -1,17 +1,17 @@
-import { connect } from "#server/cli/common/connection.js";
+import { connect } from "#server/cli/common/connection.ts";
 import {
   checkNoRepeats,
   checkOutcomes,
   checkStatuses,
   hasOnlyRefusals,
   readCounts,
-} from "#server/cli/load/outcomes.js";
+} from "#server/cli/load/outcomes.ts";
 import { describe, expect, it } from "vitest";
 
-import { closedLoop } from "../../../bench/load/closed-loop.js";
-import { validateRequests } from "../../../bench/load/requests.js";
-import { seedSessions } from "../../../bench/runner/seed.js";
-import { deployment } from "../../kit/deployment/vitest.js";
+import { closedLoop } from "../../../bench/load/closed-loop.ts";
+import { validateRequests } from "../../../bench/load/requests.ts";
+import { seedSessions } from "../../../bench/runner/seed.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 
 function outcomeCheck(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
   return () => {

@@ -2,15 +2,15 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { readConstants, SOURCES } from "../../../bench/runner/manual/capacity/constants.js";
-import { headlineTables } from "../../../bench/runner/manual/headline.js";
-import { PAGES, renderPage } from "../../../bench/runner/manual/pages.js";
-import { readResults } from "../../../bench/runner/report/results.js";
-import { rowsOf } from "../../../bench/runner/report/tables.js";
-import { RECORDED, renderReport, reportPath } from "../../../bench/runner/report/write-report.js";
-import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.js";
-import { cost, count, text } from "../../../bench/runner/statistics.js";
-import { ROOT } from "../../kit/process/child.js";
+import { readConstants, SOURCES } from "../../../bench/runner/manual/capacity/constants.ts";
+import { headlineTables } from "../../../bench/runner/manual/headline.ts";
+import { PAGES, renderPage } from "../../../bench/runner/manual/pages.ts";
+import { readResults } from "../../../bench/runner/report/results.ts";
+import { rowsOf } from "../../../bench/runner/report/tables.ts";
+import { RECORDED, renderReport, reportPath } from "../../../bench/runner/report/write-report.ts";
+import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.ts";
+import { cost, count, text } from "../../../bench/runner/statistics.ts";
+import { ROOT } from "../../kit/process/child.ts";
 
 const RESULTS = readResults(RECORDED);
 const CACHED = RESULTS["sdk/cached"] ?? expect.unreachable();

@@ -2,16 +2,16 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { compare } from "../../../bench/runner/report/compare.js";
-import { formatVerdict } from "../../../bench/runner/report/format.js";
+import { compare } from "../../../bench/runner/report/compare.ts";
+import { formatVerdict } from "../../../bench/runner/report/format.ts";
 import {
   readResults,
   recordResult,
   type Result,
   withoutRounds,
-} from "../../../bench/runner/report/results.js";
-import type { Figure } from "../../../bench/runner/scenario.js";
-import { testFolder } from "../../kit/process/test-folder.js";
+} from "../../../bench/runner/report/results.ts";
+import type { Figure } from "../../../bench/runner/scenario.ts";
+import { testFolder } from "../../kit/process/test-folder.ts";
 
 const FIGURE: Figure = { name: "f", unit: "×", better: "higher", samples: [99, 100, 101] };
 

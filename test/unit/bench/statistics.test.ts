@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 
-import { interleave } from "../../../bench/runner/rounds.js";
-import type { Bench, Figure } from "../../../bench/runner/scenario.js";
-import { median, medianRange, percentile, ratio } from "../../../bench/runner/statistics.js";
+import { interleave } from "../../../bench/runner/rounds.ts";
+import type { Bench, Figure } from "../../../bench/runner/scenario.ts";
+import { median, medianRange, percentile, ratio } from "../../../bench/runner/statistics.ts";
 
 function rate(...samples: number[]): Figure {
   return { name: "rate", unit: "/s", better: "higher", samples };

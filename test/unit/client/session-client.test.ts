@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 
-import { InvalidArgumentError } from "#client/base/invalid-argument.js";
-import { SDK_VERSION } from "#client/options/client-options.js";
-import { createSessionClient } from "#client/session-client.js";
+import { InvalidArgumentError } from "#client/base/invalid-argument.ts";
+import { SDK_VERSION } from "#client/options/client-options.ts";
+import { createSessionClient } from "#client/session-client.ts";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -12,8 +12,8 @@ import {
   ended,
   SESSION_ID,
   TOKEN,
-} from "./support/client-harness.js";
-import { allPartitionsAt, authorityError, emptySync } from "./support/fake-transport.js";
+} from "./support/client-harness.ts";
+import { allPartitionsAt, authorityError, emptySync } from "./support/fake-transport.ts";
 
 describe("a client", () => {
   it("starts no stream, Sync or timer before it is used", async () => {

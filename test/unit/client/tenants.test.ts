@@ -1,11 +1,11 @@
-import { createSessionClient } from "#client/session-client.js";
+import { createSessionClient } from "#client/session-client.ts";
 import { describe, expect, it } from "vitest";
 
-import { createClientOn } from "../../kit/clients/on-transport.js";
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { SESSION_ID, TOKEN, validReply } from "./support/client-harness.js";
-import { FakeTransport } from "./support/fake-transport.js";
-import { session } from "./support/fixtures.js";
+import { createClientOn } from "../../kit/clients/on-transport.ts";
+import { ManualClock } from "../../kit/time/manual-clock.ts";
+import { SESSION_ID, TOKEN, validReply } from "./support/client-harness.ts";
+import { FakeTransport } from "./support/fake-transport.ts";
+import { session } from "./support/fixtures.ts";
 
 const OPTIONS = { target: "x", clientName: "test", tenantIds: ["acme", "globex"] };
 

@@ -1,7 +1,7 @@
 import { inspect } from "node:util";
 
-import { InvalidArgumentError } from "#client/base/invalid-argument.js";
-import { Token } from "#client/base/token.js";
+import { InvalidArgumentError } from "#client/base/invalid-argument.ts";
+import { Token } from "#client/base/token.ts";
 import {
   CREATE,
   EXCHANGE,
@@ -18,12 +18,12 @@ import {
   ROTATE,
   TARGET,
   UPDATE,
-} from "#client/mutations/mutation-schemas.js";
-import { CLIENT } from "#client/options/client-options.js";
-import { createSessionClient, type SessionClient } from "#client/session-client.js";
-import { DELEGATE } from "#client/validation/delegator.js";
-import { VALIDATE } from "#client/validation/validate-options.js";
-import { ON_REVOKED, WATCH } from "#client/watch/watchers.js";
+} from "#client/mutations/mutation-schemas.ts";
+import { CLIENT } from "#client/options/client-options.ts";
+import { createSessionClient, type SessionClient } from "#client/session-client.ts";
+import { DELEGATE } from "#client/validation/delegator.ts";
+import { VALIDATE } from "#client/validation/validate-options.ts";
+import { ON_REVOKED, WATCH } from "#client/watch/watchers.ts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import {
@@ -34,10 +34,10 @@ import {
   SESSION_ID,
   TOKEN,
   validReply,
-} from "./support/client-harness.js";
-import { fakeToken } from "./support/fake-token.js";
-import { authorityError, FakeTransport } from "./support/fake-transport.js";
-import { session } from "./support/fixtures.js";
+} from "./support/client-harness.ts";
+import { fakeToken } from "./support/fake-token.ts";
+import { authorityError, FakeTransport } from "./support/fake-transport.ts";
+import { session } from "./support/fixtures.ts";
 
 /*
  * Calls every public SDK function with many kinds of unexpected values in each argument and option.

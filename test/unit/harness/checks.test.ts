@@ -3,9 +3,9 @@
 import type { Revision } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { CHECKS } from "../../guarantee/harness/checks/checks.js";
-import { gatherEvidence } from "../../guarantee/harness/checks/evidence.js";
-import type { Episode, Fault } from "../../guarantee/harness/faults/fault.js";
+import { CHECKS } from "../../guarantee/harness/checks/checks.ts";
+import { gatherEvidence } from "../../guarantee/harness/checks/evidence.ts";
+import type { Episode, Fault } from "../../guarantee/harness/faults/fault.ts";
 import type {
   HistoryRecord,
   CallReturned,
@@ -13,12 +13,12 @@ import type {
   SessionSnapshot,
   TokenRef,
   ValidationRun,
-} from "../../guarantee/harness/history.js";
+} from "../../guarantee/harness/history.ts";
 import {
   countDelegations,
   countKeyRemovals,
   countSignedSessions,
-} from "../../guarantee/harness/report.js";
+} from "../../guarantee/harness/report.ts";
 
 const SESSION_ID = "00aaaaaaaaaaaaaaaaaaaaaa";
 const OTHER_ID = "00bbbbbbbbbbbbbbbbbbbbbb";

@@ -2,15 +2,15 @@
 
 import { describe, expect, it } from "vitest";
 
-import type { Fault } from "../../guarantee/harness/faults/fault.js";
-import { faultFamilies, filterFaults } from "../../guarantee/harness/faults/faults.js";
-import { formatReach } from "../../guarantee/harness/report.js";
+import type { Fault } from "../../guarantee/harness/faults/fault.ts";
+import { faultFamilies, filterFaults } from "../../guarantee/harness/faults/faults.ts";
+import { formatReach } from "../../guarantee/harness/report.ts";
 import {
   type Plan,
   scheduleFaults,
   scheduleKeepingCaches,
-} from "../../guarantee/harness/schedule.js";
-import { SEED } from "../../kit/random/seed.js";
+} from "../../guarantee/harness/schedule.ts";
+import { SEED } from "../../kit/random/seed.ts";
 
 const FAMILIES = faultFamilies(SEED);
 const KINDS = FAMILIES.flatMap(({ faults }) => faults);

@@ -89,12 +89,12 @@ expectTypeOf(typesOf(SessionServiceService.validateSession)).toEqualTypeOf<
   [ValidateSessionRequest, ValidateSessionResponse]
 >();
 declare function call<Request, Response>(
-  // eslint-disable-next-line max-params -- the signature of a grpc-js method
   method: (
     request: Request,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Response) => void,
+    // eslint-disable-next-line max-params -- the signature of a grpc-js method
   ) => unknown,
   request: NoInfer<Request>,
 ): Response;

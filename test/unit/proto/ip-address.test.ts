@@ -4,8 +4,8 @@ import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { repetitions } from "../../kit/random/scale.js";
-import { ADDRESS_ROWS } from "../../store/contract/rules/address.js";
+import { repetitions } from "../../kit/random/scale.ts";
+import { ADDRESS_ROWS } from "../../store/contract/rules/address.ts";
 
 describe("the addresses of a binding", () => {
   it.each(ADDRESS_ROWS)("%s", (_name, { one, other, v4 = 0, v6 = 0 }, expected) => {

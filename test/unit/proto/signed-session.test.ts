@@ -1,6 +1,6 @@
 import { createSecretKey, generateKeyPairSync, hash, subtle } from "node:crypto";
 
-import { DerivedKeys } from "#server/session/signed-session-keys.js";
+import { DerivedKeys } from "#server/session/signed-session-keys.ts";
 import {
   openSignedSession,
   recipientOf,

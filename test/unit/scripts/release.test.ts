@@ -3,18 +3,18 @@ import { join } from "node:path";
 
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { auditOf } from "../../../scripts/release/dependencies.js";
-import { relink } from "../../../scripts/release/links.js";
-import { readManifest, WORKSPACES, writeJson } from "../../../scripts/release/manifests.js";
+import { auditOf } from "../../../scripts/release/dependencies.ts";
+import { relink } from "../../../scripts/release/links.ts";
+import { readManifest, WORKSPACES, writeJson } from "../../../scripts/release/manifests.ts";
 import {
   publishBlockers,
   readRecord,
   type ReleaseRecord,
   writeRecord,
-} from "../../../scripts/release/record.js";
-import { readVersion, setVersion, VERSION_COPIES } from "../../../scripts/release/version.js";
-import { ROOT, startChild } from "../../kit/process/child.js";
-import { testFolder } from "../../kit/process/test-folder.js";
+} from "../../../scripts/release/record.ts";
+import { readVersion, setVersion, VERSION_COPIES } from "../../../scripts/release/version.ts";
+import { ROOT, startChild } from "../../kit/process/child.ts";
+import { testFolder } from "../../kit/process/test-folder.ts";
 
 let folder: string;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { summarize } from "../../../scripts/run-records.js";
+import { summarize } from "../../../scripts/run-records.ts";
 
 describe("the summary of a long run", () => {
   it("has Vitest's totals and the Redis version, without colours", () => {

@@ -1,6 +1,6 @@
-import { BATCH_ITEMS } from "#server/cli/load/workloads.js";
+import { BATCH_ITEMS } from "#server/cli/load/workloads.ts";
 
-import { mediansOf, type Results } from "../../report/results.js";
+import { mediansOf, type Results } from "../../report/results.ts";
 
 /** The scenarios that the capacity page is made from. */
 export const SOURCES = [

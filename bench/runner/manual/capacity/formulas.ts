@@ -1,6 +1,6 @@
 // The formulas of docs/reference/capacity-model.md. The page also states these assumptions.
 
-import type { Constants } from "./constants.js";
+import type { Constants } from "./constants.ts";
 
 const SESSION_SECONDS = 3_600;
 /** The SDK's default `touchFlushMs`. */

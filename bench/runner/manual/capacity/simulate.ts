@@ -1,7 +1,7 @@
 // A discrete-event simulation of revocation delivery from Redis through the instances to services.
 // docs/reference/capacity-model.md describes its assumptions.
 
-import { seededRandom } from "../../../../test/kit/random/seeded-random.js";
+import { seededRandom } from "../../../../test/kit/random/seeded-random.ts";
 
 /** The measured costs that the simulation uses, in ms. */
 export interface Costs {

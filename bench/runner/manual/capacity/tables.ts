@@ -1,16 +1,16 @@
-import { formatNumber } from "../../report/format.js";
-import { mediansOf, type Results } from "../../report/results.js";
-import { markdownTable } from "../../report/tables.js";
-import { percentile } from "../../statistics.js";
-import { type Constants, readConstants, SOURCES, SYMBOLS } from "./constants.js";
+import { formatNumber } from "../../report/format.ts";
+import { mediansOf, type Results } from "../../report/results.ts";
+import { markdownTable } from "../../report/tables.ts";
+import { percentile } from "../../statistics.ts";
+import { type Constants, readConstants, SOURCES, SYMBOLS } from "./constants.ts";
 import {
   BOUND_SECONDS,
   missesPerSession,
   redisBytes,
   REQUESTS_PER_SESSION,
   sizeDeployment,
-} from "./formulas.js";
-import { type Costs, simulate, type Fleet } from "./simulate.js";
+} from "./formulas.ts";
+import { type Costs, simulate, type Fleet } from "./simulate.ts";
 
 /** The share of an instance's core that renewals may take, which leaves room for a recovery. */
 const IDLE_CORES_MAX = 0.25;

@@ -14,9 +14,9 @@
  * all addresses once none is failing. If no instance is healthy, the channel stays, so that its calls
  * report the real reason and succeed as soon as the store is back.
  */
-import { type Clock, sleep, type Timer } from "../../base/clock.js";
-import { DialBudget } from "./dial-budget.js";
-import { type Dial, Peer, type Timing, withJitter } from "./peer.js";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { DialBudget } from "./dial-budget.ts";
+import { type Dial, Peer, type Timing, withJitter } from "./peer.ts";
 
 /** A peer that connects but does not respond is slow, so the delay between candidates doubles. */
 const REDIAL_MIN_MS = 2_000;

@@ -1,4 +1,4 @@
-import type { Clock } from "../../base/clock.js";
+import type { Clock } from "../../base/clock.ts";
 
 const WITH_ALTERNATIVES = { burst: 10, intervalMs: 4_000 };
 /** If the client has met only one instance, a dial will most likely reach it again. */

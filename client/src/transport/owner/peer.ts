@@ -12,8 +12,8 @@
  * A handshake without progress may be dead, or waiting for a busy peer. So a probe runs alongside
  * the earlier attempts, which keep their place in the peer's queue until they expire.
  */
-import type { Clock, Timer } from "../../base/clock.js";
-import type { Randomness } from "../../base/random.js";
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { Randomness } from "../../base/random.ts";
 
 /** The range of the delay after a failed attempt, and of the interval between silent probes. */
 const FAILED_MS = { min: 100, early: 1_000, max: 4_000 };

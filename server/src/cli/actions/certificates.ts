@@ -2,17 +2,17 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 
-import { certificatesIn, expiryMs, PEM_CERTIFICATE } from "../../base/certificate-expiry.js";
+import { certificatesIn, expiryMs, PEM_CERTIFICATE } from "../../base/certificate-expiry.ts";
 import {
   CertificateError,
   readCertificates,
   readPemFile,
-} from "../../transport/certificate-files.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { type Printer, warn } from "../common/print.js";
-import { daysFromNow, SetupCa } from "../init/certificates.js";
-import { dnsNameOf, identityFiles } from "../init/plan-setup.js";
-import { replaceFile, writeSetup } from "../init/write-setup.js";
+} from "../../transport/certificate-files.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { type Printer, warn } from "../common/print.ts";
+import { daysFromNow, SetupCa } from "../init/certificates.ts";
+import { dnsNameOf, identityFiles } from "../init/plan-setup.ts";
+import { replaceFile, writeSetup } from "../init/write-setup.ts";
 
 export interface RenewFlags {
   readonly days?: number;

@@ -1,16 +1,16 @@
 import { pipeline } from "node:stream/promises";
 
-import { decryptLine } from "../../audit/archive-line.js";
-import { silentLog } from "../../base/log.js";
-import { printableJson } from "../../base/sanitize.js";
-import { openLiveFile } from "../../configuration/live-file.js";
-import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.js";
-import type { ConfigurationFile } from "../../configuration/schema.js";
-import { buildSettings, limitsOf, type Settings } from "../../configuration/settings.js";
-import { noticesOf, warningsOf } from "../../configuration/warnings.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { standardInputLines } from "../common/input.js";
-import type { Printer } from "../common/print.js";
+import { decryptLine } from "../../audit/archive-line.ts";
+import { silentLog } from "../../base/log.ts";
+import { printableJson } from "../../base/sanitize.ts";
+import { openLiveFile } from "../../configuration/live-file.ts";
+import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.ts";
+import type { ConfigurationFile } from "../../configuration/schema.ts";
+import { buildSettings, limitsOf, type Settings } from "../../configuration/settings.ts";
+import { noticesOf, warningsOf } from "../../configuration/warnings.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { standardInputLines } from "../common/input.ts";
+import type { Printer } from "../common/print.ts";
 
 export function checkConfiguration(path: string, isStrict: boolean, print: Printer): void {
   const { file, text, settings } = readConfiguration(path);

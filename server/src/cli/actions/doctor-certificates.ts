@@ -1,6 +1,6 @@
-import { type Chain, expiryWarning, fileChains } from "../../base/certificate-expiry.js";
-import { advise, type Finding, ok } from "../../store/redis/doctor/finding.js";
-import { CertificateError, readCertificates } from "../../transport/certificate-files.js";
+import { type Chain, expiryWarning, fileChains } from "../../base/certificate-expiry.ts";
+import { advise, type Finding, ok } from "../../store/redis/doctor/finding.ts";
+import { CertificateError, readCertificates } from "../../transport/certificate-files.ts";
 
 const CHECK = "certificates";
 

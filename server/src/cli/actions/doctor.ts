@@ -1,15 +1,15 @@
-import type { Chain } from "../../base/certificate-expiry.js";
-import { systemClock } from "../../base/clock.js";
-import { evictionNotice } from "../../configuration/environment/eviction-notice.js";
-import { ConfigurationFileError } from "../../configuration/read-file.js";
-import type { AuditLimits } from "../../store/audit-trail.js";
-import { advise, type Finding } from "../../store/redis/doctor/finding.js";
-import { inspectRedis } from "../../store/redis/doctor/inspect-redis.js";
-import type { ConnectionOptions } from "../common/credentials.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { type Printer, warn } from "../common/print.js";
-import { readConfigured, type RedisSettings, withRedisSettings } from "../common/redis-settings.js";
-import { checkCertificates } from "./doctor-certificates.js";
+import type { Chain } from "../../base/certificate-expiry.ts";
+import { systemClock } from "../../base/clock.ts";
+import { evictionNotice } from "../../configuration/environment/eviction-notice.ts";
+import { ConfigurationFileError } from "../../configuration/read-file.ts";
+import type { AuditLimits } from "../../store/audit-trail.ts";
+import { advise, type Finding } from "../../store/redis/doctor/finding.ts";
+import { inspectRedis } from "../../store/redis/doctor/inspect-redis.ts";
+import type { ConnectionOptions } from "../common/credentials.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { type Printer, warn } from "../common/print.ts";
+import { readConfigured, type RedisSettings, withRedisSettings } from "../common/redis-settings.ts";
+import { checkCertificates } from "./doctor-certificates.ts";
 
 /** The TLS files with which this command line would call an authority. */
 type CallerFiles = Pick<ConnectionOptions, "cert" | "ca">;

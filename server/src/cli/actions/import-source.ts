@@ -1,9 +1,9 @@
-import { silentLog } from "../../base/log.js";
-import { readRedisLogin } from "../../configuration/environment/redis-login.js";
-import { redisCredentials } from "../../configuration/redis-credentials.js";
-import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { ForeignRedis, replaceVariablesWithFlags } from "../import/foreign-redis.js";
+import { silentLog } from "../../base/log.ts";
+import { readRedisLogin } from "../../configuration/environment/redis-login.ts";
+import { redisCredentials } from "../../configuration/redis-credentials.ts";
+import { parseRedisUrl } from "../../store/redis/connection/redis-url.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { ForeignRedis, replaceVariablesWithFlags } from "../import/foreign-redis.ts";
 
 /** The options of `import` that say how to connect to the source Redis. */
 export interface SourceOptions {

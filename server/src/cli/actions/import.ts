@@ -1,16 +1,16 @@
 import { type ForeignSession, SessionState } from "@coatcheck/proto";
 
-import { runBulk } from "../common/bulk.js";
-import type { CommandContext } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import type { Printer, Row } from "../common/print.js";
-import { Checkpoint, CheckpointError, type Progress } from "../import/checkpoint.js";
-import { type ForeignPage, ForeignRedisError } from "../import/foreign-redis.js";
-import { FORMATS } from "../import/formats.js";
-import { Importer, ImportStoppedError } from "../import/importer.js";
-import type { Mapping } from "../import/mapping.js";
-import { findUnusedMarkers, MistypedPathError } from "../import/marker-paths.js";
-import { createSourceRedis, type SourceOptions } from "./import-source.js";
+import { runBulk } from "../common/bulk.ts";
+import type { CommandContext } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import type { Printer, Row } from "../common/print.ts";
+import { Checkpoint, CheckpointError, type Progress } from "../import/checkpoint.ts";
+import { type ForeignPage, ForeignRedisError } from "../import/foreign-redis.ts";
+import { FORMATS } from "../import/formats.ts";
+import { Importer, ImportStoppedError } from "../import/importer.ts";
+import type { Mapping } from "../import/mapping.ts";
+import { findUnusedMarkers, MistypedPathError } from "../import/marker-paths.ts";
+import { createSourceRedis, type SourceOptions } from "./import-source.ts";
 
 export interface ImportOptions extends Mapping, SourceOptions {
   readonly prefix?: string;

@@ -1,21 +1,21 @@
 import { resolve, sep } from "node:path";
 
-import { printable } from "../../base/sanitize.js";
-import { readLaunchVariables } from "../../configuration/environment/command-variables.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { type Printer, warn } from "../common/print.js";
-import { busyPortWarnings } from "../init/busy-ports.js";
-import { daysFromNow } from "../init/certificates.js";
-import { type LayoutFlags, planMembers, targetWarning } from "../init/layout.js";
+import { printable } from "../../base/sanitize.ts";
+import { readLaunchVariables } from "../../configuration/environment/command-variables.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { type Printer, warn } from "../common/print.ts";
+import { busyPortWarnings } from "../init/busy-ports.ts";
+import { daysFromNow } from "../init/certificates.ts";
+import { type LayoutFlags, planMembers, targetWarning } from "../init/layout.ts";
 import {
   doctorCommand,
   edgeCommand,
   hostCommands,
   loadTestCommand,
   nextCommands,
-} from "../init/next-commands.js";
-import { planSetup, type SetupOptions } from "../init/plan-setup.js";
-import { writeSetup } from "../init/write-setup.js";
+} from "../init/next-commands.ts";
+import { planSetup, type SetupOptions } from "../init/plan-setup.ts";
+import { writeSetup } from "../init/write-setup.ts";
 
 export interface InitFlags extends LayoutFlags {
   readonly tenant: string;

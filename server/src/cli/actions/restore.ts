@@ -1,17 +1,17 @@
-import { ConfigurationFileError } from "../../configuration/read-file.js";
-import { MAX_STALENESS_MS } from "../../session/policy.js";
-import { DatabaseError } from "../../store/redis/connection/database.js";
+import { ConfigurationFileError } from "../../configuration/read-file.ts";
+import { MAX_STALENESS_MS } from "../../session/policy.ts";
+import { DatabaseError } from "../../store/redis/connection/database.ts";
 import {
   applyJournals,
   RestoreError,
   type RestoreOptions,
   revokeEverything,
-} from "../../store/redis/restore.js";
-import { StoreUnavailableError, UnsupportedSchemaError } from "../../store/store-error.js";
-import { CONFIRMATION } from "../common/arguments.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import type { Row } from "../common/print.js";
-import { readConfigured, type RedisSettings, withRedisSettings } from "../common/redis-settings.js";
+} from "../../store/redis/restore.ts";
+import { StoreUnavailableError, UnsupportedSchemaError } from "../../store/store-error.ts";
+import { CONFIRMATION } from "../common/arguments.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import type { Row } from "../common/print.ts";
+import { readConfigured, type RedisSettings, withRedisSettings } from "../common/redis-settings.ts";
 
 const REVOKE_ALL = `coatcheck restore --revoke-all --confirm "${CONFIRMATION}"`;
 

@@ -2,11 +2,11 @@ import type { GetStatsRequest, PeriodStats, Watcher } from "@coatcheck/proto";
 import { RevocationReason, ValidationOutcome } from "@coatcheck/proto/internal/enums";
 import type { Command } from "commander";
 
-import { parseCount } from "../common/arguments.js";
-import { runBulk } from "../common/bulk.js";
-import type { CommandContext, Runner } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { durationMs, enumName, instantText, revisionText, type Row } from "../common/print.js";
+import { parseCount } from "../common/arguments.ts";
+import { runBulk } from "../common/bulk.ts";
+import type { CommandContext, Runner } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { durationMs, enumName, instantText, revisionText, type Row } from "../common/print.ts";
 
 const PERIOD_COLUMNS = [
   "day",

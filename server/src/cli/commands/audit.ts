@@ -3,11 +3,11 @@ import { InitiatingEntity, RevocationReason } from "@coatcheck/proto/internal/en
 import type * as grpc from "@grpc/grpc-js";
 import type { Command } from "commander";
 
-import { require } from "../../base/require.js";
-import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
-import { echoInstant, INSTANT_HELP, parseCount, parseTimeArgument } from "../common/arguments.js";
-import type { CommandContext, Runner } from "../common/connection.js";
-import { enumName, instantText, revisionText, type Row } from "../common/print.js";
+import { require } from "../../base/require.ts";
+import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.ts";
+import { echoInstant, INSTANT_HELP, parseCount, parseTimeArgument } from "../common/arguments.ts";
+import type { CommandContext, Runner } from "../common/connection.ts";
+import { enumName, instantText, revisionText, type Row } from "../common/print.ts";
 
 /** An absolute time, or a maximum age that the authority measures on the store's clock. */
 type Since = Pick<ListAuditEventsRequest, "since" | "maxAge">;

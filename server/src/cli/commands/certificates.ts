@@ -1,8 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import type { IssueFlags, RenewFlags } from "../actions/certificates.js";
-import { daysOption, DEFAULT_DAYS, hostOption } from "../common/certificate-options.js";
-import type { Printer } from "../common/print.js";
+import type { IssueFlags, RenewFlags } from "../actions/certificates.ts";
+import { daysOption, DEFAULT_DAYS, hostOption } from "../common/certificate-options.ts";
+import type { Printer } from "../common/print.ts";
 
 const DIRECTORY = ["[directory]", "directory that init wrote", "."] as const;
 
@@ -23,7 +23,7 @@ export function addCertificateCommands(program: Command, printer: () => Printer)
     )
     .addOption(caKey)
     .action(async (directory: string, flags: RenewFlags) => {
-      const { renew } = await import("../actions/certificates.js");
+      const { renew } = await import("../actions/certificates.ts");
       await renew(directory, flags, printer());
     });
   certificates
@@ -35,7 +35,7 @@ export function addCertificateCommands(program: Command, printer: () => Printer)
     .addOption(hostOption("host name or IP address of the server"))
     .addOption(caKey)
     .action(async (name: string, directory: string, flags: IssueFlags) => {
-      const { issue } = await import("../actions/certificates.js");
+      const { issue } = await import("../actions/certificates.ts");
       await issue(directory, { ...flags, name }, printer());
     });
 }

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 
-import { paragraphs } from "../common/help.js";
-import type { Printer } from "../common/print.js";
+import { paragraphs } from "../common/help.ts";
+import type { Printer } from "../common/print.ts";
 
 /** Adds `config check` and `archive decrypt`, which need a configuration file but no authority. */
 export function addConfigurationCommands(program: Command, printer: () => Printer): void {
@@ -14,7 +14,7 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
     .argument("<file>", "path of the YAML file, as you would set it in COATCHECK_CONFIG")
     .option("--strict", "also exit with code 1 if there are warnings")
     .action(async (path: string, options: { readonly strict?: boolean }) => {
-      const { checkConfiguration } = await import("../actions/config.js");
+      const { checkConfiguration } = await import("../actions/config.ts");
       checkConfiguration(path, options.strict === true, printer());
     });
   program
@@ -31,7 +31,7 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
       ),
     )
     .action(async (path: string) => {
-      const { decrypt } = await import("../actions/config.js");
+      const { decrypt } = await import("../actions/config.ts");
       await decrypt(path);
     });
 }

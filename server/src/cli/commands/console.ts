@@ -2,11 +2,11 @@ import { once } from "node:events";
 
 import { type Command, InvalidArgumentError } from "commander";
 
-import type { ConsoleOptions } from "../../console/console.js";
-import type { ConnectionOptions } from "../common/credentials.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { untilStopped } from "../common/long-running.js";
-import type { Printer } from "../common/print.js";
+import type { ConsoleOptions } from "../../console/console.ts";
+import type { ConnectionOptions } from "../common/credentials.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { untilStopped } from "../common/long-running.ts";
+import type { Printer } from "../common/print.ts";
 
 interface ConsoleFlags {
   readonly port?: number;
@@ -30,7 +30,7 @@ export function addConsoleCommand(program: Command, globals: () => Globals): voi
     .option("--tenant <tenant>", "tenant that the console's forms start with")
     .option("--demo", "use a temporary in-memory authority with sample traffic, and no real one")
     .action(async ({ port = 0, tenant = "", demo = false }: ConsoleFlags) => {
-      const { readServiceKey } = await import("../common/credentials.js");
+      const { readServiceKey } = await import("../common/credentials.ts");
       const common = { ...globals(), port };
       // The read can block on a pipe, and a signal with a listener would not interrupt it.
       const serviceKey = demo ? undefined : readServiceKey();
@@ -46,7 +46,7 @@ async function runDemo(
   stop: AbortSignal,
 ): Promise<void> {
   common.print.note("Starting a demo with sample data in memory. It uses no other authority.");
-  const { startDemo } = await import("../../console/demo.js");
+  const { startDemo } = await import("../../console/demo.ts");
   const demo = await startDemo();
   try {
     const { target, serviceKey, tenant, sampleUsers } = demo;
@@ -61,10 +61,10 @@ async function run(
   { print, serviceKey, ...launch }: LaunchOptions,
   stop: AbortSignal,
 ): Promise<void> {
-  const { startConsole } = await import("../../console/console.js");
-  const { addressOf } = await import("../../console/instances.js");
-  const { connect } = await import("../common/connection.js");
-  const { sdkOptions } = await import("../common/credentials.js");
+  const { startConsole } = await import("../../console/console.ts");
+  const { addressOf } = await import("../../console/instances.ts");
+  const { connect } = await import("../common/connection.ts");
+  const { sdkOptions } = await import("../common/credentials.ts");
   const distinct = new Map(
     launch.authorities.flatMap(splitList).map((authority) => [addressOf(authority), authority]),
   );

@@ -2,12 +2,12 @@ import { once } from "node:events";
 
 import { type Command, Option } from "commander";
 
-import type { ListenAddress } from "../../base/address.js";
-import { queueConsole } from "../../telemetry/output.js";
-import type { TlsFiles } from "../../transport/certificate-files.js";
-import type { ConnectionOptions } from "../common/credentials.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { listenArgument, untilStopped } from "../common/long-running.js";
+import type { ListenAddress } from "../../base/address.ts";
+import { queueConsole } from "../../telemetry/output.ts";
+import type { TlsFiles } from "../../transport/certificate-files.ts";
+import type { ConnectionOptions } from "../common/credentials.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { listenArgument, untilStopped } from "../common/long-running.ts";
 
 interface EdgeFlags {
   readonly http: ListenAddress;
@@ -69,12 +69,12 @@ async function run(
   const { dangerousPlaintext, check = false, http, grpc, metrics, health } = flags;
   const listen = check ? {} : { http, grpc, metrics, health };
   const tls = tlsFilesOf(flags);
-  const { sdkOptions } = await import("../common/credentials.js");
+  const { sdkOptions } = await import("../common/credentials.ts");
   const authority = sdkOptions(connection);
-  const { ConfigurationFileError } = await import("../../configuration/read-file.js");
-  const { CertificateError } = await import("../../transport/certificate-files.js");
-  const { ListenError, startEdge } = await import("../../edge/edge.js");
-  const { createProcessLog, stopOnUncaught } = await import("../../telemetry/logging.js");
+  const { ConfigurationFileError } = await import("../../configuration/read-file.ts");
+  const { CertificateError } = await import("../../transport/certificate-files.ts");
+  const { ListenError, startEdge } = await import("../../edge/edge.ts");
+  const { createProcessLog, stopOnUncaught } = await import("../../telemetry/logging.ts");
   queueConsole();
   const log = createProcessLog("info");
   const edge = await startEdge({

@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import { parseDuration } from "../../base/duration.js";
-import type { ImportOptions } from "../actions/import.js";
-import { parseCount, parseNonEmpty } from "../common/arguments.js";
-import type { Runner } from "../common/connection.js";
-import { paragraphs } from "../common/help.js";
-import { FORMAT_NAMES, MAPPABLE_FIELDS } from "../import/names.js";
+import { parseDuration } from "../../base/duration.ts";
+import type { ImportOptions } from "../actions/import.ts";
+import { parseCount, parseNonEmpty } from "../common/arguments.ts";
+import type { Runner } from "../common/connection.ts";
+import { paragraphs } from "../common/help.ts";
+import { FORMAT_NAMES, MAPPABLE_FIELDS } from "../import/names.ts";
 
 type Paths = Readonly<Record<string, string>>;
 
@@ -55,7 +55,7 @@ export function addImportCommand(program: Command, run: Runner): void {
       ),
     )
     .action(async (tenantId: string, options: ImportOptions) => {
-      const { importSessions } = await import("../actions/import.js");
+      const { importSessions } = await import("../actions/import.ts");
       await run((context) => importSessions(context, { ...options, tenantId }));
     });
 }

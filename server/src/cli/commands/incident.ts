@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 
-import { millisToDuration } from "../../session/codec/convert.js";
-import { durationArgument } from "../common/arguments.js";
-import type { CommandContext, Runner } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { durationMs, instantText } from "../common/print.js";
-import { causeFields, viewPropagation, withCauseOptions } from "./sessions.js";
+import { millisToDuration } from "../../session/codec/convert.ts";
+import { durationArgument } from "../common/arguments.ts";
+import type { CommandContext, Runner } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { durationMs, instantText } from "../common/print.ts";
+import { causeFields, viewPropagation, withCauseOptions } from "./sessions.ts";
 
 /** The options of `incident set`. Durations are in ms. */
 interface IncidentOptions {

@@ -2,18 +2,18 @@ import { isIP } from "node:net";
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import { isLoopback } from "../../base/address.js";
-import { VOTER_COUNT } from "../../base/voters.js";
-import type { InitFlags } from "../actions/init.js";
-import { parseWholeNumber, tenantArgument } from "../common/arguments.js";
+import { isLoopback } from "../../base/address.ts";
+import { VOTER_COUNT } from "../../base/voters.ts";
+import type { InitFlags } from "../actions/init.ts";
+import { parseWholeNumber, tenantArgument } from "../common/arguments.ts";
 import {
   daysOption,
   DEFAULT_DAYS,
   hostArgument,
   hostOption,
-} from "../common/certificate-options.js";
-import type { Printer } from "../common/print.js";
-import { HEALTH_PORT_OFFSET, PORT_MAX } from "../init/ports.js";
+} from "../common/certificate-options.ts";
+import type { Printer } from "../common/print.ts";
+import { HEALTH_PORT_OFFSET, PORT_MAX } from "../init/ports.ts";
 
 const VOTERS = { voters: true, ports: [7443, 7444, 7445] };
 
@@ -52,7 +52,7 @@ export function addInitCommand(program: Command, printer: () => Printer): void {
       "also write a caller for the load-test command; it can create sessions in every tenant",
     )
     .action(async (directory: string, _options: unknown, command: Command) => {
-      const { init } = await import("../actions/init.js");
+      const { init } = await import("../actions/init.ts");
       const hasOwnPorts = command.getOptionValueSource("ports") === "cli";
       await init(directory, { ...command.optsWithGlobals<InitFlags>(), hasOwnPorts }, printer());
     });

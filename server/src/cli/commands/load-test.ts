@@ -1,12 +1,12 @@
 import { Argument, type Command } from "commander";
 
-import { parseWholeNumber, tenantArgument } from "../common/arguments.js";
-import type { ConnectionOptions } from "../common/credentials.js";
-import { paragraphs } from "../common/help.js";
-import type { Printer } from "../common/print.js";
-import { GHZ_FLAGS } from "../load/flags.js";
-import type { LoadTestFlags } from "../load/load-test.js";
-import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "../load/workloads.js";
+import { parseWholeNumber, tenantArgument } from "../common/arguments.ts";
+import type { ConnectionOptions } from "../common/credentials.ts";
+import { paragraphs } from "../common/help.ts";
+import type { Printer } from "../common/print.ts";
+import { GHZ_FLAGS } from "../load/flags.ts";
+import type { LoadTestFlags } from "../load/load-test.ts";
+import { SUBJECTS_MAX, TENANT, WORKLOAD_NAMES } from "../load/workloads.ts";
 
 export function addLoadTestCommand(
   program: Command,
@@ -37,7 +37,7 @@ export function addLoadTestCommand(
     .showHelpAfterError("(flags for ghz go after --; add --help for usage)")
     .addHelpText("after", paragraphs(`Flags for ghz: ${GHZ_FLAGS.join(", ")}.`))
     .action(async (workload: string, flags: readonly string[], settings: LoadTestFlags) => {
-      const { loadTest } = await import("../load/load-test.js");
+      const { loadTest } = await import("../load/load-test.ts");
       await loadTest(authority(), { ...settings, workload, flags }, printer());
     });
 }

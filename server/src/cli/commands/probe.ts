@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import type { ListenAddress } from "../../base/address.js";
-import { durationArgument } from "../common/arguments.js";
-import type { ConnectionOptions } from "../common/credentials.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { listenArgument, untilStopped } from "../common/long-running.js";
-import type { Printer } from "../common/print.js";
+import type { ListenAddress } from "../../base/address.ts";
+import { durationArgument } from "../common/arguments.ts";
+import type { ConnectionOptions } from "../common/credentials.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { listenArgument, untilStopped } from "../common/long-running.ts";
+import type { Printer } from "../common/print.ts";
 
 /** The options of `probe`. Durations are in ms. */
 interface ProbeOptions {
@@ -75,7 +75,7 @@ export function addProbeCommand(program: Command, settings: () => ProbeSettings)
 }
 
 async function probe(options: ProbeOptions, { authorities, print }: ProbeSettings): Promise<void> {
-  const { readServiceKey, sdkOptions } = await import("../common/credentials.js");
+  const { readServiceKey, sdkOptions } = await import("../common/credentials.ts");
   // The key is read once for all targets, because it may come from a pipe.
   const serviceKey = readServiceKey();
   const services = authorities.map((authority) => ({
@@ -83,7 +83,7 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
     tenantId: options.tenant,
     clientName: PROBE,
   }));
-  const { isInvalidOption, runProbe } = await import("../probe/run-probe.js");
+  const { isInvalidOption, runProbe } = await import("../probe/run-probe.ts");
   const run = {
     ...options,
     services,

@@ -1,9 +1,9 @@
 import { type Command, Option } from "commander";
 
-import type { RestoreFlags } from "../actions/restore.js";
-import { CONFIRMATION } from "../common/arguments.js";
-import type { Printer } from "../common/print.js";
-import { REDIS_VARIABLES, variableList } from "../common/variable-help.js";
+import type { RestoreFlags } from "../actions/restore.ts";
+import { CONFIRMATION } from "../common/arguments.ts";
+import type { Printer } from "../common/print.ts";
+import { REDIS_VARIABLES, variableList } from "../common/variable-help.ts";
 
 /** Adds `doctor` and `restore`, which connect directly to Redis. */
 export function addRedisCommands(program: Command, printer: () => Printer): void {
@@ -23,7 +23,7 @@ export function addRedisCommands(program: Command, printer: () => Printer): void
       ]),
     )
     .action(async (options: { readonly strict?: boolean }) => {
-      const { examineRedis } = await import("../actions/doctor.js");
+      const { examineRedis } = await import("../actions/doctor.ts");
       await examineRedis(options.strict === true, program.opts(), printer());
     });
   program
@@ -43,7 +43,7 @@ export function addRedisCommands(program: Command, printer: () => Printer): void
       variableList([...REDIS_VARIABLES, "COATCHECK_JOURNAL_DIR", "COATCHECK_CONFIG"]),
     )
     .action(async (flags: RestoreFlags) => {
-      const { restoreRedis } = await import("../actions/restore.js");
+      const { restoreRedis } = await import("../actions/restore.ts");
       printer().one(await restoreRedis(flags));
     });
 }

@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 
-import { type VariableName, VARIABLES } from "../../configuration/environment/variables.js";
-import type { LoadedFile } from "../common/environment-file.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { paragraphs } from "../common/help.js";
-import { variableList } from "../common/variable-help.js";
+import { type VariableName, VARIABLES } from "../../configuration/environment/variables.ts";
+import type { LoadedFile } from "../common/environment-file.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { paragraphs } from "../common/help.ts";
+import { variableList } from "../common/variable-help.ts";
 
 /** Adds `serve`, which runs an authority instance as `npm start` does and never returns. */
 export function addServeCommand(program: Command): void {
@@ -24,7 +24,7 @@ export function addServeCommand(program: Command): void {
     )
     .action(async () => {
       refuseClientFile(program.opts<{ env?: readonly LoadedFile[] }>().env ?? []);
-      await import("../../serve.js");
+      await import("../../serve.ts");
       // The authority serves until a signal ends the process.
       await new Promise<never>(() => undefined);
     });

@@ -2,21 +2,21 @@ import type { RevokeTenantSessionsResponse, Session, Timestamp } from "@coatchec
 import { SessionState } from "@coatcheck/proto/internal/enums";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import { systemClock } from "../../base/clock.js";
-import { isMalformedRange, parseRange, RANGE_FORMAT } from "../../session/codec/address-search.js";
-import { millisToTimestamp } from "../../session/codec/convert.js";
+import { systemClock } from "../../base/clock.ts";
+import { isMalformedRange, parseRange, RANGE_FORMAT } from "../../session/codec/address-search.ts";
+import { millisToTimestamp } from "../../session/codec/convert.ts";
 import {
   echoInstant,
   INSTANT_HELP,
   parseCount,
   parseNonEmpty,
   parseTimeArgument,
-} from "../common/arguments.js";
-import { runBulk, showProgress } from "../common/bulk.js";
-import type { CommandContext, Runner } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { confirmCount } from "../common/input.js";
-import { instantText, warn, warnNoMatch } from "../common/print.js";
+} from "../common/arguments.ts";
+import { runBulk, showProgress } from "../common/bulk.ts";
+import type { CommandContext, Runner } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { confirmCount } from "../common/input.ts";
+import { instantText, warn, warnNoMatch } from "../common/print.ts";
 import {
   acceptAnySpelling,
   causeFields,
@@ -25,7 +25,7 @@ import {
   viewPropagation,
   viewSession,
   withCauseOptions,
-} from "./sessions.js";
+} from "./sessions.ts";
 
 /*
  * Commands for many sessions at once. `find` searches for sessions, and `revoke-listed` revokes
@@ -356,7 +356,7 @@ async function revokeListed(
       "Cannot ask for confirmation while reading session ids from standard input. Pass --yes, or put the ids in a file.",
     );
   }
-  const { readSessionIds } = await import("../common/session-list.js");
+  const { readSessionIds } = await import("../common/session-list.ts");
   const sessionIds = readSessionIds(file);
   if (options.yes !== true) await confirmCount(BigInt(sessionIds.length));
   const cause = causeFields(options);

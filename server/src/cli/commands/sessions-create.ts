@@ -2,13 +2,13 @@ import type { CreateSessionResponse } from "@coatcheck/proto";
 import type { ServiceError } from "@grpc/grpc-js";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import { sleep, systemClock } from "../../base/clock.js";
-import { parseDuration } from "../../base/duration.js";
-import { randomBase62 } from "../../base/random.js";
-import type { RequestOf } from "../../transport/unary-methods.js";
-import type { CommandContext, Runner } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { viewSession } from "./sessions.js";
+import { sleep, systemClock } from "../../base/clock.ts";
+import { parseDuration } from "../../base/duration.ts";
+import { randomBase62 } from "../../base/random.ts";
+import type { RequestOf } from "../../transport/unary-methods.ts";
+import type { CommandContext, Runner } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { viewSession } from "./sessions.ts";
 
 interface CreateFlags {
   readonly device: string;

@@ -12,10 +12,10 @@ import {
 } from "@coatcheck/proto/internal/enums";
 import { type Command, Option } from "commander";
 
-import { randomBase62 } from "../../base/random.js";
-import { describeUserAgent } from "../../base/user-agent.js";
-import type { Runner } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
+import { randomBase62 } from "../../base/random.ts";
+import { describeUserAgent } from "../../base/user-agent.ts";
+import type { Runner } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
 import {
   durationMs,
   enumName,
@@ -24,7 +24,7 @@ import {
   type Row,
   warn,
   warnNoMatch,
-} from "../common/print.js";
+} from "../common/print.ts";
 
 /** The options of every command that revokes sessions. */
 export interface CauseOptions {

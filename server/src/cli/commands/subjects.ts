@@ -2,15 +2,15 @@ import type { EraseSubjectResponse, ExportedSession, Session } from "@coatcheck/
 import { Propagation } from "@coatcheck/proto/internal/enums";
 import type { Command } from "commander";
 
-import { randomBase62 } from "../../base/random.js";
-import { printable, printableJson } from "../../base/sanitize.js";
-import { runBulk, showProgress } from "../common/bulk.js";
-import type { CommandContext, Runner } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { confirm } from "../common/input.js";
-import { instantText, revisionText, type Row } from "../common/print.js";
-import { viewEvent } from "./audit.js";
-import { viewPropagation, viewSession } from "./sessions.js";
+import { randomBase62 } from "../../base/random.ts";
+import { printable, printableJson } from "../../base/sanitize.ts";
+import { runBulk, showProgress } from "../common/bulk.ts";
+import type { CommandContext, Runner } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { confirm } from "../common/input.ts";
+import { instantText, revisionText, type Row } from "../common/print.ts";
+import { viewEvent } from "./audit.ts";
+import { viewPropagation, viewSession } from "./sessions.ts";
 
 interface Subject {
   readonly tenantId: string;

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 
-import type { ConnectionOptions } from "../common/credentials.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import type { Printer } from "../common/print.js";
+import type { ConnectionOptions } from "../common/credentials.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import type { Printer } from "../common/print.ts";
 
 interface WatchFlags {
   readonly tenant: readonly string[];
@@ -26,11 +26,11 @@ export function addWatchCommand(
       "save the position in this file, and resume from it if it exists",
     )
     .action(async (flags: WatchFlags) => {
-      const { sdkOptions } = await import("../common/credentials.js");
+      const { sdkOptions } = await import("../common/credentials.ts");
       const connection = sdkOptions(authority());
       const limit = parseLimit(flags.limit);
-      const { RENEWAL_LOGGER } = await import("../../configuration/renewal.js");
-      const { printEvents } = await import("../watch/watch-feed.js");
+      const { RENEWAL_LOGGER } = await import("../../configuration/renewal.ts");
+      const { printEvents } = await import("../watch/watch-feed.ts");
       await printEvents(
         {
           ...connection,

@@ -1,9 +1,9 @@
 import { InvalidArgumentError } from "commander";
 
-import { parseDuration } from "../../base/duration.js";
-import { InstantError, parseInstant } from "../../base/instant.js";
-import { isTenantId, TENANT_ID_BOUND } from "../../configuration/values.js";
-import { paragraphs } from "./help.js";
+import { parseDuration } from "../../base/duration.ts";
+import { InstantError, parseInstant } from "../../base/instant.ts";
+import { isTenantId, TENANT_ID_BOUND } from "../../configuration/values.ts";
+import { paragraphs } from "./help.ts";
 
 export const INSTANT_HELP = paragraphs(
   "An <instant> is a date such as 2026-01-31T12:00:00Z, or a duration such as 2h, which means " +

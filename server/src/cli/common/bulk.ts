@@ -1,5 +1,5 @@
-import { CommandError, EXIT } from "./exit.js";
-import { untilStopped } from "./long-running.js";
+import { CommandError, EXIT } from "./exit.ts";
+import { untilStopped } from "./long-running.ts";
 
 /** The number of items between two progress lines in a pipe or a file. */
 const ITEMS_PER_LINE = 1000;

@@ -6,8 +6,8 @@ import {
 } from "@coatcheck/proto/internal/connection-failure";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
-import { ceilMillis } from "../../session/codec/convert.js";
-import { CommandError, exitCodeOf } from "./exit.js";
+import { ceilMillis } from "../../session/codec/convert.ts";
+import { CommandError, exitCodeOf } from "./exit.ts";
 
 /** Converts a failed call to a `CommandError` with its gRPC status, reason and message. */
 export function toCommandError(

@@ -2,7 +2,7 @@ import { isIP } from "node:net";
 
 import { InvalidArgumentError, Option } from "commander";
 
-import { parseWholeNumber } from "./arguments.js";
+import { parseWholeNumber } from "./arguments.ts";
 
 /* The options that `init` and `certificates` share. */
 

@@ -8,23 +8,23 @@ import {
   status,
 } from "@grpc/grpc-js";
 
-import { sleep, systemClock } from "../../base/clock.js";
+import { sleep, systemClock } from "../../base/clock.ts";
 import {
   type RequestOf,
   type ResponseOf,
   startUnary,
   type UnaryName,
-} from "../../transport/unary-methods.js";
-import { retryAfterMs, toCommandError } from "./call-error.js";
+} from "../../transport/unary-methods.ts";
+import { retryAfterMs, toCommandError } from "./call-error.ts";
 import {
   type ConnectionOptions,
   readServiceKey,
   usesTls,
   watchServiceKey,
   watchTlsFiles,
-} from "./credentials.js";
-import { COMMAND_DEADLINE_MS } from "./deadlines.js";
-import type { Printer } from "./print.js";
+} from "./credentials.ts";
+import { COMMAND_DEADLINE_MS } from "./deadlines.ts";
+import type { Printer } from "./print.ts";
 
 /** The gRPC clients that one command uses to call the authority. */
 export interface Connection {

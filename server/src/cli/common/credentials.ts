@@ -2,19 +2,19 @@ import { omitIpServerName } from "@coatcheck/proto";
 import { renewableCredentials } from "@coatcheck/proto/internal/client-certificates";
 import { type ChannelCredentials, credentials, Metadata } from "@grpc/grpc-js";
 
-import { isLoopback } from "../../base/address.js";
-import type { Reloadable } from "../../base/reloadable.js";
-import { readServiceKeySource } from "../../configuration/environment/command-variables.js";
-import { watchCredentials } from "../../configuration/renewal.js";
+import { isLoopback } from "../../base/address.ts";
+import type { Reloadable } from "../../base/reloadable.ts";
+import { readServiceKeySource } from "../../configuration/environment/command-variables.ts";
+import { watchCredentials } from "../../configuration/renewal.ts";
 import {
   CertificateError,
   readCertificates,
   readIdentity,
   refuseExpired,
-} from "../../transport/certificate-files.js";
-import { redactTarget } from "./call-error.js";
-import { CommandError, EXIT } from "./exit.js";
-import { readInput } from "./input.js";
+} from "../../transport/certificate-files.ts";
+import { redactTarget } from "./call-error.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { readInput } from "./input.ts";
 
 const { statSync } = process.getBuiltinModule("node:fs");
 

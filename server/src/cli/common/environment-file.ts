@@ -2,13 +2,13 @@ import { dirname, resolve, sep } from "node:path";
 
 import { Option } from "commander";
 
-import { nameOfSecretFile } from "../../base/files.js";
-import { printable } from "../../base/sanitize.js";
-import { setVariables } from "../../configuration/environment/command-variables.js";
-import { cleanValue } from "../../configuration/values.js";
-import { CommandError, EXIT } from "./exit.js";
-import { readInput } from "./input.js";
-import { shellSyntaxWarning } from "./shell-syntax.js";
+import { nameOfSecretFile } from "../../base/files.ts";
+import { printable } from "../../base/sanitize.ts";
+import { setVariables } from "../../configuration/environment/command-variables.ts";
+import { cleanValue } from "../../configuration/values.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { readInput } from "./input.ts";
+import { shellSyntaxWarning } from "./shell-syntax.ts";
 
 const FILE_BYTES_MAX = 64 * 1024;
 

@@ -1,6 +1,6 @@
-import { describeFileError, UnreadableFileError } from "../../base/files.js";
-import { decodeText, encodingStandard, isUnmarkedUtf16, UNMARKED_UTF16 } from "../../base/text.js";
-import { CommandError, EXIT } from "./exit.js";
+import { describeFileError, UnreadableFileError } from "../../base/files.ts";
+import { decodeText, encodingStandard, isUnmarkedUtf16, UNMARKED_UTF16 } from "../../base/text.ts";
+import { CommandError, EXIT } from "./exit.ts";
 
 const { closeSync, openSync, readSync } = process.getBuiltinModule("node:fs");
 

@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from "commander";
 
-import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/address.js";
-import { systemClock } from "../../base/clock.js";
+import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/address.ts";
+import { systemClock } from "../../base/clock.ts";
 
 /** Under npm or npx, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
 const SIGNAL_DEBOUNCE_MS = 1000;

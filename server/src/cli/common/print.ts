@@ -1,9 +1,9 @@
 import type { Duration, Revision, Timestamp } from "@coatcheck/proto";
 import type Table from "cli-table3";
 
-import { require } from "../../base/require.js";
-import { printable, printableJson } from "../../base/sanitize.js";
-import { queueConsole, stderr, stdout } from "../../telemetry/output.js";
+import { require } from "../../base/require.ts";
+import { printable, printableJson } from "../../base/sanitize.ts";
+import { queueConsole, stderr, stdout } from "../../telemetry/output.ts";
 
 /** One row of output, used for both tables and JSON. */
 export type Row = Readonly<Record<string, Cell>>;

@@ -1,20 +1,20 @@
-import { silentLog } from "../../base/log.js";
+import { silentLog } from "../../base/log.ts";
 import {
   EnvironmentError,
   type EnvironmentSettings,
   readEnvironment,
   readEnvironmentWarnings,
-} from "../../configuration/environment/read-environment.js";
-import type { Limits } from "../../configuration/limits.js";
-import { openSettings } from "../../configuration/live-settings.js";
-import { PasswordFileError, redisCredentials } from "../../configuration/redis-credentials.js";
-import { limitsOf, type Settings } from "../../configuration/settings.js";
-import type { RedisCredentials } from "../../store/redis/connection/login.js";
-import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
-import { InspectionError } from "../../store/redis/connection/with-client.js";
-import { CertificateError } from "../../transport/certificate-files.js";
-import { CommandError, EXIT } from "./exit.js";
-import { warn } from "./print.js";
+} from "../../configuration/environment/read-environment.ts";
+import type { Limits } from "../../configuration/limits.ts";
+import { openSettings } from "../../configuration/live-settings.ts";
+import { PasswordFileError, redisCredentials } from "../../configuration/redis-credentials.ts";
+import { limitsOf, type Settings } from "../../configuration/settings.ts";
+import type { RedisCredentials } from "../../store/redis/connection/login.ts";
+import { parseRedisUrl } from "../../store/redis/connection/redis-url.ts";
+import { InspectionError } from "../../store/redis/connection/with-client.ts";
+import { CertificateError } from "../../transport/certificate-files.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { warn } from "./print.ts";
 
 /** The authority's settings, for a command that connects directly to its Redis. */
 export interface RedisSettings extends EnvironmentSettings {

@@ -1,6 +1,6 @@
-import { parseSessionId, parseToken } from "../../session/token.js";
-import { CommandError, EXIT } from "./exit.js";
-import { readInput, STDIN } from "./input.js";
+import { parseSessionId, parseToken } from "../../session/token.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { readInput, STDIN } from "./input.ts";
 
 /** Enough for a million ids with quotes and CRLF. */
 const LIST_BYTES_MAX = 32 * 1024 * 1024;

@@ -1,11 +1,11 @@
-import { REDIS_LOGIN_VARIABLES } from "../../configuration/environment/redis-login.js";
-import { REDIS_SAFETY_VARIABLES } from "../../configuration/environment/redis-safety.js";
+import { REDIS_LOGIN_VARIABLES } from "../../configuration/environment/redis-login.ts";
+import { REDIS_SAFETY_VARIABLES } from "../../configuration/environment/redis-safety.ts";
 import {
   type VariableDefinition,
   type VariableName,
   VARIABLES,
-} from "../../configuration/environment/variables.js";
-import { wrap } from "./help.js";
+} from "../../configuration/environment/variables.ts";
+import { wrap } from "./help.ts";
 
 /** The variables that a command reads to connect directly to Redis, for its help. */
 export const REDIS_VARIABLES: readonly VariableName[] = [

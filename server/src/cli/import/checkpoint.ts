@@ -3,8 +3,8 @@ import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 
 import { z } from "zod";
 
-import { describeFileError } from "../../base/files.js";
-import { readTextFile } from "../../base/text.js";
+import { describeFileError } from "../../base/files.ts";
+import { readTextFile } from "../../base/text.ts";
 
 const FILE_BYTES_MAX = 1_048_576;
 

@@ -1,10 +1,10 @@
 import { isUtf8 } from "node:buffer";
 
-import { InstantError, type ParsedInstant, parseInstant } from "../../base/instant.js";
-import { JAVA_MAGIC, JavaObject, parseJava } from "./java-stream.js";
-import { parseJson } from "./json-value.js";
-import type { ForeignRecord } from "./record-reader.js";
-import { DecodeError, UnreadableError } from "./unreadable.js";
+import { InstantError, type ParsedInstant, parseInstant } from "../../base/instant.ts";
+import { JAVA_MAGIC, JavaObject, parseJava } from "./java-stream.ts";
+import { parseJson } from "./json-value.ts";
+import type { ForeignRecord } from "./record-reader.ts";
+import { DecodeError, UnreadableError } from "./unreadable.ts";
 
 const JAVA_BOXES = /^java\.lang\.(?:Long|Integer|Short|Byte|Double|Float|Boolean|Character)$/;
 

@@ -1,13 +1,13 @@
 import type { Redis } from "ioredis";
 
-import { connectOnce, UnreachablePrimaryError } from "../../store/redis/connection/connect-once.js";
-import { createPlainClient } from "../../store/redis/connection/create-client.js";
-import { DatabaseError } from "../../store/redis/connection/database.js";
-import { explainFailure, failureReason } from "../../store/redis/connection/failure-reason.js";
-import type { RedisCredentials } from "../../store/redis/connection/login.js";
-import type { RedisTarget } from "../../store/redis/connection/redis-url.js";
-import { primariesOf, type ScriptClient } from "../../store/redis/scripts/script-loader.js";
-import { type KeyFilter, type RecordBatch, RecordReader } from "./record-reader.js";
+import { connectOnce, UnreachablePrimaryError } from "../../store/redis/connection/connect-once.ts";
+import { createPlainClient } from "../../store/redis/connection/create-client.ts";
+import { DatabaseError } from "../../store/redis/connection/database.ts";
+import { explainFailure, failureReason } from "../../store/redis/connection/failure-reason.ts";
+import type { RedisCredentials } from "../../store/redis/connection/login.ts";
+import type { RedisTarget } from "../../store/redis/connection/redis-url.ts";
+import { primariesOf, type ScriptClient } from "../../store/redis/scripts/script-loader.ts";
+import { type KeyFilter, type RecordBatch, RecordReader } from "./record-reader.ts";
 
 /**
  * The SCAN cursor of each node whose scan has started, or "0" if it has finished. Nodes are

@@ -1,8 +1,8 @@
-import type { Fields } from "./fields.js";
-import type { FORMAT_NAMES } from "./names.js";
-import type { KeyFilter } from "./record-reader.js";
-import { type Login, type LoginRules, springLogin } from "./spring-login.js";
-import { UnreadableError } from "./unreadable.js";
+import type { Fields } from "./fields.ts";
+import type { FORMAT_NAMES } from "./names.ts";
+import type { KeyFilter } from "./record-reader.ts";
+import { type Login, type LoginRules, springLogin } from "./spring-login.ts";
+import { UnreadableError } from "./unreadable.ts";
 
 /** When a source session expires without further activity, and its idle timeout. */
 interface Expiry {

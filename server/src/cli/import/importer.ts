@@ -1,11 +1,11 @@
 import { ForeignSession, ImportOutcome, type ImportResult } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 
-import { sleep, systemClock } from "../../base/clock.js";
-import type { Progress } from "./checkpoint.js";
-import type { ForeignPage } from "./foreign-redis.js";
-import { type Mapping, mapRecord } from "./mapping.js";
-import { UnreadableError } from "./unreadable.js";
+import { sleep, systemClock } from "../../base/clock.ts";
+import type { Progress } from "./checkpoint.ts";
+import type { ForeignPage } from "./foreign-redis.ts";
+import { type Mapping, mapRecord } from "./mapping.ts";
+import { UnreadableError } from "./unreadable.ts";
 
 /** The maximum number of sessions in one ImportSessions call. */
 const BATCH_ITEMS_MAX = 64;

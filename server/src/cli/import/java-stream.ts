@@ -3,7 +3,7 @@
 // because they decode strings as standard UTF-8, which garbles emoji, and trust the lengths and
 // nesting that a stream declares.
 
-import { checkDepth, DecodeError } from "./unreadable.js";
+import { checkDepth, DecodeError } from "./unreadable.ts";
 
 /** The magic number and version at the start of every Java serialization stream. */
 export const JAVA_MAGIC = Buffer.from("aced0005", "hex");

@@ -1,4 +1,4 @@
-import { checkDepth, DecodeError } from "./unreadable.js";
+import { checkDepth, DecodeError } from "./unreadable.ts";
 
 /**
  * Parses JSON. Throws a `DecodeError` for deep nesting and for a repeated key, because parsers

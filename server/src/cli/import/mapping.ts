@@ -1,12 +1,12 @@
 import { ForeignSession, type Timestamp } from "@coatcheck/proto";
 
-import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
-import { Fields } from "./fields.js";
-import { type Format, FORMATS } from "./formats.js";
-import type { MAPPABLE_FIELDS } from "./names.js";
-import type { ForeignRecord } from "./record-reader.js";
-import type { LoginRules } from "./spring-login.js";
-import { UnreadableError } from "./unreadable.js";
+import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.ts";
+import { Fields } from "./fields.ts";
+import { type Format, FORMATS } from "./formats.ts";
+import type { MAPPABLE_FIELDS } from "./names.ts";
+import type { ForeignRecord } from "./record-reader.ts";
+import type { LoginRules } from "./spring-login.ts";
+import { UnreadableError } from "./unreadable.ts";
 
 type MappableField = (typeof MAPPABLE_FIELDS)[number];
 

@@ -3,10 +3,10 @@
 // restriction. An unmatched path alone is not an error, because the source may have no such
 // session.
 
-import type { Fields } from "./fields.js";
-import { fieldsOf, type Mapping } from "./mapping.js";
-import type { RecordBatch } from "./record-reader.js";
-import { UnreadableError } from "./unreadable.js";
+import type { Fields } from "./fields.ts";
+import { fieldsOf, type Mapping } from "./mapping.ts";
+import type { RecordBatch } from "./record-reader.ts";
+import { UnreadableError } from "./unreadable.ts";
 
 /** The error for a field path that matches no session, although a similar field name exists. */
 export class MistypedPathError extends Error {

@@ -3,8 +3,8 @@ import { once } from "node:events";
 
 import type { Redis } from "ioredis";
 
-import { systemClock } from "../../base/clock.js";
-import { requireDatabase } from "../../store/redis/connection/database.js";
+import { systemClock } from "../../base/clock.ts";
+import { requireDatabase } from "../../store/redis/connection/database.ts";
 
 /** The key prefix and Redis type that identify sessions in the source store. */
 export interface KeyFilter {

@@ -2,9 +2,9 @@
 // has fields but no methods, so the results of getName() and isAuthenticated() can be inferred only
 // for Spring's own classes.
 
-import { type Fields, member, nameOf } from "./fields.js";
-import { JavaObject } from "./java-stream.js";
-import { UnreadableError } from "./unreadable.js";
+import { type Fields, member, nameOf } from "./fields.ts";
+import { JavaObject } from "./java-stream.ts";
+import { UnreadableError } from "./unreadable.ts";
 
 /** The user of a session, and the user who impersonates them. An empty string means none. */
 export interface Login {

@@ -1,7 +1,7 @@
 import { createServer } from "node:net";
 
-import { listenersOf } from "./layout.js";
-import type { SetupOptions } from "./plan-setup.js";
+import { listenersOf } from "./layout.ts";
+import type { SetupOptions } from "./plan-setup.ts";
 
 export async function busyPortWarnings({ members }: SetupOptions): Promise<string[]> {
   const warnings: string[] = [];

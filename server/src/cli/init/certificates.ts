@@ -6,8 +6,8 @@ import { isIP } from "node:net";
 
 import * as x509 from "@peculiar/x509";
 
-import { systemClock } from "../../base/clock.js";
-import { randomBase62 } from "../../base/random.js";
+import { systemClock } from "../../base/clock.ts";
+import { randomBase62 } from "../../base/random.ts";
 
 /*
  * Issues and renews a setup's certificates. Only commands that need it may load this module,

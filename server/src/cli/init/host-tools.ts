@@ -1,5 +1,5 @@
-import { readSample } from "./samples.js";
-import type { Entry } from "./write-setup.js";
+import { readSample } from "./samples.ts";
+import type { Entry } from "./write-setup.ts";
 
 /** Returns the script and the systemd units of the host whose files are in `directory`. */
 export function hostTools(directory: string, number: number): Entry[] {

@@ -1,9 +1,9 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 
-import { formatAddress, isLoopback } from "../../base/address.js";
-import { VOTER_COUNT } from "../../base/voters.js";
-import { HEALTH_PORT_OFFSET, PORT_MAX } from "./ports.js";
+import { formatAddress, isLoopback } from "../../base/address.ts";
+import { VOTER_COUNT } from "../../base/voters.ts";
+import { HEALTH_PORT_OFFSET, PORT_MAX } from "./ports.ts";
 
 export interface LayoutFlags {
   readonly ports: readonly number[];

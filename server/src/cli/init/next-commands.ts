@@ -1,9 +1,9 @@
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { delimiter, isAbsolute, join, relative, sep } from "node:path";
 
-import { quoteForShell } from "../../base/sanitize.js";
-import { type Member, redisPaths } from "./layout.js";
-import type { SetupOptions } from "./plan-setup.js";
+import { quoteForShell } from "../../base/sanitize.ts";
+import { type Member, redisPaths } from "./layout.ts";
+import type { SetupOptions } from "./plan-setup.ts";
 
 /** How this process was started. */
 export interface Invocation {

@@ -1,15 +1,15 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 
-import { formatAddress } from "../../base/address.js";
-import { randomBase62 } from "../../base/random.js";
-import { VOTER_COUNT } from "../../base/voters.js";
-import { type Identity, SetupCa } from "./certificates.js";
-import { hostTools } from "./host-tools.js";
-import { endpoints, type Member, targetOf } from "./layout.js";
-import { type Passwords, redisAcl, redisFiles } from "./redis-files.js";
-import { readSample } from "./samples.js";
-import type { Entry } from "./write-setup.js";
+import { formatAddress } from "../../base/address.ts";
+import { randomBase62 } from "../../base/random.ts";
+import { VOTER_COUNT } from "../../base/voters.ts";
+import { type Identity, SetupCa } from "./certificates.ts";
+import { hostTools } from "./host-tools.ts";
+import { endpoints, type Member, targetOf } from "./layout.ts";
+import { type Passwords, redisAcl, redisFiles } from "./redis-files.ts";
+import { readSample } from "./samples.ts";
+import type { Entry } from "./write-setup.ts";
 
 export interface SetupOptions {
   /** The absolute path of the setup. */

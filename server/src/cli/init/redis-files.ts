@@ -2,9 +2,9 @@ import { hash } from "node:crypto";
 import { isIP } from "node:net";
 import { join } from "node:path";
 
-import { type Member, redisPaths } from "./layout.js";
-import { readSample } from "./samples.js";
-import type { Entry } from "./write-setup.js";
+import { type Member, redisPaths } from "./layout.ts";
+import { readSample } from "./samples.ts";
+import type { Entry } from "./write-setup.ts";
 
 /*
  * Derives the files of Redis nodes and Sentinels from the samples in server/redis, so that the

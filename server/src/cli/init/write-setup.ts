@@ -16,8 +16,8 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { describeFileError } from "../../base/files.js";
-import { CommandError, EXIT } from "../common/exit.js";
+import { describeFileError } from "../../base/files.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
 
 /** A file or directory to create. */
 export interface Entry {

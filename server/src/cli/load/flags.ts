@@ -1,6 +1,6 @@
-import { parseDuration } from "../../base/duration.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import type { WorkloadPart } from "./workloads.js";
+import { parseDuration } from "../../base/duration.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import type { WorkloadPart } from "./workloads.ts";
 
 /**
  * The ghz flags that shape the load. The others would change the requests, which the check and the

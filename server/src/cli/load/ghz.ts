@@ -2,10 +2,10 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 
-import { systemClock } from "../../base/clock.js";
-import { redact } from "../../base/sanitize.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { readHtml } from "./html.js";
+import { systemClock } from "../../base/clock.ts";
+import { redact } from "../../base/sanitize.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { readHtml } from "./html.ts";
 
 export const GHZ_MODULE = "github.com/bojand/ghz/cmd/ghz@v0.121.0";
 

@@ -1,9 +1,9 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { extname } from "node:path";
 
-import { describeFileError } from "../../base/files.js";
-import { redact } from "../../base/sanitize.js";
-import { CommandError, EXIT } from "../common/exit.js";
+import { describeFileError } from "../../base/files.ts";
+import { redact } from "../../base/sanitize.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
 
 const OPTIONS = /(?<=transparent;">)[^<]*/;
 const CALLS = /(?<=const rawData = )[^\n]*(?=;\n)/;

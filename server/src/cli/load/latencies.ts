@@ -1,4 +1,4 @@
-import type { GhzReport } from "./ghz.js";
+import type { GhzReport } from "./ghz.ts";
 
 type Calls = GhzReport["calls"];
 

@@ -1,7 +1,7 @@
 import { ValidationOutcome } from "@coatcheck/proto";
 
-import { call, type Connection } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
+import { call, type Connection } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
 
 /*
  * The authority rejects an invalid token with the gRPC status OK, and at far less cost than it

@@ -1,5 +1,5 @@
-import { systemClock } from "../../base/clock.js";
-import { showProgress } from "../common/bulk.js";
+import { systemClock } from "../../base/clock.ts";
+import { showProgress } from "../common/bulk.ts";
 
 const TERMINAL_INTERVAL_MS = 100;
 const LOG_INTERVAL_MS = 5000;

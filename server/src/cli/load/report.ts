@@ -1,9 +1,9 @@
-import { redact } from "../../base/sanitize.js";
-import { type Printer, type Row, warn } from "../common/print.js";
-import { bySecond, latencyOf } from "./latencies.js";
-import { sumCounts } from "./outcomes.js";
-import type { JobReport } from "./run-load.js";
-import { BATCH_ITEMS } from "./workloads.js";
+import { redact } from "../../base/sanitize.ts";
+import { type Printer, type Row, warn } from "../common/print.ts";
+import { bySecond, latencyOf } from "./latencies.ts";
+import { sumCounts } from "./outcomes.ts";
+import type { JobReport } from "./run-load.ts";
+import { BATCH_ITEMS } from "./workloads.ts";
 
 const COLUMNS = ["sent", "failed", "goodput_per_s"];
 const LATENCIES = ["p50_ms", "p99_ms", "p999_ms"];

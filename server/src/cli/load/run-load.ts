@@ -3,11 +3,11 @@ import { readFileSync } from "node:fs";
 
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 
-import { sleep } from "../../base/clock.js";
-import { call, type Connection } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { planOf } from "./flags.js";
-import { type GhzReport, runGhz } from "./ghz.js";
+import { sleep } from "../../base/clock.ts";
+import { call, type Connection } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { planOf } from "./flags.ts";
+import { type GhzReport, runGhz } from "./ghz.ts";
 import {
   checkNoRepeats,
   checkOutcomes,
@@ -17,10 +17,10 @@ import {
   outcomeName,
   readCounts,
   sumCounts,
-} from "./outcomes.js";
-import { type Job, jobsOf, type LoadTarget } from "./seed-load.js";
-import { withRetries } from "./sessions.js";
-import { BATCH_ITEMS } from "./workloads.js";
+} from "./outcomes.ts";
+import { type Job, jobsOf, type LoadTarget } from "./seed-load.ts";
+import { withRetries } from "./sessions.ts";
+import { BATCH_ITEMS } from "./workloads.ts";
 
 /** Enough tokens to notice data that has expired, is used up or belongs to another authority. */
 const SAMPLE_TOKENS = 8;

@@ -2,13 +2,13 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 
-import { describeFileError } from "../../base/files.js";
-import { type ConnectionOptions, usesTls } from "../common/credentials.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { planOf } from "./flags.js";
-import { runGhz } from "./ghz.js";
-import { createSessions, newSubjects, type Supervision, type TestTenant } from "./sessions.js";
-import { partsOf, type SeededSession, SUBJECTS_MAX, type WorkloadPart } from "./workloads.js";
+import { describeFileError } from "../../base/files.ts";
+import { type ConnectionOptions, usesTls } from "../common/credentials.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { planOf } from "./flags.ts";
+import { runGhz } from "./ghz.ts";
+import { createSessions, newSubjects, type Supervision, type TestTenant } from "./sessions.ts";
+import { partsOf, type SeededSession, SUBJECTS_MAX, type WorkloadPart } from "./workloads.ts";
 
 const PROTOSET = createRequire(import.meta.url).resolve("@coatcheck/proto/descriptors.binpb");
 /** ghz refuses flags at once, but a valid schedule may delay its first call. */

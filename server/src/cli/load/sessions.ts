@@ -2,10 +2,10 @@ import { randomBytes } from "node:crypto";
 
 import { RevocationReason, type RevokeSessionRequest } from "@coatcheck/proto";
 
-import { sleep } from "../../base/clock.js";
-import { call, type Connection } from "../common/connection.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import { type SeededSession, SESSION_DATA } from "./workloads.js";
+import { sleep } from "../../base/clock.ts";
+import { call, type Connection } from "../common/connection.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import { type SeededSession, SESSION_DATA } from "./workloads.ts";
 
 /** The authority and the tenant that hold the test sessions. */
 export interface TestTenant {

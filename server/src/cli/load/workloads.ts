@@ -1,8 +1,8 @@
 import { randomBytes, randomUUID } from "node:crypto";
 
-import { DEFAULT_POLICY } from "../../session/policy.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import type { Counts } from "./outcomes.js";
+import { DEFAULT_POLICY } from "../../session/policy.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import type { Counts } from "./outcomes.ts";
 
 /** The default tenant of test sessions. */
 export const TENANT = "bench";

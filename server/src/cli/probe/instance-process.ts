@@ -1,8 +1,8 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { on } from "node:events";
-import { fileURLToPath } from "node:url";
+import { extname } from "node:path";
 
-import { machineNowMs } from "../../base/clock.js";
+import { machineNowMs } from "../../base/clock.ts";
 import type {
   HoldResponse,
   OpenMessage,
@@ -10,7 +10,7 @@ import type {
   ResponseMessage,
   SdkProcessCalls,
   ServiceOptions,
-} from "./messages.js";
+} from "./messages.ts";
 
 export interface StepFailure {
   readonly why: string;
@@ -95,7 +95,8 @@ export class SdkProcess {
   }
 
   #start(): ChildProcess {
-    const child = fork(fileURLToPath(new URL("instance.js", import.meta.url)), [], {
+    // A clone runs the source, and a package its build.
+    const child = fork(new URL(`instance${extname(import.meta.url)}`, import.meta.url), [], {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
       // Certificates are Buffers, which JSON serialization would not preserve.
       serialization: "advanced",

@@ -1,6 +1,6 @@
 import { createSessionClient, type SessionClient, type Validation } from "@coatcheck/client";
 
-import { machineNowMs, sleep } from "../../base/clock.js";
+import { machineNowMs, sleep } from "../../base/clock.ts";
 import type {
   HoldResponse,
   OpenMessage,
@@ -8,7 +8,7 @@ import type {
   RequestMessage,
   ResponseMessage,
   ServiceOptions,
-} from "./messages.js";
+} from "./messages.ts";
 
 /*
  * The probe's SDK process. It runs separately so that it has its own event loop, like a real

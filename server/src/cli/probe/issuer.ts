@@ -1,11 +1,11 @@
 import { createSessionClient, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 
-import { machineNowMs } from "../../base/clock.js";
-import { RENEWAL_LOGGER } from "../../configuration/renewal.js";
-import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
-import type { StepFailure } from "./instance-process.js";
-import type { ServiceOptions } from "./messages.js";
-import { type RevocationTimes, roundRobin } from "./round.js";
+import { machineNowMs } from "../../base/clock.ts";
+import { RENEWAL_LOGGER } from "../../configuration/renewal.ts";
+import { PARTITION_COUNT, subjectPartition } from "../../session/partition.ts";
+import type { StepFailure } from "./instance-process.ts";
+import type { ServiceOptions } from "./messages.ts";
+import { type RevocationTimes, roundRobin } from "./round.ts";
 
 export interface IssuerOptions {
   /** The client options for each target. Rounds use the targets in rotation. */

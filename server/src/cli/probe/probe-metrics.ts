@@ -1,9 +1,9 @@
 import type { Histogram, MetricOptions } from "@opentelemetry/api";
 
-import type { Clock } from "../../base/clock.js";
-import { createExposition, type Metrics } from "../../telemetry/exposition.js";
-import type { Instrument } from "../../telemetry/instruments.js";
-import { measurementsOf, RESULTS, type Round } from "./round.js";
+import type { Clock } from "../../base/clock.ts";
+import { createExposition, type Metrics } from "../../telemetry/exposition.ts";
+import type { Instrument } from "../../telemetry/instruments.ts";
+import { measurementsOf, RESULTS, type Round } from "./round.ts";
 
 export const PROBE_INSTRUMENTS = {
   staleness: {

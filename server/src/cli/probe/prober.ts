@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "../../base/clock.js";
-import { SdkProcess, type StepFailure } from "./instance-process.js";
-import { Issuer, type IssuerOptions } from "./issuer.js";
-import type { HoldResponse } from "./messages.js";
+import { machineNowMs } from "../../base/clock.ts";
+import { SdkProcess, type StepFailure } from "./instance-process.ts";
+import { Issuer, type IssuerOptions } from "./issuer.ts";
+import type { HoldResponse } from "./messages.ts";
 import {
   evaluateRound,
   GrantedBound,
@@ -12,7 +12,7 @@ import {
   type RevocationTimes,
   type Round,
   roundRobin,
-} from "./round.js";
+} from "./round.ts";
 
 /*
  * Measures the revocation guarantee in a live deployment. Each round creates a session, has every

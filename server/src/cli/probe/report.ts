@@ -1,6 +1,6 @@
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 
-import { measurementsOf, type Round, type RoundResult } from "./round.js";
+import { measurementsOf, type Round, type RoundResult } from "./round.ts";
 
 /** A line of output, as an object for --json and as text. */
 export type Line = readonly [row: object, text: string];

@@ -1,5 +1,5 @@
-import type { StepFailure } from "./instance-process.js";
-import type { PollResult } from "./messages.js";
+import type { StepFailure } from "./instance-process.ts";
+import type { PollResult } from "./messages.ts";
 
 /** The time within which every authority instance learns of an incident mode change, in ms. */
 const INCIDENT_PROPAGATION_MS = 500;

@@ -1,13 +1,13 @@
 import { InvalidArgumentError } from "@coatcheck/client";
 
-import type { ListenAddress } from "../../base/address.js";
-import { systemClock } from "../../base/clock.js";
-import { silentLog } from "../../base/log.js";
-import { startMetricsServer } from "../../telemetry/metrics-server.js";
-import { ProbeMetrics } from "./probe-metrics.js";
-import { probe, type ProberOptions } from "./prober.js";
-import { describeRound, type Line, Summary } from "./report.js";
-import type { RoundResult } from "./round.js";
+import type { ListenAddress } from "../../base/address.ts";
+import { systemClock } from "../../base/clock.ts";
+import { silentLog } from "../../base/log.ts";
+import { startMetricsServer } from "../../telemetry/metrics-server.ts";
+import { ProbeMetrics } from "./probe-metrics.ts";
+import { probe, type ProberOptions } from "./prober.ts";
+import { describeRound, type Line, Summary } from "./report.ts";
+import type { RoundResult } from "./round.ts";
 
 interface RunOptions extends ProberOptions {
   /** The number of rounds after which the run ends. */

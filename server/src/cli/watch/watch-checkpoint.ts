@@ -2,9 +2,9 @@ import { existsSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 
-import { describeFileError, syncDirectory, UnreadableFileError } from "../../base/files.js";
-import { readTextFile } from "../../base/text.js";
-import { CommandError, EXIT } from "../common/exit.js";
+import { describeFileError, syncDirectory, UnreadableFileError } from "../../base/files.ts";
+import { readTextFile } from "../../base/text.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
 
 const FILE_BYTES_MAX = 4_096;
 

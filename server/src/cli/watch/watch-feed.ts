@@ -10,12 +10,12 @@ import {
 } from "@coatcheck/client";
 import { status } from "@grpc/grpc-js";
 
-import { sleep } from "../../base/clock.js";
-import { failureToCommandError } from "../common/call-error.js";
-import { CommandError, EXIT } from "../common/exit.js";
-import type { Printer } from "../common/print.js";
-import { CheckpointFile } from "./watch-checkpoint.js";
-import { printExpiry, printGap, printLogEvent } from "./watch-lines.js";
+import { sleep } from "../../base/clock.ts";
+import { failureToCommandError } from "../common/call-error.ts";
+import { CommandError, EXIT } from "../common/exit.ts";
+import type { Printer } from "../common/print.ts";
+import { CheckpointFile } from "./watch-checkpoint.ts";
+import { printExpiry, printGap, printLogEvent } from "./watch-lines.ts";
 
 interface FeedOptions {
   readonly print: Printer;

@@ -1,6 +1,6 @@
 import type { EventTarget, ExpiredEvent, GapEvent, GapReason, LogEvent } from "@coatcheck/client";
 
-import { type Printer, revisionText, type Row } from "../common/print.js";
+import { type Printer, revisionText, type Row } from "../common/print.ts";
 
 const CANNOT_RESUME = "the authority cannot resume from the last log position";
 const REJECTED =

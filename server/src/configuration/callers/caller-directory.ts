@@ -1,7 +1,7 @@
 import { hash as hashOf, timingSafeEqual } from "node:crypto";
 
-import type { Caller, Role } from "./caller.js";
-import type { PeerNames } from "./peer-names.js";
+import type { Caller, Role } from "./caller.ts";
+import type { PeerNames } from "./peer-names.ts";
 
 /** A caller's configuration: its name, its permissions and the credentials that identify it. */
 export interface CallerRecord {

@@ -1,7 +1,7 @@
 /* eslint-disable no-restricted-syntax -- the command line reads these without loading zod */
 
-import { printable } from "../../base/sanitize.js";
-import { cleanValue } from "../values.js";
+import { printable } from "../../base/sanitize.ts";
+import { cleanValue } from "../values.ts";
 
 const { existsSync } = process.getBuiltinModule("node:fs");
 

@@ -1,5 +1,5 @@
-import { formatDuration } from "../../base/duration.js";
-import type { EnvironmentSettings } from "./read-environment.js";
+import { formatDuration } from "../../base/duration.ts";
+import type { EnvironmentSettings } from "./read-environment.ts";
 
 /**
  * Returns a notice if only idle sessions are evicted. `init` writes both eviction settings, so an

@@ -1,4 +1,4 @@
-import { cleanValue, isOff } from "../values.js";
+import { cleanValue, isOff } from "../values.ts";
 
 /*
  * The variables that the container's health check reads. The check runs every few seconds, so this

@@ -1,6 +1,6 @@
 import { accessSync, constants } from "node:fs";
 
-import { cleanValue, quoteValue } from "../values.js";
+import { cleanValue, quoteValue } from "../values.ts";
 
 /*
  * OpenTelemetry's specification makes enum and boolean values case-insensitive, and asks for a

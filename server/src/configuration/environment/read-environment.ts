@@ -1,19 +1,19 @@
 import { z } from "zod";
 
-import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/address.js";
-import { parseDuration } from "../../base/duration.js";
-import { LOG_LEVELS, type LogLevel } from "../../base/log.js";
-import { MAX_STALENESS_MS } from "../../session/policy.js";
-import type { OtlpSettings } from "../../telemetry/otlp-export.js";
-import type { TlsFiles } from "../../transport/certificate-files.js";
-import { missingProtections } from "../../transport/exposure.js";
-import type { RedisCredentialFiles } from "../redis-credentials.js";
-import { cleanValue, isOff, parseBoolean, quoteValue } from "../values.js";
-import { cleanPath } from "./command-variables.js";
-import { readOtlp } from "./read-otlp.js";
-import { readRedisLogin, REDIS_LOGIN_VARIABLES, type RedisLoginVariable } from "./redis-login.js";
-import { readRedisSafety, type RedisSafety } from "./redis-safety.js";
-import { allowedValuesOf, type VariableName, VARIABLES } from "./variables.js";
+import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/address.ts";
+import { parseDuration } from "../../base/duration.ts";
+import { LOG_LEVELS, type LogLevel } from "../../base/log.ts";
+import { MAX_STALENESS_MS } from "../../session/policy.ts";
+import type { OtlpSettings } from "../../telemetry/otlp-export.ts";
+import type { TlsFiles } from "../../transport/certificate-files.ts";
+import { missingProtections } from "../../transport/exposure.ts";
+import type { RedisCredentialFiles } from "../redis-credentials.ts";
+import { cleanValue, isOff, parseBoolean, quoteValue } from "../values.ts";
+import { cleanPath } from "./command-variables.ts";
+import { readOtlp } from "./read-otlp.ts";
+import { readRedisLogin, REDIS_LOGIN_VARIABLES, type RedisLoginVariable } from "./redis-login.ts";
+import { readRedisSafety, type RedisSafety } from "./redis-safety.ts";
+import { allowedValuesOf, type VariableName, VARIABLES } from "./variables.ts";
 
 /*
  * Reads the authority's environment variables, once at startup. An invalid value stops the process

@@ -1,5 +1,5 @@
-import type { OtlpSettings } from "../../telemetry/otlp-export.js";
-import { INTERVAL_MS, PROTOCOLS, readOtelVariables } from "./otel-variables.js";
+import type { OtlpSettings } from "../../telemetry/otlp-export.ts";
+import { INTERVAL_MS, PROTOCOLS, readOtelVariables } from "./otel-variables.ts";
 
 /*
  * Reads the standard OpenTelemetry variables to decide what is exported. The standard's default is

@@ -1,4 +1,4 @@
-import type { RedisCredentialFiles } from "../redis-credentials.js";
+import type { RedisCredentialFiles } from "../redis-credentials.ts";
 
 const { isIP } = process.getBuiltinModule("node:net");
 

@@ -1,5 +1,5 @@
-import { parseDuration } from "../../base/duration.js";
-import { VOTER_COUNT } from "../../base/voters.js";
+import { parseDuration } from "../../base/duration.ts";
+import { VOTER_COUNT } from "../../base/voters.ts";
 
 const REPLICAS_MAX = 100;
 const MAX_LAG_MS = { min: 1_000, max: 60_000 };

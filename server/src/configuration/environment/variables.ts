@@ -1,9 +1,9 @@
-import { formatDuration } from "../../base/duration.js";
-import { LOG_LEVELS } from "../../base/log.js";
-import { MAX_STALENESS_MS } from "../../session/policy.js";
-import { DEFAULT_ADDRESS } from "./health-variables.js";
-import { REDIS_LOGIN_VARIABLES } from "./redis-login.js";
-import { REDIS_SAFETY_VARIABLES } from "./redis-safety.js";
+import { formatDuration } from "../../base/duration.ts";
+import { LOG_LEVELS } from "../../base/log.ts";
+import { MAX_STALENESS_MS } from "../../session/policy.ts";
+import { DEFAULT_ADDRESS } from "./health-variables.ts";
+import { REDIS_LOGIN_VARIABLES } from "./redis-login.ts";
+import { REDIS_SAFETY_VARIABLES } from "./redis-safety.ts";
 
 /** The description of an environment variable, for errors, help and docs. */
 export interface VariableDefinition {

@@ -1,4 +1,4 @@
-import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
+import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.ts";
 
 /**
  * Returns the key under which limits count a caller's calls: its name, or its IP address if no

@@ -1,7 +1,7 @@
-import { RpcError } from "../../calls/status.js";
-import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
-import { http2StreamOf, isObject } from "../../transport/internals/grpc-call.js";
-import type { Connections } from "./connections.js";
+import { RpcError } from "../../calls/status.ts";
+import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.ts";
+import { http2StreamOf, isObject } from "../../transport/internals/grpc-call.ts";
+import type { Connections } from "./connections.ts";
 
 /** The retry delay for a rejected caller, in ms. One of its connections must close first. */
 const RETRY_MS = 1000;

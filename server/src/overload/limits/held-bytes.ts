@@ -1,6 +1,6 @@
 import { Node, Yallist } from "yallist";
 
-import type { Clock, Timer } from "../../base/clock.js";
+import type { Clock, Timer } from "../../base/clock.ts";
 
 /*
  * Limits the memory held by requests that are incomplete or being processed, and by responses that

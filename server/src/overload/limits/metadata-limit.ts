@@ -1,4 +1,4 @@
-import { RpcError } from "../../calls/status.js";
+import { RpcError } from "../../calls/status.ts";
 
 /**
  * The HTTP/2 header list size that is advertised to peers, in bytes. HTTP/2 adds 32 bytes per

@@ -1,4 +1,4 @@
-import { RpcError } from "../../calls/status.js";
+import { RpcError } from "../../calls/status.ts";
 
 /** The retry delay for a rejected stream, in ms. */
 export const STREAM_RETRY_MS = 1000;

@@ -2,9 +2,9 @@ import { randomBytes } from "node:crypto";
 
 import { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
 
-import { RpcError } from "../../calls/status.js";
-import { hashParts } from "../../session/partition.js";
-import { isAddressKey } from "./caller-key.js";
+import { RpcError } from "../../calls/status.ts";
+import { hashParts } from "../../session/partition.ts";
+import { isAddressKey } from "./caller-key.ts";
 
 /*
  * Limits how fast callers may create sessions, change sessions and present unknown tokens (S-39). A

@@ -1,8 +1,8 @@
 import { constants } from "node:http2";
 
-import type { Clock } from "../../base/clock.js";
-import { type CallStream, http2StreamOf } from "../../transport/internals/grpc-call.js";
-import { destroyConnection } from "./connections.js";
+import type { Clock } from "../../base/clock.ts";
+import { type CallStream, http2StreamOf } from "../../transport/internals/grpc-call.ts";
+import { destroyConnection } from "./connections.ts";
 
 // A client that is reading receives the status within one round trip.
 const STATUS_GRACE_MS = 1000;

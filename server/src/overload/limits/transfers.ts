@@ -1,8 +1,8 @@
 import type { ServerHttp2Stream } from "node:http2";
 
-import type { Clock } from "../../base/clock.js";
-import type { HeldBytes, Reservation, TransferOwner } from "./held-bytes.js";
-import { resetStream } from "./reset-stream.js";
+import type { Clock } from "../../base/clock.ts";
+import type { HeldBytes, Reservation, TransferOwner } from "./held-bytes.ts";
+import { resetStream } from "./reset-stream.ts";
 
 /*
  * Counts the bytes of each call's request and response while they are in transit (held-bytes.ts).

@@ -7,10 +7,10 @@ import {
 
 import { RevocationServiceService } from "@coatcheck/proto";
 
-import type { Clock } from "../../base/clock.js";
-import { CallQueue } from "./call-queue.js";
-import { type BudgetLimits, ConcurrencyBudget } from "./concurrency-budget.js";
-import { type CallKind, StreamLimit } from "./stream-limit.js";
+import type { Clock } from "../../base/clock.ts";
+import { CallQueue } from "./call-queue.ts";
+import { type BudgetLimits, ConcurrencyBudget } from "./concurrency-budget.ts";
+import { type CallKind, StreamLimit } from "./stream-limit.ts";
 
 export interface BackpressureLimits extends BudgetLimits {
   readonly streamsPerConnectionMax: number;

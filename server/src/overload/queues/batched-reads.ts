@@ -1,7 +1,7 @@
 import type { ServerHttp2Session } from "node:http2";
 
-import { type NativeHandle, nativeHandleOf } from "../../transport/internals/node-streams.js";
-import type { CallQueue } from "./call-queue.js";
+import { type NativeHandle, nativeHandleOf } from "../../transport/internals/node-streams.ts";
+import type { CallQueue } from "./call-queue.ts";
 
 /*
  * Serves the calls of one connection in batches while many connections overload the instance.

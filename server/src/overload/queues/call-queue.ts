@@ -1,6 +1,6 @@
 import { Yallist } from "yallist";
 
-import type { Clock } from "../../base/clock.js";
+import type { Clock } from "../../base/clock.ts";
 
 /*
  * Paces unary calls before they enter grpc-js, and the messages of item streams, so that a

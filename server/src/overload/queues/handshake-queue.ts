@@ -1,4 +1,4 @@
-import type { Clock } from "../../base/clock.js";
+import type { Clock } from "../../base/clock.ts";
 
 /** gRPC clients give up a dial after 20 s. Closing it earlier would fail the calls that wait for it. */
 export const HANDSHAKE_WAIT_MAX_MS = 30_000;

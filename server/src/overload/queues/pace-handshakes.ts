@@ -1,8 +1,8 @@
 import type { Socket } from "node:net";
 import type { Server } from "node:tls";
 
-import type { Clock } from "../../base/clock.js";
-import type { HandshakeQueue } from "./handshake-queue.js";
+import type { Clock } from "../../base/clock.ts";
+import type { HandshakeQueue } from "./handshake-queue.ts";
 
 /** Node's own handshake timeout, which does not run before TLS has the socket. */
 export const SILENCE_MAX_MS = 120_000;

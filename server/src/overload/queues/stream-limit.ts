@@ -1,8 +1,8 @@
 import type { ServerHttp2Session } from "node:http2";
 
-import { BatchedReads, type BatchingContext } from "./batched-reads.js";
-import type { Consumer } from "./concurrency-budget.js";
-import { RefusedStreams } from "./refused-streams.js";
+import { BatchedReads, type BatchingContext } from "./batched-reads.ts";
+import type { Consumer } from "./concurrency-budget.ts";
+import { RefusedStreams } from "./refused-streams.ts";
 
 /*
  * Tells a client its part of the budget through HTTP/2's SETTINGS_MAX_CONCURRENT_STREAMS. Every

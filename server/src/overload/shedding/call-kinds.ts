@@ -1,5 +1,5 @@
-import { SHEDDING_CLASS_OF } from "../../calls/method-table.js";
-import type { CallKind } from "../queues/stream-limit.js";
+import { SHEDDING_CLASS_OF } from "../../calls/method-table.ts";
+import type { CallKind } from "../queues/stream-limit.ts";
 
 /** The members of a grpc-js method definition that determine its kind. */
 interface Method {

@@ -1,9 +1,9 @@
 import { randomInt } from "node:crypto";
 
-import { SHEDDING_CLASS_OF, type SheddingClass } from "../../calls/method-table.js";
-import { RpcError } from "../../calls/status.js";
-import { routineShare } from "../../store/memory-order.js";
-import { CALLER_LIMIT_FACTORS, SHEDDING_CLASSES, SHEDDING_THRESHOLDS } from "./shedding-order.js";
+import { SHEDDING_CLASS_OF, type SheddingClass } from "../../calls/method-table.ts";
+import { RpcError } from "../../calls/status.ts";
+import { routineShare } from "../../store/memory-order.ts";
+import { CALLER_LIMIT_FACTORS, SHEDDING_CLASSES, SHEDDING_THRESHOLDS } from "./shedding-order.ts";
 
 /*
  * Sheds calls under overload and counts the calls in flight.

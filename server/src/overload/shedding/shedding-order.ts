@@ -1,4 +1,4 @@
-import type { SheddingClass } from "../../calls/method-table.js";
+import type { SheddingClass } from "../../calls/method-table.ts";
 
 /*
  * Defines the order in which calls are shed under overload. Read-only lookups are shed first.

@@ -1,5 +1,5 @@
-import { methodByPath } from "../../calls/method-table.js";
-import { requestSize } from "../../calls/request-size.js";
+import { methodByPath } from "../../calls/method-table.ts";
+import { requestSize } from "../../calls/request-size.ts";
 
 /*
  * Computes the weight of each call: its cost to Redis, this process and the socket, relative to one

@@ -1,8 +1,8 @@
-import { compareRevisions, type Revision } from "../../session/revision.js";
-import type { RingEntry } from "./event-ring.js";
-import type { TenantFilter } from "./tenant-filter.js";
-import type { WatchCodec } from "./watch-codec.js";
-import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "./watch-options.js";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
+import type { RingEntry } from "./event-ring.ts";
+import type { TenantFilter } from "./tenant-filter.ts";
+import type { WatchCodec } from "./watch-codec.ts";
+import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "./watch-options.ts";
 
 /** A range of the log, encoded as one message. */
 export interface EventFrame {

@@ -1,4 +1,4 @@
-import { compareRevisions, type Revision } from "../../session/revision.js";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
 
 /** An encoded event, with the fields that filters need. */
 export interface RingEntry {

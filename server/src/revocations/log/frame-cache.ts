@@ -1,5 +1,5 @@
-import { compareRevisions, type Revision } from "../../session/revision.js";
-import type { EventFrame, FrameRequest } from "./event-frame.js";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
+import type { EventFrame, FrameRequest } from "./event-frame.ts";
 
 // Up-to-date watchers request the same few ranges, so a small cache is enough.
 const FRAMES_MAX = 32;

@@ -1,7 +1,7 @@
-import { countLeading } from "../../base/binary-search.js";
-import type { RevocationEvent } from "../../session/event.js";
-import type { Revision } from "../../session/revision.js";
-import { PULL_MAX, type RevocationLog } from "../../store/revocation-log.js";
+import { countLeading } from "../../base/binary-search.ts";
+import type { RevocationEvent } from "../../session/event.ts";
+import type { Revision } from "../../session/revision.ts";
+import { PULL_MAX, type RevocationLog } from "../../store/revocation-log.ts";
 
 /** The most reads of the log for one lookup. They cover the default of `log_events`. */
 const READS_MAX = 16;

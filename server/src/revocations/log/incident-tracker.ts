@@ -1,6 +1,6 @@
-import type { Clock } from "../../base/clock.js";
-import type { IncidentMode } from "../../store/incident.js";
-import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
+import type { Clock } from "../../base/clock.ts";
+import type { IncidentMode } from "../../store/incident.ts";
+import type { PullResult, RevocationLog } from "../../store/revocation-log.ts";
 
 /*
  * Tracks the incident mode that this authority instance must apply.

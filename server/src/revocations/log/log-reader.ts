@@ -1,10 +1,10 @@
-import type { RevocationEvent } from "../../session/event.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
-import type { RevocationLog } from "../../store/revocation-log.js";
-import { StoreBehindError, StoreUnavailableError } from "../../store/store-error.js";
-import { entriesAfter, type LogPage } from "./event-frame.js";
-import type { RingEntry } from "./event-ring.js";
-import { FRAME_EVENTS_MAX } from "./watch-options.js";
+import type { RevocationEvent } from "../../session/event.ts";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
+import type { RevocationLog } from "../../store/revocation-log.ts";
+import { StoreBehindError, StoreUnavailableError } from "../../store/store-error.ts";
+import { entriesAfter, type LogPage } from "./event-frame.ts";
+import type { RingEntry } from "./event-ring.ts";
+import { FRAME_EVENTS_MAX } from "./watch-options.ts";
 
 /** The maximum concurrent reads per partition, which bounds the cost of lagging watchers. */
 const READS_MAX = 32;

@@ -1,22 +1,22 @@
-import type { Clock } from "../../base/clock.js";
-import type { RevocationEvent } from "../../session/event.js";
-import { compareRevisions, laterRevision, type Revision } from "../../session/revision.js";
-import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
-import { StoreBehindError } from "../../store/store-error.js";
+import type { Clock } from "../../base/clock.ts";
+import type { RevocationEvent } from "../../session/event.ts";
+import { compareRevisions, laterRevision, type Revision } from "../../session/revision.ts";
+import type { PullResult, RevocationLog } from "../../store/revocation-log.ts";
+import { StoreBehindError } from "../../store/store-error.ts";
 import {
   assembleFrame,
   entriesAfter,
   type EventFrame,
   type FrameRequest,
   type FrameResult,
-} from "./event-frame.js";
-import { EventRing, type RingEntry } from "./event-ring.js";
-import { FrameCache } from "./frame-cache.js";
-import { GroupEvents } from "./group-events.js";
-import { LogReader } from "./log-reader.js";
-import { Puller, type PullUpdate } from "./puller.js";
-import type { ResetReason, WatchCodec } from "./watch-codec.js";
-import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-options.js";
+} from "./event-frame.ts";
+import { EventRing, type RingEntry } from "./event-ring.ts";
+import { FrameCache } from "./frame-cache.ts";
+import { GroupEvents } from "./group-events.ts";
+import { LogReader } from "./log-reader.ts";
+import { Puller, type PullUpdate } from "./puller.ts";
+import type { ResetReason, WatchCodec } from "./watch-codec.ts";
+import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-options.ts";
 
 /*
  * Follows one partition's log and buffers its newest events.

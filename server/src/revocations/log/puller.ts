@@ -1,8 +1,8 @@
-import { Alarm } from "../../base/alarm.js";
-import type { Clock } from "../../base/clock.js";
-import type { Revision } from "../../session/revision.js";
-import type { PullResult } from "../../store/revocation-log.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
+import { Alarm } from "../../base/alarm.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { PullResult } from "../../store/revocation-log.ts";
+import { StoreUnavailableError } from "../../store/store-error.ts";
 import {
   servingPull,
   isStalled,
@@ -11,7 +11,7 @@ import {
   type PullQueue,
   type PullQueueEvent,
   pullInFlight,
-} from "./pull-queue.js";
+} from "./pull-queue.ts";
 
 /** The outcome of one successful pull. */
 export interface PullUpdate {

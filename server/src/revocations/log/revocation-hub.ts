@@ -1,7 +1,7 @@
-import type { Clock, Timer } from "../../base/clock.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import { PartitionTail, type TailContext, type TailCounters } from "./partition-tail.js";
+import type { Clock, Timer } from "../../base/clock.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import { PartitionTail, type TailContext, type TailCounters } from "./partition-tail.ts";
 
 /*
  * Follows the revocation log for all watchers of an authority instance. However many watchers there

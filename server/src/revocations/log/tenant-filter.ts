@@ -1,4 +1,4 @@
-import type { RingEntry } from "./event-ring.js";
+import type { RingEntry } from "./event-ring.ts";
 
 /** The tenants whose events a client receives (P-109). */
 export type Coverage = "every-tenant" | readonly string[];

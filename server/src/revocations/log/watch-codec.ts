@@ -1,6 +1,6 @@
-import type { RevocationEvent } from "../../session/event.js";
-import type { Revision } from "../../session/revision.js";
-import type { Coverage } from "./tenant-filter.js";
+import type { RevocationEvent } from "../../session/event.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { Coverage } from "./tenant-filter.ts";
 
 /** A contiguous range of one partition's log. */
 export interface EventRange {

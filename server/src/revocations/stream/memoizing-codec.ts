@@ -1,5 +1,5 @@
-import { compareRevisions } from "../../session/revision.js";
-import type { EventRange, WatchCodec } from "../log/watch-codec.js";
+import { compareRevisions } from "../../session/revision.ts";
+import type { EventRange, WatchCodec } from "../log/watch-codec.ts";
 
 /** Wraps a codec so that identical consecutive messages for different streams are encoded once. */
 export function memoizingCodec(codec: WatchCodec): WatchCodec {

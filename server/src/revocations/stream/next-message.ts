@@ -1,8 +1,8 @@
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { compareRevisions } from "../../session/revision.js";
-import type { FrameRequest, FrameResult } from "../log/event-frame.js";
-import type { TenantFilter } from "../log/tenant-filter.js";
-import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "../log/watch-options.js";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { compareRevisions } from "../../session/revision.ts";
+import type { FrameRequest, FrameResult } from "../log/event-frame.ts";
+import type { TenantFilter } from "../log/tenant-filter.ts";
+import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "../log/watch-options.ts";
 import {
   type BatchPart,
   type CursorChange,
@@ -14,7 +14,7 @@ import {
   type RingView,
   type StreamMessage,
   type StreamState,
-} from "./stream-state.js";
+} from "./stream-state.ts";
 
 /*
  * Chooses a stream's next message. It is a pure function of the stream's state, the in-memory log

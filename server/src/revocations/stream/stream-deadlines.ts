@@ -1,5 +1,5 @@
-import { plannedEndMs, type StreamState } from "./stream-state.js";
-import type { CloseCause } from "./watcher-types.js";
+import { plannedEndMs, type StreamState } from "./stream-state.ts";
+import type { CloseCause } from "./watcher-types.ts";
 
 /*
  * Computes the deadlines at which a stream is closed or asked to reconnect, regardless of pending

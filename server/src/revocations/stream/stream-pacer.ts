@@ -1,4 +1,4 @@
-import type { Clock } from "../../base/clock.js";
+import type { Clock } from "../../base/clock.ts";
 
 /*
  * Shares the event loop between the watch streams and all other work (P-97).

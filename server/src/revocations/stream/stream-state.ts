@@ -1,9 +1,9 @@
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
-import type { EventRing } from "../log/event-ring.js";
-import type { TenantFilter } from "../log/tenant-filter.js";
-import type { EventRange, ResetReason } from "../log/watch-codec.js";
-import type { CloseCause } from "./watcher-types.js";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
+import type { EventRing } from "../log/event-ring.ts";
+import type { TenantFilter } from "../log/tenant-filter.ts";
+import type { EventRange, ResetReason } from "../log/watch-codec.ts";
+import type { CloseCause } from "./watcher-types.ts";
 
 /*
  * The server-side state of one stream, and its transitions.

@@ -1,7 +1,7 @@
-import type { Timer } from "../../base/clock.js";
-import type { Revision } from "../../session/revision.js";
-import { memoizingCodec } from "./memoizing-codec.js";
-import { StreamPacer } from "./stream-pacer.js";
+import type { Timer } from "../../base/clock.ts";
+import type { Revision } from "../../session/revision.ts";
+import { memoizingCodec } from "./memoizing-codec.ts";
+import { StreamPacer } from "./stream-pacer.ts";
 import {
   clientKey,
   type CloseCause,
@@ -9,8 +9,8 @@ import {
   type WatcherState,
   type WatchSink,
   type WatchStart,
-} from "./watcher-types.js";
-import { Watcher, type WatcherContext } from "./watcher.js";
+} from "./watcher-types.ts";
+import { Watcher, type WatcherContext } from "./watcher.ts";
 
 /** The authority instance has reached its limit of watch streams. */
 export class TooManyWatchersError extends Error {

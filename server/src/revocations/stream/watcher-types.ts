@@ -1,5 +1,5 @@
-import type { Revision } from "../../session/revision.js";
-import type { TenantFilter } from "../log/tenant-filter.js";
+import type { Revision } from "../../session/revision.ts";
+import type { TenantFilter } from "../log/tenant-filter.ts";
 
 /**
  * The state of a watcher, as operators see it.

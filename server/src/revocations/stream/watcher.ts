@@ -1,14 +1,14 @@
-import { Alarm } from "../../base/alarm.js";
-import type { Clock } from "../../base/clock.js";
-import type { Revision } from "../../session/revision.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
-import type { RevocationHub } from "../log/revocation-hub.js";
-import type { Coverage } from "../log/tenant-filter.js";
-import type { WatchCodec } from "../log/watch-codec.js";
-import type { WatchOptions } from "../log/watch-options.js";
-import { nextMessage, type NextStep } from "./next-message.js";
-import { nextDeadlineMs, passedDeadline } from "./stream-deadlines.js";
-import type { StreamPacer } from "./stream-pacer.js";
+import { Alarm } from "../../base/alarm.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { Revision } from "../../session/revision.ts";
+import { StoreUnavailableError } from "../../store/store-error.ts";
+import type { RevocationHub } from "../log/revocation-hub.ts";
+import type { Coverage } from "../log/tenant-filter.ts";
+import type { WatchCodec } from "../log/watch-codec.ts";
+import type { WatchOptions } from "../log/watch-options.ts";
+import { nextMessage, type NextStep } from "./next-message.ts";
+import { nextDeadlineMs, passedDeadline } from "./stream-deadlines.ts";
+import type { StreamPacer } from "./stream-pacer.ts";
 import {
   requestReconnect,
   changeCursors,
@@ -22,14 +22,14 @@ import {
   startWriting,
   type StreamMessage,
   type StreamState,
-} from "./stream-state.js";
+} from "./stream-state.ts";
 import type {
   CloseCause,
   WatcherIdentity,
   WatcherState,
   WatchSink,
   WatchStart,
-} from "./watcher-types.js";
+} from "./watcher-types.ts";
 
 /*
  * Serves one subscriber of the revocation log.

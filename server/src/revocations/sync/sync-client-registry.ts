@@ -1,6 +1,6 @@
-import type { Clock } from "../../base/clock.js";
-import type { Revision } from "../../session/revision.js";
-import { clientKey, type WatcherIdentity } from "../stream/watcher-types.js";
+import type { Clock } from "../../base/clock.ts";
+import type { Revision } from "../../session/revision.ts";
+import { clientKey, type WatcherIdentity } from "../stream/watcher-types.ts";
 
 /*
  * Tracks the SDK clients that recently sent a Sync to this authority instance, for ListWatchers. A

@@ -1,19 +1,19 @@
-import type { Clock } from "../../base/clock.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { compareRevisions, laterRevision, type Revision } from "../../session/revision.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
-import { entriesAfter } from "../log/event-frame.js";
-import type { RingEntry } from "../log/event-ring.js";
-import type { PartitionTail } from "../log/partition-tail.js";
+import type { Clock } from "../../base/clock.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { compareRevisions, laterRevision, type Revision } from "../../session/revision.ts";
+import { StoreUnavailableError } from "../../store/store-error.ts";
+import { entriesAfter } from "../log/event-frame.ts";
+import type { RingEntry } from "../log/event-ring.ts";
+import type { PartitionTail } from "../log/partition-tail.ts";
 import {
   collectWithTimeout,
   type Heads,
   type NextPoll,
   type RevocationHub,
-} from "../log/revocation-hub.js";
-import type { TenantFilter } from "../log/tenant-filter.js";
-import type { EventRange, ResetReason } from "../log/watch-codec.js";
-import { POLLS_PER_BOUND, SYNC_EVENTS_MAX } from "../log/watch-options.js";
+} from "../log/revocation-hub.ts";
+import type { TenantFilter } from "../log/tenant-filter.ts";
+import type { EventRange, ResetReason } from "../log/watch-codec.ts";
+import { POLLS_PER_BOUND, SYNC_EVENTS_MAX } from "../log/watch-options.ts";
 
 /*
  * Computes the response to a Sync: the events that the client lacks, and each partition's head.

@@ -5,33 +5,33 @@ import {
   type ListAuditEventsRequest,
 } from "@coatcheck/proto";
 
-import type { Keyring } from "../../session/cipher.js";
+import type { Keyring } from "../../session/cipher.ts";
 import {
   ceilMillis,
   millisToDuration,
   millisToTimestamp,
   toWireOutcome,
   toWireRevision,
-} from "../../session/codec/convert.js";
-import type { ValidationOutcome } from "../../session/outcome.js";
-import type { Revision } from "../../session/revision.js";
-import type { IncidentMode } from "../../store/incident.js";
-import type { Store } from "../../store/store.js";
-import type { PipelineContext } from "../pipeline/pipeline-context.js";
-import { unary } from "../pipeline/unary.js";
-import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../validation/admin-rules.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { batchRevokeSessions } from "./batch-revoke-sessions.js";
-import { eraseSubject, type ErasureContext } from "./erase-subject.js";
-import { exportSubject } from "./export-subject.js";
-import { findSessions } from "./find-sessions.js";
-import { listAuditEvents } from "./list-audit-events.js";
-import { listWatchers, type WatchersContext } from "./list-watchers.js";
-import { readPeriod } from "./period-stats.js";
-import { reapSessions } from "./reap-sessions.js";
-import { reencryptSessions } from "./reencrypt-sessions.js";
-import { revokeAllSessions, type RevokeContext } from "./revoke-all-sessions.js";
-import { type IncidentContext, setIncidentMode } from "./set-incident-mode.js";
+} from "../../session/codec/convert.ts";
+import type { ValidationOutcome } from "../../session/outcome.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { IncidentMode } from "../../store/incident.ts";
+import type { Store } from "../../store/store.ts";
+import type { PipelineContext } from "../pipeline/pipeline-context.ts";
+import { unary } from "../pipeline/unary.ts";
+import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../validation/admin-rules.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { batchRevokeSessions } from "./batch-revoke-sessions.ts";
+import { eraseSubject, type ErasureContext } from "./erase-subject.ts";
+import { exportSubject } from "./export-subject.ts";
+import { findSessions } from "./find-sessions.ts";
+import { listAuditEvents } from "./list-audit-events.ts";
+import { listWatchers, type WatchersContext } from "./list-watchers.ts";
+import { readPeriod } from "./period-stats.ts";
+import { reapSessions } from "./reap-sessions.ts";
+import { reencryptSessions } from "./reencrypt-sessions.ts";
+import { revokeAllSessions, type RevokeContext } from "./revoke-all-sessions.ts";
+import { type IncidentContext, setIncidentMode } from "./set-incident-mode.ts";
 
 /** An authority instance's counters since it started, and its current state. */
 export interface AuthorityStats {

@@ -1,7 +1,7 @@
 import { Session } from "@coatcheck/proto";
 
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { SessionStore } from "../../store/session-store.js";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
+import type { SessionStore } from "../../store/session-store.ts";
 
 /** The longest chain to follow. An anonymous session gains a link each time it is recovered. */
 const CHAIN_MAX = 1000;

@@ -4,20 +4,20 @@ import {
   InitiatingEntity,
 } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { toWireRevision } from "../../session/codec/convert.js";
-import { partitionOf } from "../../session/partition.js";
-import { laterRevision, type Revision } from "../../session/revision.js";
-import type { RevokeResult } from "../../store/commands/revoke-sessions.js";
-import { afterFirstWrite } from "../../store/steps.js";
-import { preconditionOf } from "../auth/authorization.js";
-import { inEveryPartition } from "../common/every-partition.js";
-import { refuseReusedId, requestRecord } from "../common/idempotency.js";
-import { causeEffect, causeOf } from "../common/revocation.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { BATCH_REVOKE_RULES } from "../validation/revoke-rules.js";
-import type { RevokeContext } from "./revoke-all-sessions.js";
+import { randomBase62 } from "../../base/random.ts";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import { partitionOf } from "../../session/partition.ts";
+import { laterRevision, type Revision } from "../../session/revision.ts";
+import type { RevokeResult } from "../../store/commands/revoke-sessions.ts";
+import { afterFirstWrite } from "../../store/steps.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import { inEveryPartition } from "../common/every-partition.ts";
+import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
+import { causeEffect, causeOf } from "../common/revocation.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { BATCH_REVOKE_RULES } from "../validation/revoke-rules.ts";
+import type { RevokeContext } from "./revoke-all-sessions.ts";
 
 interface Totals {
   readonly revoked: number;

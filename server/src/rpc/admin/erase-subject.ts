@@ -5,24 +5,24 @@ import {
   Session,
 } from "@coatcheck/proto";
 
-import { systemClock } from "../../base/clock.js";
-import { randomBase62 } from "../../base/random.js";
-import { internalError, RpcError } from "../../calls/status.js";
-import type { RateLimits } from "../../overload/limits/rate-limits.js";
-import { millisToTimestamp, toWireRevision } from "../../session/codec/convert.js";
-import { subjectPartition } from "../../session/partition.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
-import type { RevocationCause, RevokeScopeResult } from "../../store/commands/revoke-sessions.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import { TRIM_MARGIN_MS } from "../../store/reaper.js";
-import { afterFirstWrite } from "../../store/steps.js";
-import { refuseReusedId, requestRecord } from "../common/idempotency.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { indexesOfLogin } from "../provider/provider-index.js";
-import { enforceRules, invalidField, invalidPageToken } from "../validation/field-rules.js";
-import { ERASE_SUBJECT_RULES } from "../validation/privacy-rules.js";
-import { anonymousPredecessors } from "./anonymous-predecessors.js";
-import type { RevokeContext } from "./revoke-all-sessions.js";
+import { systemClock } from "../../base/clock.ts";
+import { randomBase62 } from "../../base/random.ts";
+import { internalError, RpcError } from "../../calls/status.ts";
+import type { RateLimits } from "../../overload/limits/rate-limits.ts";
+import { millisToTimestamp, toWireRevision } from "../../session/codec/convert.ts";
+import { subjectPartition } from "../../session/partition.ts";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
+import type { RevocationCause, RevokeScopeResult } from "../../store/commands/revoke-sessions.ts";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
+import { TRIM_MARGIN_MS } from "../../store/reaper.ts";
+import { afterFirstWrite } from "../../store/steps.ts";
+import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { indexesOfLogin } from "../provider/provider-index.ts";
+import { enforceRules, invalidField, invalidPageToken } from "../validation/field-rules.ts";
+import { ERASE_SUBJECT_RULES } from "../validation/privacy-rules.ts";
+import { anonymousPredecessors } from "./anonymous-predecessors.ts";
+import type { RevokeContext } from "./revoke-all-sessions.ts";
 
 /*
  * EraseSubject revokes a subject's sessions with one cutoff, and then deletes the records of the

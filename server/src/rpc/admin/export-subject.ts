@@ -6,18 +6,18 @@ import {
   Session,
 } from "@coatcheck/proto";
 
-import type { Keyring } from "../../session/cipher.js";
-import { millisToTimestamp } from "../../session/codec/convert.js";
-import { parseSessionId } from "../../session/token.js";
-import { decryptSessionData, privateDataOf } from "../../store/codec/encrypted-data.js";
-import { sessionOf } from "../../store/codec/session-codec.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { Store } from "../../store/store.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules, invalidPageToken } from "../validation/field-rules.js";
-import { EXPORT_SUBJECT_RULES } from "../validation/privacy-rules.js";
-import { anonymousPredecessors } from "./anonymous-predecessors.js";
-import { listAuditEvents } from "./list-audit-events.js";
+import type { Keyring } from "../../session/cipher.ts";
+import { millisToTimestamp } from "../../session/codec/convert.ts";
+import { parseSessionId } from "../../session/token.ts";
+import { decryptSessionData, privateDataOf } from "../../store/codec/encrypted-data.ts";
+import { sessionOf } from "../../store/codec/session-codec.ts";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
+import type { Store } from "../../store/store.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules, invalidPageToken } from "../validation/field-rules.ts";
+import { EXPORT_SUBJECT_RULES } from "../validation/privacy-rules.ts";
+import { anonymousPredecessors } from "./anonymous-predecessors.ts";
+import { listAuditEvents } from "./list-audit-events.ts";
 
 /*
  * ExportSubject scans the subject's partition for its sessions, and then reads its audit events. It

@@ -5,19 +5,19 @@ import {
   SessionState,
 } from "@coatcheck/proto";
 
-import type { Keyring } from "../../session/cipher.js";
-import { ceilMillis } from "../../session/codec/convert.js";
-import { encodeFilter, matchesFilter } from "../../session/codec/search-filter.js";
-import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
-import { decryptSessionData } from "../../store/codec/encrypted-data.js";
-import { sessionOf } from "../../store/codec/session-codec.js";
-import type { FindStep } from "../../store/commands/read-sessions.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { SessionStore } from "../../store/session-store.js";
-import { fitPage, SESSIONS_PER_STEP } from "../../store/steps.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { FIND_RULES } from "../validation/admin-rules.js";
-import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.js";
+import type { Keyring } from "../../session/cipher.ts";
+import { ceilMillis } from "../../session/codec/convert.ts";
+import { encodeFilter, matchesFilter } from "../../session/codec/search-filter.ts";
+import { PARTITION_COUNT, subjectPartition } from "../../session/partition.ts";
+import { decryptSessionData } from "../../store/codec/encrypted-data.ts";
+import { sessionOf } from "../../store/codec/session-codec.ts";
+import type { FindStep } from "../../store/commands/read-sessions.ts";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
+import type { SessionStore } from "../../store/session-store.ts";
+import { fitPage, SESSIONS_PER_STEP } from "../../store/steps.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { FIND_RULES } from "../validation/admin-rules.ts";
+import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.ts";
 
 /*
  * FindSessions scans all sessions, one partition at a time. An index would slow every login for a

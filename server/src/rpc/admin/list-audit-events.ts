@@ -6,8 +6,8 @@ import {
   toWireEntity,
   toWireReason,
   toWireRevision,
-} from "../../session/codec/convert.js";
-import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
+} from "../../session/codec/convert.ts";
+import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.ts";
 import {
   AUDIT_SCAN_MAX,
   type AuditEntry,
@@ -16,10 +16,10 @@ import {
   type AuditTrail,
   isRoutine,
   ROUTINE_STREAMS,
-} from "../../store/audit-trail.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { LIST_AUDIT_RULES } from "../validation/admin-rules.js";
-import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.js";
+} from "../../store/audit-trail.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { LIST_AUDIT_RULES } from "../validation/admin-rules.ts";
+import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.ts";
 
 /*
  * ListAuditEvents merges the audit streams of each of the 16 partitions, newest first.

@@ -1,15 +1,15 @@
 import type { ListWatchersRequest, ListWatchersResponse, Watcher } from "@coatcheck/proto";
 
-import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
-import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
-import { clientKey, type WatcherIdentity } from "../../revocations/stream/watcher-types.js";
+import type { RevocationHub } from "../../revocations/log/revocation-hub.ts";
+import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.ts";
+import { clientKey, type WatcherIdentity } from "../../revocations/stream/watcher-types.ts";
 import type {
   SyncClient,
   SyncClientRegistry,
-} from "../../revocations/sync/sync-client-registry.js";
-import { millisToDuration, toWireRevision } from "../../session/codec/convert.js";
-import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../validation/admin-rules.js";
-import { enforceRules, invalidPageToken } from "../validation/field-rules.js";
+} from "../../revocations/sync/sync-client-registry.ts";
+import { millisToDuration, toWireRevision } from "../../session/codec/convert.ts";
+import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../validation/admin-rules.ts";
+import { enforceRules, invalidPageToken } from "../validation/field-rules.ts";
 
 export interface WatchersContext {
   readonly watchers: WatcherRegistry;

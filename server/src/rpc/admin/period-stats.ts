@@ -5,8 +5,8 @@ import {
   RevocationReason,
 } from "@coatcheck/proto";
 
-import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
+import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
 import {
   addCounts,
   AGE_BOUNDS_SECONDS,
@@ -15,9 +15,9 @@ import {
   HOUR_MS,
   LIFETIME_BUCKETS,
   type PartitionStatistics,
-} from "../../store/statistics.js";
-import type { Store } from "../../store/store.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
+} from "../../store/statistics.ts";
+import type { Store } from "../../store/store.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
 
 /*
  * Sums the statistics of all partitions for GetStats. Each subject belongs to one partition, so

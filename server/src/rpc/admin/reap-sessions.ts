@@ -1,11 +1,11 @@
 import type { ReapSessionsRequest, ReapSessionsResponse } from "@coatcheck/proto";
 
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { reapRound } from "../../store/reaper.js";
-import type { Store } from "../../store/store.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { REAP_RULES } from "../validation/admin-rules.js";
-import { enforceRules } from "../validation/field-rules.js";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { reapRound } from "../../store/reaper.ts";
+import type { Store } from "../../store/store.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { REAP_RULES } from "../validation/admin-rules.ts";
+import { enforceRules } from "../validation/field-rules.ts";
 
 /** Handles ReapSessions by running one reaper round in each partition in turn. */
 export async function reapSessions(

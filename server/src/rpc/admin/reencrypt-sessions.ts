@@ -1,14 +1,14 @@
 import type { ReencryptSessionsRequest, ReencryptSessionsResponse } from "@coatcheck/proto";
 
-import type { Keyring } from "../../session/cipher.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { privateDataOf, reencryptSessionData } from "../../store/codec/encrypted-data.js";
-import type { EarlierVersion } from "../../store/commands/session-record.js";
-import type { SessionStore } from "../../store/session-store.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { REENCRYPT_RULES } from "../validation/admin-rules.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { formatPageToken, parsePageToken } from "./find-sessions.js";
+import type { Keyring } from "../../session/cipher.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { privateDataOf, reencryptSessionData } from "../../store/codec/encrypted-data.ts";
+import type { EarlierVersion } from "../../store/commands/session-record.ts";
+import type { SessionStore } from "../../store/session-store.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { REENCRYPT_RULES } from "../validation/admin-rules.ts";
+import { enforceRules, invalidField } from "../validation/field-rules.ts";
+import { formatPageToken, parsePageToken } from "./find-sessions.ts";
 
 /*
  * ReencryptSessions runs one step of the FindSessions scan and rewrites the sessions that are not

@@ -4,14 +4,14 @@ import {
   type RevokeAllSessionsResponse,
 } from "@coatcheck/proto";
 
-import { toWireRevision } from "../../session/codec/convert.js";
-import type { SessionStore } from "../../store/session-store.js";
-import { revokeInEveryPartition } from "../common/every-partition.js";
-import type { PropagationWaiter } from "../common/propagation.js";
-import { causeEffect, causeOf, type RevocationCounters } from "../common/revocation.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { REVOKE_ALL_RULES } from "../validation/admin-rules.js";
-import { enforceRules } from "../validation/field-rules.js";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import type { SessionStore } from "../../store/session-store.ts";
+import { revokeInEveryPartition } from "../common/every-partition.ts";
+import type { PropagationWaiter } from "../common/propagation.ts";
+import { causeEffect, causeOf, type RevocationCounters } from "../common/revocation.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { REVOKE_ALL_RULES } from "../validation/admin-rules.ts";
+import { enforceRules } from "../validation/field-rules.ts";
 
 export interface RevokeContext {
   readonly store: SessionStore;

@@ -1,15 +1,15 @@
 import type { SetIncidentModeRequest, SetIncidentModeResponse } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { INCIDENT_MODE_MAX_AGE_MS } from "../../revocations/log/incident-tracker.js";
-import { ceilMillis, millisToTimestamp } from "../../session/codec/convert.js";
-import type { SetIncidentCommand, SetIncidentResult } from "../../store/incident.js";
-import type { Store } from "../../store/store.js";
-import { inEveryPartition } from "../common/every-partition.js";
-import { effectiveWithinMs, toEffectiveWithin } from "../common/propagation.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { incidentRules } from "../validation/admin-rules.js";
-import { enforceRules } from "../validation/field-rules.js";
+import { randomBase62 } from "../../base/random.ts";
+import { INCIDENT_MODE_MAX_AGE_MS } from "../../revocations/log/incident-tracker.ts";
+import { ceilMillis, millisToTimestamp } from "../../session/codec/convert.ts";
+import type { SetIncidentCommand, SetIncidentResult } from "../../store/incident.ts";
+import type { Store } from "../../store/store.ts";
+import { inEveryPartition } from "../common/every-partition.ts";
+import { effectiveWithinMs, toEffectiveWithin } from "../common/propagation.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { incidentRules } from "../validation/admin-rules.ts";
+import { enforceRules } from "../validation/field-rules.ts";
 
 export interface IncidentContext {
   readonly store: Pick<Store, "setIncident" | "stalePrimaryWindowMs">;

@@ -1,10 +1,10 @@
 import type { Metadata, ServerUnaryCall } from "@grpc/grpc-js";
 
-import { NotStartedError, RpcError } from "../../calls/status.js";
-import type { CallerDirectory } from "../../configuration/callers/caller-directory.js";
-import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
-import { parsePeerNames, type PeerNames } from "../../configuration/callers/peer-names.js";
-import { http2StreamOf, isObject } from "../../transport/internals/grpc-call.js";
+import { NotStartedError, RpcError } from "../../calls/status.ts";
+import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
+import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.ts";
+import { parsePeerNames, type PeerNames } from "../../configuration/callers/peer-names.ts";
+import { http2StreamOf, isObject } from "../../transport/internals/grpc-call.ts";
 
 /*
  * Identifies the caller of each call.

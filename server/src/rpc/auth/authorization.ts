@@ -1,11 +1,11 @@
-import { methodByPath, type TenantScope } from "../../calls/method-table.js";
-import { RpcError } from "../../calls/status.js";
+import { methodByPath, type TenantScope } from "../../calls/method-table.ts";
+import { RpcError } from "../../calls/status.ts";
 import {
   allowedTenantIds,
   type Caller,
   mayAccessTenant,
-} from "../../configuration/callers/caller.js";
-import type { Precondition } from "../../store/commands/common.js";
+} from "../../configuration/callers/caller.ts";
+import type { Precondition } from "../../store/commands/common.ts";
 
 /** Throws `CALLER_NOT_ALLOWED` if the caller's roles or tenants do not allow this call. */
 export function authorize(caller: Caller, path: string, request: unknown): void {

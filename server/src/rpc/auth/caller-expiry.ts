@@ -1,10 +1,10 @@
 import type { TLSSocket } from "node:tls";
 
-import { peerCertificates } from "../../base/certificate-expiry.js";
-import type { Clock } from "../../base/clock.js";
-import type { CallerDirectory } from "../../configuration/callers/caller-directory.js";
-import { parsePeerNames } from "../../configuration/callers/peer-names.js";
-import type { CertificateFiles } from "../../transport/certificate-files.js";
+import { peerCertificates } from "../../base/certificate-expiry.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
+import { parsePeerNames } from "../../configuration/callers/peer-names.ts";
+import type { CertificateFiles } from "../../transport/certificate-files.ts";
 
 /** A check adds about a fifth to a handshake, so a storm of reconnections is only sampled. */
 const INTERVAL_MS = 50;

@@ -1,15 +1,15 @@
 import { status as GrpcCode } from "@grpc/grpc-js";
 
-import type { Clock } from "../../base/clock.js";
-import type { Log } from "../../base/log.js";
-import { randomBase62 } from "../../base/random.js";
-import { redact } from "../../base/sanitize.js";
-import type { RpcError } from "../../calls/status.js";
-import { hashParts, PARTITION_COUNT } from "../../session/partition.js";
-import { type AuditTrail, DENIED_BATCH_MAX, type DeniedCall } from "../../store/audit-trail.js";
-import type { AuditOrigin } from "../../store/commands/common.js";
-import type { Authentication, IncomingCall } from "./authentication.js";
-import { fieldOf } from "./authorization.js";
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { randomBase62 } from "../../base/random.ts";
+import { redact } from "../../base/sanitize.ts";
+import type { RpcError } from "../../calls/status.ts";
+import { hashParts, PARTITION_COUNT } from "../../session/partition.ts";
+import { type AuditTrail, DENIED_BATCH_MAX, type DeniedCall } from "../../store/audit-trail.ts";
+import type { AuditOrigin } from "../../store/commands/common.ts";
+import type { Authentication, IncomingCall } from "./authentication.ts";
+import { fieldOf } from "./authorization.ts";
 
 /** The size of the queue of pending audit entries. Entries beyond it are counted and dropped. */
 interface Capacity {

@@ -1,11 +1,11 @@
-import { randomBase62 } from "../../base/random.js";
-import { internalError, RpcError } from "../../calls/status.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import type { RevocationScope, RevokeScopeCommand } from "../../store/commands/revoke-sessions.js";
-import type { SessionStore } from "../../store/session-store.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
-import { refuseReusedId, type IdempotentCall, requestRecord } from "./idempotency.js";
+import { randomBase62 } from "../../base/random.ts";
+import { internalError, RpcError } from "../../calls/status.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { RevocationScope, RevokeScopeCommand } from "../../store/commands/revoke-sessions.ts";
+import type { SessionStore } from "../../store/session-store.ts";
+import { StoreUnavailableError } from "../../store/store-error.ts";
+import { refuseReusedId, type IdempotentCall, requestRecord } from "./idempotency.ts";
 
 const PARTITIONS: readonly number[] = Array.from({ length: PARTITION_COUNT }, (_, index) => index);
 

@@ -1,10 +1,10 @@
-import { RpcError } from "../../calls/status.js";
-import { digestOf, keyDigest } from "../../session/partition.js";
+import { RpcError } from "../../calls/status.ts";
+import { digestOf, keyDigest } from "../../session/partition.ts";
 import {
   type IdempotentRequest,
   REQUEST_ID_REUSED,
   type RequestIdReused,
-} from "../../store/commands/common.js";
+} from "../../store/commands/common.ts";
 
 /** The values that identify an idempotent call. */
 export interface IdempotentCall {

@@ -1,10 +1,10 @@
 import { type Duration, Propagation } from "@coatcheck/proto";
 
-import type { Clock } from "../../base/clock.js";
-import { millisToDuration } from "../../session/codec/convert.js";
-import type { Revision } from "../../session/revision.js";
-import type { Replication, Store } from "../../store/store.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
+import type { Clock } from "../../base/clock.ts";
+import { millisToDuration } from "../../session/codec/convert.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { Replication, Store } from "../../store/store.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
 
 /*
  * Computes how long a cache may still accept a revoked session.

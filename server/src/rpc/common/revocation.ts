@@ -1,6 +1,6 @@
-import { fromWireEntity, fromWireReason, toWireReason } from "../../session/codec/convert.js";
-import type { RevocationReason } from "../../session/outcome.js";
-import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
+import { fromWireEntity, fromWireReason, toWireReason } from "../../session/codec/convert.ts";
+import type { RevocationReason } from "../../session/outcome.ts";
+import type { RevocationCause } from "../../store/commands/revoke-sessions.ts";
 
 export interface RevocationCounters {
   countEvents(events: number): void;

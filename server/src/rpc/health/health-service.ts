@@ -11,11 +11,11 @@ import {
 } from "@grpc/grpc-js";
 import { service as definition } from "grpc-health-check";
 
-import type { Clock, Timer } from "../../base/clock.js";
-import type { Log } from "../../base/log.js";
-import { type ReportedState, StateReporter } from "../../base/state-reporter.js";
-import { RpcError, toRpcError, toServiceError } from "../../calls/status.js";
-import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { type ReportedState, StateReporter } from "../../base/state-reporter.ts";
+import { RpcError, toRpcError, toServiceError } from "../../calls/status.ts";
+import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.ts";
 
 /*
  * Serves the three kinds of health check.

@@ -9,14 +9,14 @@ import {
   foreignDigest,
   foreignSecret,
   VOID_MAPPING,
-} from "../../session/foreign-id.js";
-import { partitionOf } from "../../session/partition.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { refuse, type RequestedRotation } from "../session/requested-rotation.js";
-import { rotateInPlace } from "../session/rotate-in-place.js";
-import type { SessionContext } from "../session/session-context.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { EXCHANGE_RULES } from "../validation/migration-rules.js";
+} from "../../session/foreign-id.ts";
+import { partitionOf } from "../../session/partition.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { refuse, type RequestedRotation } from "../session/requested-rotation.ts";
+import { rotateInPlace } from "../session/rotate-in-place.ts";
+import type { SessionContext } from "../session/session-context.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { EXCHANGE_RULES } from "../validation/migration-rules.ts";
 
 /**
  * Exchanges an old session id for the imported session's first token. The import mapping only

@@ -12,19 +12,19 @@ import {
   type Timestamp,
 } from "@coatcheck/proto";
 
-import { floorMillis } from "../../session/codec/convert.js";
+import { floorMillis } from "../../session/codec/convert.ts";
 import {
   creationMappingKey,
   exchangeMapping,
   foreignDigest,
   type ForeignId,
   VOID_MAPPING,
-} from "../../session/foreign-id.js";
-import type { SessionPolicy } from "../../session/policy.js";
-import { mintSessionId } from "../../session/token.js";
-import { afterFirstWrite } from "../../store/steps.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { CREATION_ALLOWANCE_MS, effectivePolicy } from "../session/effective-policy.js";
+} from "../../session/foreign-id.ts";
+import type { SessionPolicy } from "../../session/policy.ts";
+import { mintSessionId } from "../../session/token.ts";
+import { afterFirstWrite } from "../../store/steps.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { CREATION_ALLOWANCE_MS, effectivePolicy } from "../session/effective-policy.ts";
 import {
   checkAttributes,
   countCreation,
@@ -33,15 +33,15 @@ import {
   partitionFor,
   refuseUnlessCreated,
   storeNewSession,
-} from "../session/new-session.js";
-import { revokeSession } from "../session/revoke-session.js";
+} from "../session/new-session.ts";
+import { revokeSession } from "../session/revoke-session.ts";
 import {
   policyNameOf,
   refuseWhileStopped,
   type SessionContext,
-} from "../session/session-context.js";
-import { enforceRules, type RuleTable } from "../validation/field-rules.js";
-import { IMPORT_ITEM_RULES } from "../validation/migration-rules.js";
+} from "../session/session-context.ts";
+import { enforceRules, type RuleTable } from "../validation/field-rules.ts";
+import { IMPORT_ITEM_RULES } from "../validation/migration-rules.ts";
 
 /*
  * Implements ImportSessions, which imports each old session at most once.

@@ -6,14 +6,14 @@ import {
   type ImportResult,
 } from "@coatcheck/proto";
 
-import { sessionOf } from "../../store/codec/session-codec.js";
-import { afterFirstWrite } from "../../store/steps.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { admitLogin, indexSession } from "../provider/provider-login.js";
-import { refuse } from "../session/requested-rotation.js";
-import type { SessionContext } from "../session/session-context.js";
-import { exchangeSession } from "./exchange-session.js";
-import { importSession } from "./import-sessions.js";
+import { sessionOf } from "../../store/codec/session-codec.ts";
+import { afterFirstWrite } from "../../store/steps.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { admitLogin, indexSession } from "../provider/provider-login.ts";
+import { refuse } from "../session/requested-rotation.ts";
+import type { SessionContext } from "../session/session-context.ts";
+import { exchangeSession } from "./exchange-session.ts";
+import { importSession } from "./import-sessions.ts";
 
 /**
  * Imports a session, and indexes it if it has a provider login. If a logout covers that login, the

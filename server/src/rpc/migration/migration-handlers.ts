@@ -1,16 +1,16 @@
 import { ImportResult, type SessionServiceServer, SessionServiceService } from "@coatcheck/proto";
 
-import { toLoggedRpcError, toRpcStatus } from "../../calls/status.js";
-import { withTracedStore } from "../pipeline/call-tracer.js";
-import type { PipelineContext } from "../pipeline/pipeline-context.js";
-import { unary } from "../pipeline/unary.js";
-import type { SessionContext } from "../session/session-context.js";
-import type { MigrationMethod } from "../session/session-service.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { IMPORT_RULES } from "../validation/migration-rules.js";
-import { clockDependentRules } from "../validation/session-rules.js";
-import { exchangeAndIndex, importAndIndex } from "./index-imported.js";
-import { revokeImportedSession } from "./revoke-imported-session.js";
+import { toLoggedRpcError, toRpcStatus } from "../../calls/status.ts";
+import { withTracedStore } from "../pipeline/call-tracer.ts";
+import type { PipelineContext } from "../pipeline/pipeline-context.ts";
+import { unary } from "../pipeline/unary.ts";
+import type { SessionContext } from "../session/session-context.ts";
+import type { MigrationMethod } from "../session/session-service.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { IMPORT_RULES } from "../validation/migration-rules.ts";
+import { clockDependentRules } from "../validation/session-rules.ts";
+import { exchangeAndIndex, importAndIndex } from "./index-imported.ts";
+import { revokeImportedSession } from "./revoke-imported-session.ts";
 
 /** Creates the `SessionService` handlers for migrating sessions from another store. */
 export function createMigrationHandlers(

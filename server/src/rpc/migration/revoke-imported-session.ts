@@ -6,12 +6,12 @@ import {
   RevokeSessionRequest,
 } from "@coatcheck/proto";
 
-import { exchangeMapping, VOID_MAPPING } from "../../session/foreign-id.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { revokeSession } from "../session/revoke-session.js";
-import type { SessionContext } from "../session/session-context.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { REVOKE_IMPORTED_RULES } from "../validation/migration-rules.js";
+import { exchangeMapping, VOID_MAPPING } from "../../session/foreign-id.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { revokeSession } from "../session/revoke-session.ts";
+import type { SessionContext } from "../session/session-context.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { REVOKE_IMPORTED_RULES } from "../validation/migration-rules.ts";
 
 /**
  * How long the logout of an id that is not yet imported is remembered, to block an import that read

@@ -5,14 +5,14 @@ import {
   type UpdateSessionRequest,
 } from "@coatcheck/proto";
 
-import type { Caller } from "../../configuration/callers/caller.js";
-import type { ConnectionClaims } from "../../overload/limits/connection-claims.js";
-import { isLeaseWrite } from "../../overload/limits/lease-write.js";
-import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
-import { callWeight } from "../../overload/shedding/weights.js";
-import type { Authentication, IncomingCall } from "../auth/authentication.js";
-import { authorize } from "../auth/authorization.js";
-import { refuseUndecodable } from "../validation/decode-errors.js";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import type { ConnectionClaims } from "../../overload/limits/connection-claims.ts";
+import { isLeaseWrite } from "../../overload/limits/lease-write.ts";
+import type { LoadShedder } from "../../overload/shedding/load-shedder.ts";
+import { callWeight } from "../../overload/shedding/weights.ts";
+import type { Authentication, IncomingCall } from "../auth/authentication.ts";
+import { authorize } from "../auth/authorization.ts";
+import { refuseUndecodable } from "../validation/decode-errors.ts";
 
 /*
  * The checks that a call passes before its handler runs, in order. Each one either lets the call

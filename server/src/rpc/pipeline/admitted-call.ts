@@ -1,11 +1,11 @@
 import type { ServerUnaryCall } from "@grpc/grpc-js";
 
-import type { Clock } from "../../base/clock.js";
-import { NotStartedError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { callerKey } from "../../overload/limits/caller-key.js";
-import type { AuditOrigin } from "../../store/commands/common.js";
-import type { AdmissionControl } from "./admission-control.js";
+import type { Clock } from "../../base/clock.ts";
+import { NotStartedError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { callerKey } from "../../overload/limits/caller-key.ts";
+import type { AuditOrigin } from "../../store/commands/common.ts";
+import type { AdmissionControl } from "./admission-control.ts";
 
 /** The context that the handler of a unary call or of a stream item receives. */
 export interface AdmittedCall {

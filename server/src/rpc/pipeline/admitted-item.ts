@@ -1,17 +1,17 @@
 import { ITEM_STATUS_FIELD, type RequestFrame } from "@coatcheck/proto/internal/item-frames";
 import { status as GrpcCode } from "@grpc/grpc-js";
 
-import { NotStartedError, type RpcError, toLoggedRpcError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import type { AuditOrigin } from "../../store/commands/common.js";
-import { authorize } from "../auth/authorization.js";
-import { decodeRequest, refuseUndecodable } from "../validation/decode-errors.js";
-import { invalidField } from "../validation/field-rules.js";
-import { encodeFailure } from "../wire/item-results.js";
-import type { AdmittedCall } from "./admitted-call.js";
-import type { CallTracer } from "./call-tracer.js";
-import type { ItemStream } from "./item-stream.js";
-import type { PipelineContext } from "./pipeline-context.js";
+import { NotStartedError, type RpcError, toLoggedRpcError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import type { AuditOrigin } from "../../store/commands/common.ts";
+import { authorize } from "../auth/authorization.ts";
+import { decodeRequest, refuseUndecodable } from "../validation/decode-errors.ts";
+import { invalidField } from "../validation/field-rules.ts";
+import { encodeFailure } from "../wire/item-results.ts";
+import type { AdmittedCall } from "./admitted-call.ts";
+import type { CallTracer } from "./call-tracer.ts";
+import type { ItemStream } from "./item-stream.ts";
+import type { PipelineContext } from "./pipeline-context.ts";
 
 /*
  * Serves one item of a stream like a call of its unary method (unary.ts), with the same checks in

@@ -1,7 +1,7 @@
 import { status as GrpcCode } from "@grpc/grpc-js";
 
-import type { Clock } from "../../base/clock.js";
-import type { RpcError } from "../../calls/status.js";
+import type { Clock } from "../../base/clock.ts";
+import type { RpcError } from "../../calls/status.ts";
 
 /** Records metrics for finished calls. It is on the hot path, so it must be fast and not throw. */
 export interface CallMeter {

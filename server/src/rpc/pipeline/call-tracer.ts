@@ -11,16 +11,16 @@ import {
 } from "@opentelemetry/api";
 import { parseTraceParent } from "@opentelemetry/core";
 
-import type { Clock } from "../../base/clock.js";
-import type { RpcError } from "../../calls/status.js";
-import type { SessionStore } from "../../store/session-store.js";
+import type { Clock } from "../../base/clock.ts";
+import type { RpcError } from "../../calls/status.ts";
+import type { SessionStore } from "../../store/session-store.ts";
 import {
   activeTraces,
   bindTraces,
   type CallTrace,
   type TracedScript,
   withTraces,
-} from "../../tracing/active-traces.js";
+} from "../../tracing/active-traces.ts";
 
 /*
  * Creates spans for unary calls and their Redis scripts, following the OpenTelemetry conventions

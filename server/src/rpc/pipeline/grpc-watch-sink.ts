@@ -1,7 +1,7 @@
 import type { ServerWritableStream } from "@grpc/grpc-js";
 
-import type { WatchSink } from "../../revocations/stream/watcher-types.js";
-import { type CallStream, http2StreamOf, isObject } from "../../transport/internals/grpc-call.js";
+import type { WatchSink } from "../../revocations/stream/watcher-types.ts";
+import { type CallStream, http2StreamOf, isObject } from "../../transport/internals/grpc-call.ts";
 
 /**
  * Writes to a grpc-js stream, one message at a time.

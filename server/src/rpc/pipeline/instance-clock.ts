@@ -1,8 +1,8 @@
 import { CLOCK_METADATA_KEY, parseClockEntries } from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata, type ServerUnaryCall } from "@grpc/grpc-js";
 
-import type { Clock } from "../../base/clock.js";
-import { randomBase62 } from "../../base/random.js";
+import type { Clock } from "../../base/clock.ts";
+import { randomBase62 } from "../../base/random.ts";
 
 /*
  * A timeout counts from a request's arrival, so it misses the time spent on a stalled connection.

@@ -1,7 +1,7 @@
-import type { Clock, Timer } from "../../base/clock.js";
-import { RpcError } from "../../calls/status.js";
-import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
-import { type ItemStreamCall, ItemStream, type StreamTerms } from "./item-stream.js";
+import type { Clock, Timer } from "../../base/clock.ts";
+import { RpcError } from "../../calls/status.ts";
+import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.ts";
+import { type ItemStreamCall, ItemStream, type StreamTerms } from "./item-stream.ts";
 
 /** The interval at which streams are checked for idleness and for a closing connection. */
 const RETIRE_CHECK_MS = 1000;

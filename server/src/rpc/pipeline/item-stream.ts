@@ -1,11 +1,11 @@
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 
-import type { Clock } from "../../base/clock.js";
-import { RpcError, toServiceError } from "../../calls/status.js";
-import { resetIfStuck } from "../../overload/limits/reset-stream.js";
-import { type Transfer, transferOf } from "../../overload/limits/transfers.js";
-import { type CallStream, http2StreamOf } from "../../transport/internals/grpc-call.js";
-import { encodeStreamResponse, type ItemResult } from "../wire/item-results.js";
+import type { Clock } from "../../base/clock.ts";
+import { RpcError, toServiceError } from "../../calls/status.ts";
+import { resetIfStuck } from "../../overload/limits/reset-stream.ts";
+import { type Transfer, transferOf } from "../../overload/limits/transfers.ts";
+import { type CallStream, http2StreamOf } from "../../transport/internals/grpc-call.ts";
+import { encodeStreamResponse, type ItemResult } from "../wire/item-results.ts";
 
 /*
  * Sends the results of one item stream, and ends the call (P-120).

@@ -1,10 +1,10 @@
-import type { Clock } from "../../base/clock.js";
-import type { Log } from "../../base/log.js";
-import type { DeniedCallAuditor } from "../auth/denied-call-auditor.js";
-import type { StreamReauthorizer } from "../auth/stream-reauthorizer.js";
-import type { AdmissionControl } from "./admission-control.js";
-import type { CallMeter } from "./call-meter.js";
-import type { CallTracer } from "./call-tracer.js";
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import type { DeniedCallAuditor } from "../auth/denied-call-auditor.ts";
+import type { StreamReauthorizer } from "../auth/stream-reauthorizer.ts";
+import type { AdmissionControl } from "./admission-control.ts";
+import type { CallMeter } from "./call-meter.ts";
+import type { CallTracer } from "./call-tracer.ts";
 
 /** The dependencies that all calls of all services share. */
 export interface PipelineContext {

@@ -1,10 +1,10 @@
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 
-import { methodByPath } from "../../calls/method-table.js";
-import { type RpcError, toRpcError, toServiceError } from "../../calls/status.js";
-import type { MetadataLimit } from "../../overload/limits/metadata-limit.js";
-import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
-import type { CallMeter } from "./call-meter.js";
+import { methodByPath } from "../../calls/method-table.ts";
+import { type RpcError, toRpcError, toServiceError } from "../../calls/status.ts";
+import type { MetadataLimit } from "../../overload/limits/metadata-limit.ts";
+import type { LoadShedder } from "../../overload/shedding/load-shedder.ts";
+import type { CallMeter } from "./call-meter.ts";
 
 /*
  * Rejects calls before grpc-js has seen them.

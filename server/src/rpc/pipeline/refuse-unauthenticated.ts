@@ -1,12 +1,12 @@
 import { type ServerInterceptor, ServerInterceptingCall } from "@grpc/grpc-js";
 
-import { methodByPath, SHEDDING_CLASS_OF } from "../../calls/method-table.js";
-import { toRpcError, toServiceError } from "../../calls/status.js";
-import { callerKey } from "../../overload/limits/caller-key.js";
-import { resetIfStuck } from "../../overload/limits/reset-stream.js";
-import type { IncomingCall } from "../auth/authentication.js";
-import { measureCall } from "./call-meter.js";
-import type { PipelineContext } from "./pipeline-context.js";
+import { methodByPath, SHEDDING_CLASS_OF } from "../../calls/method-table.ts";
+import { toRpcError, toServiceError } from "../../calls/status.ts";
+import { callerKey } from "../../overload/limits/caller-key.ts";
+import { resetIfStuck } from "../../overload/limits/reset-stream.ts";
+import type { IncomingCall } from "../auth/authentication.ts";
+import { measureCall } from "./call-meter.ts";
+import type { PipelineContext } from "./pipeline-context.ts";
 
 /*
  * Rejects callers without a valid service key as soon as their metadata arrives, before any of the

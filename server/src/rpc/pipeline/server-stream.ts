@@ -1,15 +1,15 @@
 import type { handleServerStreamingCall } from "@grpc/grpc-js";
 
-import { RpcError, toLoggedRpcError, toServiceError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { streamKey } from "../../overload/limits/caller-key.js";
-import { resetIfStuck } from "../../overload/limits/reset-stream.js";
-import type { WatchSink } from "../../revocations/stream/watcher-types.js";
-import type { IncomingCall } from "../auth/authentication.js";
-import { hasSameAccess } from "../auth/authorization.js";
-import { measureCall } from "./call-meter.js";
-import { CallSink } from "./grpc-watch-sink.js";
-import type { PipelineContext } from "./pipeline-context.js";
+import { RpcError, toLoggedRpcError, toServiceError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { streamKey } from "../../overload/limits/caller-key.ts";
+import { resetIfStuck } from "../../overload/limits/reset-stream.ts";
+import type { WatchSink } from "../../revocations/stream/watcher-types.ts";
+import type { IncomingCall } from "../auth/authentication.ts";
+import { hasSameAccess } from "../auth/authorization.ts";
+import { measureCall } from "./call-meter.ts";
+import { CallSink } from "./grpc-watch-sink.ts";
+import type { PipelineContext } from "./pipeline-context.ts";
 
 /*
  * Wraps the handler of every streaming method. In addition to the pitfalls listed in unary.ts, a

@@ -2,29 +2,29 @@ import { decodeRequestFrames, type RequestFrame } from "@coatcheck/proto/interna
 import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import type { handleBidiStreamingCall, MethodDefinition } from "@grpc/grpc-js";
 
-import { toLoggedRpcError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { callerKey } from "../../overload/limits/caller-key.js";
-import type { Backpressure } from "../../overload/queues/backpressure.js";
-import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
-import { decodeRequest, refuseUndecodable } from "../validation/decode-errors.js";
-import { invalidField } from "../validation/field-rules.js";
+import { toLoggedRpcError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { callerKey } from "../../overload/limits/caller-key.ts";
+import type { Backpressure } from "../../overload/queues/backpressure.ts";
+import type { LoadShedder } from "../../overload/shedding/load-shedder.ts";
+import { decodeRequest, refuseUndecodable } from "../validation/decode-errors.ts";
+import { invalidField } from "../validation/field-rules.ts";
 import {
   AdmittedItem,
   type CallerIdentity,
   type ItemMethod,
   type ItemSource,
-} from "./admitted-item.js";
-import { measureCall } from "./call-meter.js";
-import { sendClockReading, statedTimeMs } from "./instance-clock.js";
-import type { ItemStreamRegistry } from "./item-stream-registry.js";
+} from "./admitted-item.ts";
+import { measureCall } from "./call-meter.ts";
+import { sendClockReading, statedTimeMs } from "./instance-clock.ts";
+import type { ItemStreamRegistry } from "./item-stream-registry.ts";
 import {
   endCall,
   type ItemStream,
   type ItemStreamCall,
   OUTSTANDING_ITEMS_MAX,
-} from "./item-stream.js";
-import type { PipelineContext } from "./pipeline-context.js";
+} from "./item-stream.ts";
+import type { PipelineContext } from "./pipeline-context.ts";
 
 /*
  * Accepts an item stream, and reads its items (P-120). The stream itself is measured only

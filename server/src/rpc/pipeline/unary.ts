@@ -1,13 +1,13 @@
 import { isExpiringWrite } from "@coatcheck/proto/internal/write-deadlines";
 import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
 
-import { toLoggedRpcError, toServiceError } from "../../calls/status.js";
-import { transferOf } from "../../overload/limits/transfers.js";
-import { http2StreamOf } from "../../transport/internals/grpc-call.js";
-import { type AdmittedCall, AdmittedUnaryCall } from "./admitted-call.js";
-import { measureCall } from "./call-meter.js";
-import { sendClockReading, statedTimeMs } from "./instance-clock.js";
-import type { PipelineContext } from "./pipeline-context.js";
+import { toLoggedRpcError, toServiceError } from "../../calls/status.ts";
+import { transferOf } from "../../overload/limits/transfers.ts";
+import { http2StreamOf } from "../../transport/internals/grpc-call.ts";
+import { type AdmittedCall, AdmittedUnaryCall } from "./admitted-call.ts";
+import { measureCall } from "./call-meter.ts";
+import { sendClockReading, statedTimeMs } from "./instance-clock.ts";
+import type { PipelineContext } from "./pipeline-context.ts";
 
 /*
  * Wraps the handler of every unary method. A plain grpc-js handler has three pitfalls: a rejected

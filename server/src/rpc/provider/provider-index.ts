@@ -1,11 +1,11 @@
 import type { ProviderLogin } from "@coatcheck/proto";
 
-import type { RateLimits } from "../../overload/limits/rate-limits.js";
-import { floorMillis } from "../../session/codec/convert.js";
-import { hashParts, keyDigest, PARTITION_COUNT } from "../../session/partition.js";
-import type { ProviderIndex } from "../../store/commands/external-ids.js";
-import type { SessionStore } from "../../store/session-store.js";
-import type { RevocationCounters } from "../common/revocation.js";
+import type { RateLimits } from "../../overload/limits/rate-limits.ts";
+import { floorMillis } from "../../session/codec/convert.ts";
+import { hashParts, keyDigest, PARTITION_COUNT } from "../../session/partition.ts";
+import type { ProviderIndex } from "../../store/commands/external-ids.ts";
+import type { SessionStore } from "../../store/session-store.ts";
+import type { RevocationCounters } from "../common/revocation.ts";
 
 /*
  * Maps the claims of OpenID Connect logins and logouts to provider indexes.

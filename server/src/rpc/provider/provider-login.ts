@@ -2,16 +2,16 @@ import { randomInt } from "node:crypto";
 
 import { type ProviderLogin, type RotateSessionRequest, Session } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { RpcError } from "../../calls/status.js";
-import { floorMillis } from "../../session/codec/convert.js";
-import { parseToken } from "../../session/token.js";
-import type { ProviderIndex } from "../../store/commands/external-ids.js";
-import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
-import { afterFirstWrite } from "../../store/steps.js";
-import { preconditionOf } from "../auth/authorization.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { indexesOfLogin, issuedAtMsOf, type ProviderContext } from "./provider-index.js";
+import { randomBase62 } from "../../base/random.ts";
+import { RpcError } from "../../calls/status.ts";
+import { floorMillis } from "../../session/codec/convert.ts";
+import { parseToken } from "../../session/token.ts";
+import type { ProviderIndex } from "../../store/commands/external-ids.ts";
+import type { RevocationCause } from "../../store/commands/revoke-sessions.ts";
+import { afterFirstWrite } from "../../store/steps.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { indexesOfLogin, issuedAtMsOf, type ProviderContext } from "./provider-index.ts";
 
 /*
  * Adds the sessions of OpenID Connect logins to their provider indexes.

@@ -6,13 +6,13 @@ import {
   type RevokeProviderSessionsResponse,
 } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { toWireRevision } from "../../session/codec/convert.js";
-import { partitionOf } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import { afterFirstWrite } from "../../store/steps.js";
-import { causeOf } from "../common/revocation.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
+import { randomBase62 } from "../../base/random.ts";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import { partitionOf } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import { afterFirstWrite } from "../../store/steps.ts";
+import { causeOf } from "../common/revocation.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
 import {
   enforceRules,
   freeText,
@@ -20,11 +20,11 @@ import {
   knownEnum,
   mustBe,
   rulesOf,
-} from "../validation/field-rules.js";
-import { providerLogin } from "../validation/provider-rules.js";
-import { REASON_BYTES } from "../validation/revoke-rules.js";
-import { TENANT_ID_BOUNDS } from "../validation/session-rules.js";
-import { indexesOfLogout, type LogoutIndex, type ProviderContext } from "./provider-index.js";
+} from "../validation/field-rules.ts";
+import { providerLogin } from "../validation/provider-rules.ts";
+import { REASON_BYTES } from "../validation/revoke-rules.ts";
+import { TENANT_ID_BOUNDS } from "../validation/session-rules.ts";
+import { indexesOfLogout, type LogoutIndex, type ProviderContext } from "./provider-index.ts";
 
 /** How long a logout refuses logins whose ID token was issued before it. */
 const LOGOUT_RETENTION_MS = 3_600_000;

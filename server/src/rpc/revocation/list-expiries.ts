@@ -7,21 +7,21 @@ import {
   type ListExpiriesResponse,
 } from "@coatcheck/proto";
 
-import { RpcError } from "../../calls/status.js";
-import { millisToTimestamp } from "../../session/codec/convert.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
+import { RpcError } from "../../calls/status.ts";
+import { millisToTimestamp } from "../../session/codec/convert.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
 import {
   encodeOffset,
   EVICTED_OWNERS_MAX,
   type ExpiryRead,
   ownerOf,
-} from "../../store/audit-trail.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
-import { tenantsToWatch } from "../auth/authorization.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { EXPIRY_RULES } from "../validation/watch-rules.js";
-import type { RevocationContext } from "./revocation-context.js";
+} from "../../store/audit-trail.ts";
+import { StoreUnavailableError } from "../../store/store-error.ts";
+import { tenantsToWatch } from "../auth/authorization.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { EXPIRY_RULES } from "../validation/watch-rules.ts";
+import type { RevocationContext } from "./revocation-context.ts";
 
 /** The number of entries that one call reads in each partition, of whichever tenants. */
 const PAGE_ENTRIES = 50;

@@ -1,6 +1,6 @@
-import type { Clock } from "../../base/clock.js";
-import type { Log } from "../../base/log.js";
-import { RpcError } from "../../calls/status.js";
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { RpcError } from "../../calls/status.ts";
 
 /** The minimum time between two lines about one caller, in ms. Clients retry every few seconds. */
 const INTERVAL_MS = 60_000;

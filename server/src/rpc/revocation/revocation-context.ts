@@ -1,12 +1,12 @@
-import type { Clock } from "../../base/clock.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import type { PeerStreamLimit } from "../../overload/limits/peer-stream-limit.js";
-import type { IncidentTracker } from "../../revocations/log/incident-tracker.js";
-import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
-import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
-import type { SyncClientRegistry } from "../../revocations/sync/sync-client-registry.js";
-import type { AuditTrail } from "../../store/audit-trail.js";
-import type { SignedSessionGrant } from "../wire/event-codec.js";
+import type { Clock } from "../../base/clock.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import type { PeerStreamLimit } from "../../overload/limits/peer-stream-limit.ts";
+import type { IncidentTracker } from "../../revocations/log/incident-tracker.ts";
+import type { RevocationHub } from "../../revocations/log/revocation-hub.ts";
+import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.ts";
+import type { SyncClientRegistry } from "../../revocations/sync/sync-client-registry.ts";
+import type { AuditTrail } from "../../store/audit-trail.ts";
+import type { SignedSessionGrant } from "../wire/event-codec.ts";
 
 export interface RevocationCounters {
   syncs: number;

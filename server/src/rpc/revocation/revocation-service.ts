@@ -14,15 +14,15 @@ import type {
   UntypedHandleCall,
 } from "@grpc/grpc-js";
 
-import { stream } from "../pipeline/server-stream.js";
-import { type StreamContext, streamItems, withoutCodec } from "../pipeline/stream-items.js";
-import { unary } from "../pipeline/unary.js";
-import { listExpiries } from "./list-expiries.js";
-import { RefusalLog } from "./refusal-log.js";
-import type { RevocationContext } from "./revocation-context.js";
-import { SyncStreamItems } from "./stream-syncs.js";
-import { parseSync, serveSync } from "./sync-revocations.js";
-import { watchRevocations } from "./watch-revocations.js";
+import { stream } from "../pipeline/server-stream.ts";
+import { type StreamContext, streamItems, withoutCodec } from "../pipeline/stream-items.ts";
+import { unary } from "../pipeline/unary.ts";
+import { listExpiries } from "./list-expiries.ts";
+import { RefusalLog } from "./refusal-log.ts";
+import type { RevocationContext } from "./revocation-context.ts";
+import { SyncStreamItems } from "./stream-syncs.ts";
+import { parseSync, serveSync } from "./sync-revocations.ts";
+import { watchRevocations } from "./watch-revocations.ts";
 
 /** The handlers, keyed by method name. */
 interface RevocationHandlers {

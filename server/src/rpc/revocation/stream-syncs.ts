@@ -1,15 +1,15 @@
 import { RevocationServiceService, SyncRevocationsRequest } from "@coatcheck/proto";
 import { ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 
-import { RpcError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { hasSameAccess } from "../auth/authorization.js";
-import type { ItemCall, ItemMethod } from "../pipeline/admitted-item.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { SYNC_RULES } from "../validation/watch-rules.js";
-import type { RevocationContext } from "./revocation-context.js";
-import { parsePosition, requireDeployment } from "./subscription.js";
-import { type ParsedSync, parseSync, serveSync } from "./sync-revocations.js";
+import { RpcError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { hasSameAccess } from "../auth/authorization.ts";
+import type { ItemCall, ItemMethod } from "../pipeline/admitted-item.ts";
+import { enforceRules, invalidField } from "../validation/field-rules.ts";
+import { SYNC_RULES } from "../validation/watch-rules.ts";
+import type { RevocationContext } from "./revocation-context.ts";
+import { parsePosition, requireDeployment } from "./subscription.ts";
+import { type ParsedSync, parseSync, serveSync } from "./sync-revocations.ts";
 
 const { path } = RevocationServiceService.syncRevocations;
 

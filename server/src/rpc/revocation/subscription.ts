@@ -1,13 +1,13 @@
-import type { Clock } from "../../base/clock.js";
-import { RpcError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { createTenantFilter, type TenantFilter } from "../../revocations/log/tenant-filter.js";
-import type { WatcherIdentity } from "../../revocations/stream/watcher-types.js";
-import { fromWireRevision } from "../../session/codec/convert.js";
-import type { Revision } from "../../session/revision.js";
-import { tenantsToWatch } from "../auth/authorization.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { type PositionedRequest, SUBSCRIPTION_RULES } from "../validation/watch-rules.js";
+import type { Clock } from "../../base/clock.ts";
+import { RpcError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { createTenantFilter, type TenantFilter } from "../../revocations/log/tenant-filter.ts";
+import type { WatcherIdentity } from "../../revocations/stream/watcher-types.ts";
+import { fromWireRevision } from "../../session/codec/convert.ts";
+import type { Revision } from "../../session/revision.ts";
+import { tenantsToWatch } from "../auth/authorization.ts";
+import { enforceRules, invalidField } from "../validation/field-rules.ts";
+import { type PositionedRequest, SUBSCRIPTION_RULES } from "../validation/watch-rules.ts";
 
 /*
  * Parses the fields that WatchRevocations and SyncRevocations share.

@@ -4,14 +4,14 @@ import {
   ALL_UNCHANGED,
   buildSyncResult,
   type SyncResult,
-} from "../../revocations/sync/sync-result.js";
-import type { Revision } from "../../session/revision.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { SYNC_RULES } from "../validation/watch-rules.js";
-import { encodeSyncResponse } from "../wire/event-codec.js";
-import type { RevocationContext } from "./revocation-context.js";
-import { parseSubscription, type Subscription } from "./subscription.js";
+} from "../../revocations/sync/sync-result.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { SYNC_RULES } from "../validation/watch-rules.ts";
+import { encodeSyncResponse } from "../wire/event-codec.ts";
+import type { RevocationContext } from "./revocation-context.ts";
+import { parseSubscription, type Subscription } from "./subscription.ts";
 
 /** A Sync whose request has been validated. */
 export interface ParsedSync extends Subscription {

@@ -1,15 +1,15 @@
 import type { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import { RpcError } from "../../calls/status.js";
-import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
+import { RpcError } from "../../calls/status.ts";
+import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.ts";
 import {
   TooManyWatchersError,
   WatchDrainingError,
-} from "../../revocations/stream/watcher-registry.js";
-import type { CloseCause } from "../../revocations/stream/watcher-types.js";
-import type { AdmittedStream } from "../pipeline/server-stream.js";
-import type { RevocationContext } from "./revocation-context.js";
-import { parseSubscription } from "./subscription.js";
+} from "../../revocations/stream/watcher-registry.ts";
+import type { CloseCause } from "../../revocations/stream/watcher-types.ts";
+import type { AdmittedStream } from "../pipeline/server-stream.ts";
+import type { RevocationContext } from "./revocation-context.ts";
+import { parseSubscription } from "./subscription.ts";
 
 /** Serves a WatchRevocations stream. It always ends with an error, because the log has no end. */
 export async function watchRevocations(

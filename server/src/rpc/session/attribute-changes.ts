@@ -1,14 +1,14 @@
-import { type DeniedNames, findDeniedName } from "../../session/denied-names.js";
+import { type DeniedNames, findDeniedName } from "../../session/denied-names.ts";
 import {
   ANONYMOUS_ATTRIBUTE_BYTES_MAX,
   ATTRIBUTE_BYTES_MAX,
   ATTRIBUTES_MAX,
   DEFAULT_POLICY,
   PRIVATE_ATTRIBUTE_BYTES_MAX,
-} from "../../session/policy.js";
-import { afterLogin, afterUpdate, withoutDigests } from "../../session/replaced-values.js";
-import { invalidField, utf8Bytes } from "../validation/field-rules.js";
-import { policyNameOf, type SessionContext } from "./session-context.js";
+} from "../../session/policy.ts";
+import { afterLogin, afterUpdate, withoutDigests } from "../../session/replaced-values.ts";
+import { invalidField, utf8Bytes } from "../validation/field-rules.ts";
+import { policyNameOf, type SessionContext } from "./session-context.ts";
 
 /*
  * Applies a request's changes to attributes, under the current limits of the session's policy.

@@ -1,6 +1,6 @@
 import type { Session } from "@coatcheck/proto";
 
-import { RpcError } from "../../calls/status.js";
+import { RpcError } from "../../calls/status.ts";
 
 /*
  * Keeps a write that was derived from older data from undoing UpdateSubjectSessions (P-142). Only the

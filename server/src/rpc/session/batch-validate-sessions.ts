@@ -1,26 +1,26 @@
 import { type BatchValidateSessionsRequest, type ValidateSessionRequest } from "@coatcheck/proto";
 
-import type { RpcError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { partitionOf } from "../../session/partition.js";
-import type { AuditOrigin } from "../../store/commands/common.js";
-import { inSteps } from "../../store/steps.js";
-import { requireTenant } from "../auth/authorization.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { BATCH_RULES } from "../validation/session-rules.js";
+import type { RpcError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { partitionOf } from "../../session/partition.ts";
+import type { AuditOrigin } from "../../store/commands/common.ts";
+import { inSteps } from "../../store/steps.ts";
+import { requireTenant } from "../auth/authorization.ts";
+import { enforceRules, invalidField } from "../validation/field-rules.ts";
+import { BATCH_RULES } from "../validation/session-rules.ts";
 import {
   BATCH_FIELDS,
   encodeBatchResponse,
   encodeFailure,
   type ItemResult,
-} from "../wire/item-results.js";
-import type { SessionContext } from "./session-context.js";
+} from "../wire/item-results.ts";
+import type { SessionContext } from "./session-context.ts";
 import {
   malformedTokenResponse,
   type ParsedValidation,
   validateInStore,
   parseValidateRequest,
-} from "./validate-session.js";
+} from "./validate-session.ts";
 
 /*
  * BatchValidateSessions validates many tokens with few Redis script calls, because the store

@@ -2,27 +2,27 @@ import { randomBytes } from "node:crypto";
 
 import { type RotateSessionResponse, Session } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { RpcError } from "../../calls/status.js";
-import { toWireRevision } from "../../session/codec/convert.js";
-import { keyDigest, subjectPartition } from "../../session/partition.js";
-import { mintSessionId, tokenDigest } from "../../session/token.js";
-import { privateAttributesOf } from "../../store/codec/session-codec.js";
-import type { AuditOrigin, IdempotentRequest } from "../../store/commands/common.js";
-import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
-import type { ReplaceResult } from "../../store/commands/rotate-session.js";
-import { afterFirstWrite, peekToken } from "../../store/steps.js";
-import { preconditionOf } from "../auth/authorization.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
-import { policyNameAtLogin, effectivePolicy } from "./effective-policy.js";
+import { randomBase62 } from "../../base/random.ts";
+import { RpcError } from "../../calls/status.ts";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import { keyDigest, subjectPartition } from "../../session/partition.ts";
+import { mintSessionId, tokenDigest } from "../../session/token.ts";
+import { privateAttributesOf } from "../../store/codec/session-codec.ts";
+import type { AuditOrigin, IdempotentRequest } from "../../store/commands/common.ts";
+import type { RevocationCause } from "../../store/commands/revoke-sessions.ts";
+import type { ReplaceResult } from "../../store/commands/rotate-session.ts";
+import { afterFirstWrite, peekToken } from "../../store/steps.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { changeAttributes, changePrivateAttributes } from "./attribute-changes.ts";
+import { policyNameAtLogin, effectivePolicy } from "./effective-policy.ts";
 import {
   countCreation,
   type Created,
   type NewSession,
   refuseUnlessCreated,
   storeNewSession,
-} from "./new-session.js";
+} from "./new-session.ts";
 import {
   deriveSuccessor,
   encodeLoginData,
@@ -30,9 +30,9 @@ import {
   refuse,
   type RequestedRotation,
   rotationRecord,
-} from "./requested-rotation.js";
-import { rotatedResponse, rotateInPlace } from "./rotate-in-place.js";
-import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.js";
+} from "./requested-rotation.ts";
+import { rotatedResponse, rotateInPlace } from "./rotate-in-place.ts";
+import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.ts";
 
 /*
  * The part of RotateSession that assigns a subject to an anonymous session at login.

@@ -1,7 +1,7 @@
 import { Session } from "@coatcheck/proto";
 
-import type { Precondition } from "../../store/commands/common.js";
-import type { SessionContext } from "./session-context.js";
+import type { Precondition } from "../../store/commands/common.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /** True if the session exists and has no subject, so that its changes use the visitors' quota. */
 export async function isAnonymous(

@@ -1,8 +1,8 @@
 import { type CreateSessionResponse, CreateSessionRequest } from "@coatcheck/proto";
 import { encodeItem } from "@coatcheck/proto/internal/item-frames";
 
-import { toWireRevision } from "../../session/codec/convert.js";
-import type { SessionPolicy } from "../../session/policy.js";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import type { SessionPolicy } from "../../session/policy.ts";
 import {
   deriveRecoverySecret,
   deriveSecret,
@@ -12,11 +12,11 @@ import {
   randomNonce,
   randomSecret,
   tokenDigest,
-} from "../../session/token.js";
-import { sessionOf, sortedAttributes } from "../../store/codec/session-codec.js";
-import { requestRecord, requestSuperseded } from "../common/idempotency.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { effectivePolicy } from "./effective-policy.js";
+} from "../../session/token.ts";
+import { sessionOf, sortedAttributes } from "../../store/codec/session-codec.ts";
+import { requestRecord, requestSuperseded } from "../common/idempotency.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { effectivePolicy } from "./effective-policy.ts";
 import {
   checkAttributes,
   countCreation,
@@ -26,9 +26,9 @@ import {
   partitionFor,
   refuseUnlessCreated,
   storeNewSession,
-} from "./new-session.js";
-import { inheritance } from "./predecessor.js";
-import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.js";
+} from "./new-session.ts";
+import { inheritance } from "./predecessor.ts";
+import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.ts";
 
 /*
  * CreateSession, and why it is safe to retry.

@@ -10,12 +10,12 @@ import {
   millisToDuration,
   toWireEnd,
   toWireOutcome,
-} from "../../session/codec/convert.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { DELEGATE_RULES } from "../validation/session-rules.js";
-import type { SessionContext } from "./session-context.js";
-import { parseValidateRequest, withProof } from "./validate-session.js";
+} from "../../session/codec/convert.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules, invalidField } from "../validation/field-rules.ts";
+import { DELEGATE_RULES } from "../validation/session-rules.ts";
+import type { SessionContext } from "./session-context.ts";
+import { parseValidateRequest, withProof } from "./validate-session.ts";
 
 /** Exchanges a valid session token for a delegation token (P-147, P-160). */
 export async function delegateSession(

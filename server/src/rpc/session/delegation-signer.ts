@@ -1,12 +1,12 @@
 import { generateKeySync, type KeyObject, timingSafeEqual } from "node:crypto";
 import { crc32 } from "node:zlib";
 
-import { formatDuration } from "../../base/duration.js";
-import type { Log } from "../../base/log.js";
-import { RpcError } from "../../calls/status.js";
-import type { CallerDirectory } from "../../configuration/callers/caller-directory.js";
-import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
-import type { Keyring } from "../../session/cipher.js";
+import { formatDuration } from "../../base/duration.ts";
+import type { Log } from "../../base/log.ts";
+import { RpcError } from "../../calls/status.ts";
+import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
+import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.ts";
+import type { Keyring } from "../../session/cipher.ts";
 import {
   type DelegationClaims,
   type DelegationLifetimes,
@@ -16,12 +16,12 @@ import {
   type ProofClaims,
   signDelegation,
   signProof,
-} from "../../session/delegation-token.js";
-import { partitionOf } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import type { ValidateCommand } from "../../store/commands/validate-session.js";
-import type { Store } from "../../store/store.js";
-import { invalidField } from "../validation/field-rules.js";
+} from "../../session/delegation-token.ts";
+import { partitionOf } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { ValidateCommand } from "../../store/commands/validate-session.ts";
+import type { Store } from "../../store/store.ts";
+import { invalidField } from "../validation/field-rules.ts";
 
 const LIFETIME_DEFAULT_MS = 300_000;
 const LIFETIME_MIN_MS = 1_000;

@@ -6,13 +6,13 @@ import type {
   SessionLifetime,
 } from "@coatcheck/proto";
 
-import { floorMillis } from "../../session/codec/convert.js";
-import type { SessionPolicy } from "../../session/policy.js";
-import { evaluateRequirements, toStoredAuthentication } from "../../session/rules/checks.js";
-import { idleLimitMs } from "../../session/rules/liveness.js";
-import { toStatedAuthentication } from "../../store/codec/session-codec.js";
-import { invalidField } from "../validation/field-rules.js";
-import { policyFor, policyNameOf, type SessionContext } from "./session-context.js";
+import { floorMillis } from "../../session/codec/convert.ts";
+import type { SessionPolicy } from "../../session/policy.ts";
+import { evaluateRequirements, toStoredAuthentication } from "../../session/rules/checks.ts";
+import { idleLimitMs } from "../../session/rules/liveness.ts";
+import { toStatedAuthentication } from "../../store/codec/session-codec.ts";
+import { invalidField } from "../validation/field-rules.ts";
+import { policyFor, policyNameOf, type SessionContext } from "./session-context.ts";
 
 /**
  * The time allowed for a creation to reach the store, which equals the SDK's call deadline. It is

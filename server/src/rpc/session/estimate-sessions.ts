@@ -1,7 +1,7 @@
-import type { Clock } from "../../base/clock.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import type { SessionFilter } from "../../store/commands/read-sessions.js";
-import type { SessionStore } from "../../store/session-store.js";
+import type { Clock } from "../../base/clock.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import type { SessionFilter } from "../../store/commands/read-sessions.ts";
+import type { SessionStore } from "../../store/session-store.ts";
 
 /*
  * Estimates how many active sessions of a tenant match a filter.

@@ -1,15 +1,15 @@
 import { type GetSessionRequest, type GetSessionResponse, Session } from "@coatcheck/proto";
 import { selectAttributes } from "@coatcheck/proto/internal/select-attributes";
 
-import { RpcError } from "../../calls/status.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { millisToTimestamp } from "../../session/codec/convert.js";
-import { withoutDigests } from "../../session/replaced-values.js";
-import { privateAttributesOf, sessionOf, usageOf } from "../../store/codec/session-codec.js";
-import { preconditionOf } from "../auth/authorization.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { GET_RULES } from "../validation/session-rules.js";
-import type { SessionContext } from "./session-context.js";
+import { RpcError } from "../../calls/status.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { millisToTimestamp } from "../../session/codec/convert.ts";
+import { withoutDigests } from "../../session/replaced-values.ts";
+import { privateAttributesOf, sessionOf, usageOf } from "../../store/codec/session-codec.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { GET_RULES } from "../validation/session-rules.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /** Reads one session, live or ended. */
 export async function getSession(

@@ -1,13 +1,13 @@
 import type { ListSessionsRequest, ListSessionsResponse } from "@coatcheck/proto";
 
-import { PAGE_SIZE_DEFAULT } from "../../overload/shedding/weights.js";
-import { parseSessionId } from "../../session/token.js";
-import { sessionOf } from "../../store/codec/session-codec.js";
-import type { ListCursor, ListPage } from "../../store/commands/read-sessions.js";
-import { fitPage } from "../../store/steps.js";
-import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.js";
-import { LIST_RULES } from "../validation/session-rules.js";
-import type { SessionContext } from "./session-context.js";
+import { PAGE_SIZE_DEFAULT } from "../../overload/shedding/weights.ts";
+import { parseSessionId } from "../../session/token.ts";
+import { sessionOf } from "../../store/codec/session-codec.ts";
+import type { ListCursor, ListPage } from "../../store/commands/read-sessions.ts";
+import { fitPage } from "../../store/steps.ts";
+import { decodePageToken, enforceRules, invalidPageToken } from "../validation/field-rules.ts";
+import { LIST_RULES } from "../validation/session-rules.ts";
+import type { SessionContext } from "./session-context.ts";
 
 const PAGE_TOKEN = /^(\d{1,16})\.([0-9A-Za-z]{24})$/;
 

@@ -1,12 +1,12 @@
-import { RpcError } from "../../calls/status.js";
-import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
-import type { RevocationEvent } from "../../session/event.js";
-import { formatMarker, type LoginStart, parseMarker } from "../../session/login-marker.js";
-import { keyDigest, partitionOf } from "../../session/partition.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
-import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
-import { StoreUnavailableError } from "../../store/store-error.js";
-import type { Store } from "../../store/store.js";
+import { RpcError } from "../../calls/status.ts";
+import type { RevocationHub } from "../../revocations/log/revocation-hub.ts";
+import type { RevocationEvent } from "../../session/event.ts";
+import { formatMarker, type LoginStart, parseMarker } from "../../session/login-marker.ts";
+import { keyDigest, partitionOf } from "../../session/partition.ts";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
+import type { CreateCommand, CreateResult } from "../../store/commands/create-session.ts";
+import { StoreUnavailableError } from "../../store/store-error.ts";
+import type { Store } from "../../store/store.ts";
 
 /*
  * Refuses a login that began before a revocation of its subject (S-65).

@@ -1,16 +1,16 @@
 import { type LookupSessionsRequest, type LookupSessionsResponse, Session } from "@coatcheck/proto";
 
-import { exchangeMapping, VOID_MAPPING } from "../../session/foreign-id.js";
-import { labelDigest, PARTITION_COUNT } from "../../session/partition.js";
-import { sessionOf } from "../../store/codec/session-codec.js";
-import type { LabelQuery, ListCursor } from "../../store/commands/read-sessions.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { SessionStore } from "../../store/session-store.js";
-import { fitPage } from "../../store/steps.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { LOOKUP_RULES } from "../validation/session-rules.js";
-import type { SessionContext } from "./session-context.js";
+import { exchangeMapping, VOID_MAPPING } from "../../session/foreign-id.ts";
+import { labelDigest, PARTITION_COUNT } from "../../session/partition.ts";
+import { sessionOf } from "../../store/codec/session-codec.ts";
+import type { LabelQuery, ListCursor } from "../../store/commands/read-sessions.ts";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
+import type { SessionStore } from "../../store/session-store.ts";
+import { fitPage } from "../../store/steps.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { LOOKUP_RULES } from "../validation/session-rules.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /*
  * A label's index entry is in its session's partition, so that the creation writes it atomically

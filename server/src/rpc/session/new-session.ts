@@ -2,32 +2,32 @@ import { randomInt } from "node:crypto";
 
 import type { CreateSessionRequest } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { internalError, RpcError } from "../../calls/status.js";
-import { millisToDuration, toWireBindingPolicy } from "../../session/codec/convert.js";
+import { randomBase62 } from "../../base/random.ts";
+import { internalError, RpcError } from "../../calls/status.ts";
+import { millisToDuration, toWireBindingPolicy } from "../../session/codec/convert.ts";
 import {
   hashParts,
   labelDigest,
   PARTITION_COUNT,
   partitionShare,
   subjectPartition,
-} from "../../session/partition.js";
-import { tokenDigest } from "../../session/token.js";
+} from "../../session/partition.ts";
+import { tokenDigest } from "../../session/token.ts";
 import {
   encodePrivateData,
   encodeSessionData,
   type SessionData,
   toStatedAuthentication,
-} from "../../store/codec/session-codec.js";
-import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
-import { routineShare } from "../../store/memory-order.js";
-import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
-import { subjectUpdateConflict } from "./base-version.js";
-import type { EffectivePolicy } from "./effective-policy.js";
-import type { Continued } from "./login-markers.js";
-import type { SessionContext } from "./session-context.js";
+} from "../../store/codec/session-codec.ts";
+import type { CreateCommand, CreateResult } from "../../store/commands/create-session.ts";
+import { routineShare } from "../../store/memory-order.ts";
+import { refuseReusedId, requestSuperseded } from "../common/idempotency.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { changeAttributes, changePrivateAttributes } from "./attribute-changes.ts";
+import { subjectUpdateConflict } from "./base-version.ts";
+import type { EffectivePolicy } from "./effective-policy.ts";
+import type { Continued } from "./login-markers.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /** The parts of a new session that differ between creation, login, recovery and import. */
 export interface NewSession extends Pick<

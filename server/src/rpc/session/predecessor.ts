@@ -2,16 +2,16 @@ import { isDeepStrictEqual } from "node:util";
 
 import { type CreateSessionRequest, Predecessor, Session } from "@coatcheck/proto";
 
-import { floorMillis, fromWireRevision } from "../../session/codec/convert.js";
-import { awaitsSuccessor } from "../../session/outcome.js";
-import { wasReplaced } from "../../session/replaced-values.js";
-import { parseToken, tokenDigest } from "../../session/token.js";
-import { privateAttributesOf } from "../../store/codec/session-codec.js";
-import { peekToken } from "../../store/steps.js";
-import { changePrivateAttributes } from "./attribute-changes.js";
-import { missesSubjectUpdate, NO_VERSION } from "./base-version.js";
-import type { NewSession } from "./new-session.js";
-import type { SessionContext } from "./session-context.js";
+import { floorMillis, fromWireRevision } from "../../session/codec/convert.ts";
+import { awaitsSuccessor } from "../../session/outcome.ts";
+import { wasReplaced } from "../../session/replaced-values.ts";
+import { parseToken, tokenDigest } from "../../session/token.ts";
+import { privateAttributesOf } from "../../store/codec/session-codec.ts";
+import { peekToken } from "../../store/steps.ts";
+import { changePrivateAttributes } from "./attribute-changes.ts";
+import { missesSubjectUpdate, NO_VERSION } from "./base-version.ts";
+import type { NewSession } from "./new-session.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /*
  * What a new session inherits from the one that its user has just replaced.

@@ -2,42 +2,42 @@ import { randomBytes } from "node:crypto";
 
 import { type RecoverSessionRequest, type RecoverSessionResponse, Session } from "@coatcheck/proto";
 
-import { RpcError } from "../../calls/status.js";
+import { RpcError } from "../../calls/status.ts";
 import {
   floorMillis,
   toWireEnd,
   toWireOutcome,
   toWireRevision,
-} from "../../session/codec/convert.js";
-import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
+} from "../../session/codec/convert.ts";
+import type { SessionEnd, ValidationOutcome } from "../../session/outcome.ts";
 import {
   mintSessionId,
   type ParsedToken,
   parseRecoveryToken,
   tokenDigest,
-} from "../../session/token.js";
-import { privateAttributesOf, sessionOf } from "../../store/codec/session-codec.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import { preconditionOf } from "../auth/authorization.js";
-import { requestRecord } from "../common/idempotency.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { RECOVER_RULES } from "../validation/session-rules.js";
-import { isAnonymous } from "./change-quota.js";
+} from "../../session/token.ts";
+import { privateAttributesOf, sessionOf } from "../../store/codec/session-codec.ts";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import { requestRecord } from "../common/idempotency.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules, invalidField } from "../validation/field-rules.ts";
+import { RECOVER_RULES } from "../validation/session-rules.ts";
+import { isAnonymous } from "./change-quota.ts";
 import {
   countCreation,
   type Created,
   type NewSession,
   refuseUnlessCreated,
   storeNewSession,
-} from "./new-session.js";
-import { allowsRecovery, deriveSuccessor } from "./requested-rotation.js";
+} from "./new-session.ts";
+import { allowsRecovery, deriveSuccessor } from "./requested-rotation.ts";
 import {
   policyFor,
   policyNameOf,
   refuseWhileStopped,
   type SessionContext,
-} from "./session-context.js";
+} from "./session-context.ts";
 
 /*
  * RecoverSession continues a session that expired through inactivity as a new session, once.

@@ -4,11 +4,11 @@ import type {
   ReportRefusalsResponse,
 } from "@coatcheck/proto";
 
-import { fromWireOutcome } from "../../session/codec/convert.js";
-import type { AuditOrigin } from "../../store/commands/common.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { COUNT_RULES, REFUSAL_RULES, REPORT_RULES } from "../validation/refusal-rules.js";
-import type { SessionContext } from "./session-context.js";
+import { fromWireOutcome } from "../../session/codec/convert.ts";
+import type { AuditOrigin } from "../../store/commands/common.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { COUNT_RULES, REFUSAL_RULES, REPORT_RULES } from "../validation/refusal-rules.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /**
  * Records validations that an SDK rejected from its cache. Binding mismatches get one audit entry

@@ -1,19 +1,19 @@
 import { RotateSessionRequest, type RotateSessionResponse, type Session } from "@coatcheck/proto";
 
-import { toWireEnd, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
-import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.js";
-import type { Revision } from "../../session/revision.js";
+import { toWireEnd, toWireOutcome, toWireRevision } from "../../session/codec/convert.ts";
+import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.ts";
+import type { Revision } from "../../session/revision.ts";
 import {
   deriveRecoverySecret,
   deriveSecret,
   formatRecoveryToken,
   formatToken,
   type ParsedToken,
-} from "../../session/token.js";
-import { sortedAttributes } from "../../store/codec/session-codec.js";
-import type { IdempotentRequest } from "../../store/commands/common.js";
-import { requestRecord } from "../common/idempotency.js";
-import { policyNameOf, type SessionContext } from "./session-context.js";
+} from "../../session/token.ts";
+import { sortedAttributes } from "../../store/codec/session-codec.ts";
+import type { IdempotentRequest } from "../../store/commands/common.ts";
+import { requestRecord } from "../common/idempotency.ts";
+import { policyNameOf, type SessionContext } from "./session-context.ts";
 
 /*
  * Code shared by `bind-subject.ts` and `rotate-in-place.ts`, the two paths of RotateSession.

@@ -4,17 +4,17 @@ import {
   type RevokeSessionResponse,
 } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { toWireRevision } from "../../session/codec/convert.js";
-import { parseToken, tokenDigest } from "../../session/token.js";
-import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-sessions.js";
-import { preconditionOf } from "../auth/authorization.js";
-import { refuseReusedId, requestRecord } from "../common/idempotency.js";
-import { causeEffect, causeOf } from "../common/revocation.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { REVOKE_RULES } from "../validation/revoke-rules.js";
-import type { SessionContext } from "./session-context.js";
+import { randomBase62 } from "../../base/random.ts";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import { parseToken, tokenDigest } from "../../session/token.ts";
+import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-sessions.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
+import { causeEffect, causeOf } from "../common/revocation.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { REVOKE_RULES } from "../validation/revoke-rules.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /** The session to revoke, identified by its id or by a token. */
 interface SessionToRevoke {

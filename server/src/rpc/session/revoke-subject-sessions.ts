@@ -1,20 +1,20 @@
 import type { RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { internalError, RpcError } from "../../calls/status.js";
-import { toWireRevision } from "../../session/codec/convert.js";
-import { subjectPartition } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import type { IdempotentRequest } from "../../store/commands/common.js";
-import type { DeviceProgress, RevokeScopeResult } from "../../store/commands/revoke-sessions.js";
-import { afterFirstWrite } from "../../store/steps.js";
-import { tooManyCutoffs } from "../common/every-partition.js";
-import { refuseReusedId, requestRecord } from "../common/idempotency.js";
-import { causeEffect, causeOf } from "../common/revocation.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { REVOKE_SUBJECT_RULES } from "../validation/revoke-rules.js";
-import type { SessionContext } from "./session-context.js";
+import { randomBase62 } from "../../base/random.ts";
+import { internalError, RpcError } from "../../calls/status.ts";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import { subjectPartition } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { IdempotentRequest } from "../../store/commands/common.ts";
+import type { DeviceProgress, RevokeScopeResult } from "../../store/commands/revoke-sessions.ts";
+import { afterFirstWrite } from "../../store/steps.ts";
+import { tooManyCutoffs } from "../common/every-partition.ts";
+import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
+import { causeEffect, causeOf } from "../common/revocation.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { REVOKE_SUBJECT_RULES } from "../validation/revoke-rules.ts";
+import type { SessionContext } from "./session-context.ts";
 
 // At ten sessions per batch, this covers 100,000 sessions of one device. More than that indicates a
 // runaway issuer. A retry with the same request id continues where the call stopped.

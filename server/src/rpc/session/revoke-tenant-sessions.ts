@@ -4,13 +4,13 @@ import {
   type RevokeTenantSessionsResponse,
 } from "@coatcheck/proto";
 
-import { ceilMillis, toWireRevision } from "../../session/codec/convert.js";
-import { encodeFilter } from "../../session/codec/search-filter.js";
-import { revokeInEveryPartition } from "../common/every-partition.js";
-import { causeEffect, causeOf } from "../common/revocation.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { estimateSessions, type SessionEstimate } from "./estimate-sessions.js";
-import type { SessionContext } from "./session-context.js";
+import { ceilMillis, toWireRevision } from "../../session/codec/convert.ts";
+import { encodeFilter } from "../../session/codec/search-filter.ts";
+import { revokeInEveryPartition } from "../common/every-partition.ts";
+import { causeEffect, causeOf } from "../common/revocation.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { estimateSessions, type SessionEstimate } from "./estimate-sessions.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /**
  * Revokes a tenant's sessions with one cutoff per partition, or only counts them in a dry run. The

@@ -2,20 +2,20 @@ import { randomBytes } from "node:crypto";
 
 import { type RotateSessionRequest, type RotateSessionResponse, Session } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
-import { tokenDigest } from "../../session/token.js";
+import { randomBase62 } from "../../base/random.ts";
+import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.ts";
+import { tokenDigest } from "../../session/token.ts";
 import {
   encodeSessionData,
   sessionOf,
   toStatedAuthentication,
-} from "../../store/codec/session-codec.js";
-import type { Precondition } from "../../store/commands/common.js";
-import type { RotateCommand, RotateResult } from "../../store/commands/rotate-session.js";
-import { preconditionOf } from "../auth/authorization.js";
-import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { isAnonymous } from "./change-quota.js";
+} from "../../store/codec/session-codec.ts";
+import type { Precondition } from "../../store/commands/common.ts";
+import type { RotateCommand, RotateResult } from "../../store/commands/rotate-session.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import { refuseReusedId, requestSuperseded } from "../common/idempotency.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { isAnonymous } from "./change-quota.ts";
 import {
   allowsRecovery,
   deriveSuccessor,
@@ -23,9 +23,9 @@ import {
   refuse,
   type RequestedRotation,
   rotationRecord,
-} from "./requested-rotation.js";
-import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.js";
-import { versionConflict } from "./update-session.js";
+} from "./requested-rotation.ts";
+import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.ts";
+import { versionConflict } from "./update-session.ts";
 
 /** The final result of a rotation, after any retries for version conflicts. */
 type FinalRotation = Exclude<RotateResult, { kind: "version-conflict" | "request-id-reused" }>;

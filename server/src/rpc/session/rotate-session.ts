@@ -1,13 +1,13 @@
 import type { RotateSessionRequest, RotateSessionResponse } from "@coatcheck/proto";
 
-import { fromWireTrigger } from "../../session/codec/convert.js";
-import { parseToken, tokenDigest } from "../../session/token.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules, invalidField, type RuleTable } from "../validation/field-rules.js";
-import { bindSubject } from "./bind-subject.js";
-import { refuse } from "./requested-rotation.js";
-import { rotateInPlace } from "./rotate-in-place.js";
-import type { SessionContext } from "./session-context.js";
+import { fromWireTrigger } from "../../session/codec/convert.ts";
+import { parseToken, tokenDigest } from "../../session/token.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules, invalidField, type RuleTable } from "../validation/field-rules.ts";
+import { bindSubject } from "./bind-subject.ts";
+import { refuse } from "./requested-rotation.ts";
+import { rotateInPlace } from "./rotate-in-place.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /**
  * Replaces a session's token. If the request sets `bind_subject` for an anonymous session, a new

@@ -1,21 +1,21 @@
-import type { Clock } from "../../base/clock.js";
-import type { KeyedMutex } from "../../base/keyed-mutex.js";
-import type { Log } from "../../base/log.js";
-import { RpcError } from "../../calls/status.js";
-import type { RateLimits } from "../../overload/limits/rate-limits.js";
-import type { IncidentTracker } from "../../revocations/log/incident-tracker.js";
-import type { Keyring } from "../../session/cipher.js";
-import type { DeniedNames } from "../../session/denied-names.js";
-import type { ValidationOutcome } from "../../session/outcome.js";
-import { DEFAULT_POLICY_NAME, type SessionPolicy, type TenantRules } from "../../session/policy.js";
-import type { AuditOrigin } from "../../store/commands/common.js";
-import type { ValidateCommand } from "../../store/commands/validate-session.js";
-import type { SessionStore } from "../../store/session-store.js";
-import type { PropagationWaiter } from "../common/propagation.js";
-import type { RevocationCounters } from "../common/revocation.js";
-import type { DelegationSigner } from "./delegation-signer.js";
-import type { LoginMarkers } from "./login-markers.js";
-import type { SessionSigner } from "./session-signer.js";
+import type { Clock } from "../../base/clock.ts";
+import type { KeyedMutex } from "../../base/keyed-mutex.ts";
+import type { Log } from "../../base/log.ts";
+import { RpcError } from "../../calls/status.ts";
+import type { RateLimits } from "../../overload/limits/rate-limits.ts";
+import type { IncidentTracker } from "../../revocations/log/incident-tracker.ts";
+import type { Keyring } from "../../session/cipher.ts";
+import type { DeniedNames } from "../../session/denied-names.ts";
+import type { ValidationOutcome } from "../../session/outcome.ts";
+import { DEFAULT_POLICY_NAME, type SessionPolicy, type TenantRules } from "../../session/policy.ts";
+import type { AuditOrigin } from "../../store/commands/common.ts";
+import type { ValidateCommand } from "../../store/commands/validate-session.ts";
+import type { SessionStore } from "../../store/session-store.ts";
+import type { PropagationWaiter } from "../common/propagation.ts";
+import type { RevocationCounters } from "../common/revocation.ts";
+import type { DelegationSigner } from "./delegation-signer.ts";
+import type { LoginMarkers } from "./login-markers.ts";
+import type { SessionSigner } from "./session-signer.ts";
 
 interface SessionCounters extends RevocationCounters {
   /** Counts the outcome of a ValidateSession call or of one batch item. */

@@ -3,16 +3,16 @@ import { hash } from "node:crypto";
 import type { SignedSession } from "@coatcheck/proto";
 import { sealSignedSession } from "@coatcheck/proto/internal/signed-session";
 
-import type { CallerDirectory } from "../../configuration/callers/caller-directory.js";
-import { LOCAL_CALLER, mayAccessTenant } from "../../configuration/callers/caller.js";
-import type { IncidentTracker } from "../../revocations/log/incident-tracker.js";
-import type { Keyring } from "../../session/cipher.js";
-import { millisToDuration, toWireRevision } from "../../session/codec/convert.js";
-import { decryptRecord } from "../../store/codec/encrypted-data.js";
-import type { ValidateReply } from "../../store/commands/validate-session.js";
-import { encodeValidateReply, validForMs } from "../wire/validate-reply.js";
-import type { SignedToken } from "./delegation-signer.js";
-import type { SignedSessionKeyring } from "./signed-session-keyring.js";
+import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
+import { LOCAL_CALLER, mayAccessTenant } from "../../configuration/callers/caller.ts";
+import type { IncidentTracker } from "../../revocations/log/incident-tracker.ts";
+import type { Keyring } from "../../session/cipher.ts";
+import { millisToDuration, toWireRevision } from "../../session/codec/convert.ts";
+import { decryptRecord } from "../../store/codec/encrypted-data.ts";
+import type { ValidateReply } from "../../store/commands/validate-session.ts";
+import { encodeValidateReply, validForMs } from "../wire/validate-reply.ts";
+import type { SignedToken } from "./delegation-signer.ts";
+import type { SignedSessionKeyring } from "./signed-session-keyring.ts";
 
 interface SignerSettings {
   readonly callers: CallerDirectory | undefined;

@@ -1,11 +1,11 @@
 import { hash, type KeyObject } from "node:crypto";
 
-import type { Log } from "../../base/log.js";
-import type { Caller } from "../../configuration/callers/caller.js";
-import { DerivedKeys } from "../../session/signed-session-keys.js";
-import type { Store } from "../../store/store.js";
-import { type SignedSessionGrant, toWireTimes } from "../wire/event-codec.js";
-import { type DelegationSigner, keyNameOf } from "./delegation-signer.js";
+import type { Log } from "../../base/log.ts";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { DerivedKeys } from "../../session/signed-session-keys.ts";
+import type { Store } from "../../store/store.ts";
+import { type SignedSessionGrant, toWireTimes } from "../wire/event-codec.ts";
+import { type DelegationSigner, keyNameOf } from "./delegation-signer.ts";
 
 interface KeyringContext {
   readonly isConfigured: () => boolean;

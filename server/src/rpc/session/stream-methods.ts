@@ -2,10 +2,10 @@ import * as wire from "@coatcheck/proto";
 import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import type { handleBidiStreamingCall } from "@grpc/grpc-js";
 
-import type { ItemMethod } from "../pipeline/admitted-item.js";
-import { type StreamContext, streamItems } from "../pipeline/stream-items.js";
-import type { SessionContext } from "./session-context.js";
-import { type SharedHandlers, sharedHandlers } from "./session-service.js";
+import type { ItemMethod } from "../pipeline/admitted-item.ts";
+import { type StreamContext, streamItems } from "../pipeline/stream-items.ts";
+import type { SessionContext } from "./session-context.ts";
+import { type SharedHandlers, sharedHandlers } from "./session-service.ts";
 
 type RequestOf<Name extends keyof SharedHandlers> = Parameters<SharedHandlers[Name]>[0];
 type ResponseOf<Name extends keyof SharedHandlers> = Awaited<ReturnType<SharedHandlers[Name]>>;

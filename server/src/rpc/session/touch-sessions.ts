@@ -1,12 +1,12 @@
 import type { TouchSessionsRequest, TouchSessionsResponse } from "@coatcheck/proto";
 
-import { allowedTenantIds, type Caller } from "../../configuration/callers/caller.js";
-import { ceilMillis, millisToDuration, toWireOutcome } from "../../session/codec/convert.js";
-import { partitionOf } from "../../session/partition.js";
-import type { SessionTouch } from "../../store/commands/touch-sessions.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { TOUCH_ITEM_RULES, TOUCH_RULES } from "../validation/session-rules.js";
-import type { SessionContext } from "./session-context.js";
+import { allowedTenantIds, type Caller } from "../../configuration/callers/caller.ts";
+import { ceilMillis, millisToDuration, toWireOutcome } from "../../session/codec/convert.ts";
+import { partitionOf } from "../../session/partition.ts";
+import type { SessionTouch } from "../../store/commands/touch-sessions.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { TOUCH_ITEM_RULES, TOUCH_RULES } from "../validation/session-rules.ts";
+import type { SessionContext } from "./session-context.ts";
 
 interface Group {
   readonly indexes: number[];

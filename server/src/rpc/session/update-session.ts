@@ -1,31 +1,31 @@
 import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { RpcError } from "../../calls/status.js";
-import { isLeaseWrite } from "../../overload/limits/lease-write.js";
-import { floorMillis, millisToDuration, toWireRevision } from "../../session/codec/convert.js";
-import { idleLimitMs } from "../../session/rules/liveness.js";
+import { randomBase62 } from "../../base/random.ts";
+import { RpcError } from "../../calls/status.ts";
+import { isLeaseWrite } from "../../overload/limits/lease-write.ts";
+import { floorMillis, millisToDuration, toWireRevision } from "../../session/codec/convert.ts";
+import { idleLimitMs } from "../../session/rules/liveness.ts";
 import {
   encodePrivateData,
   encodeSessionData,
   privateAttributesOf,
   sessionOf,
   sortedAttributes,
-} from "../../store/codec/session-codec.js";
-import { valuesDigest } from "../../store/codec/values-digest.js";
-import type { HeldRecord, SessionRecord } from "../../store/commands/session-record.js";
-import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
-import { preconditionOf } from "../auth/authorization.js";
-import { refuseReusedId, requestRecord } from "../common/idempotency.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { UPDATE_RULES } from "../validation/session-rules.js";
-import { validationAfterUpdate } from "../wire/validate-reply.js";
-import { changeAttributes, updatePrivateAttributes } from "./attribute-changes.js";
-import { missesSubjectUpdate, NO_VERSION, subjectUpdateConflict } from "./base-version.js";
-import { isAnonymous } from "./change-quota.js";
-import { sessionNotFound } from "./get-session.js";
-import { CONFLICT_ATTEMPTS_MAX, policyNameOf, type SessionContext } from "./session-context.js";
+} from "../../store/codec/session-codec.ts";
+import { valuesDigest } from "../../store/codec/values-digest.ts";
+import type { HeldRecord, SessionRecord } from "../../store/commands/session-record.ts";
+import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.ts";
+import { preconditionOf } from "../auth/authorization.ts";
+import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { UPDATE_RULES } from "../validation/session-rules.ts";
+import { validationAfterUpdate } from "../wire/validate-reply.ts";
+import { changeAttributes, updatePrivateAttributes } from "./attribute-changes.ts";
+import { missesSubjectUpdate, NO_VERSION, subjectUpdateConflict } from "./base-version.ts";
+import { isAnonymous } from "./change-quota.ts";
+import { sessionNotFound } from "./get-session.ts";
+import { CONFLICT_ATTEMPTS_MAX, policyNameOf, type SessionContext } from "./session-context.ts";
 
 /** The longest idle timeout that a policy may have. It limits a policy that has none. */
 const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;

@@ -5,26 +5,26 @@ import {
   type UpdateSubjectSessionsResponse,
 } from "@coatcheck/proto";
 
-import { randomBase62 } from "../../base/random.js";
-import { RpcError, toRpcError } from "../../calls/status.js";
-import { toWireRevision } from "../../session/codec/convert.js";
-import { awaitsSuccessor } from "../../session/outcome.js";
-import { keyDigest } from "../../session/partition.js";
-import { sortedAttributes } from "../../store/codec/session-codec.js";
-import type { ListCursor } from "../../store/commands/read-sessions.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
+import { randomBase62 } from "../../base/random.ts";
+import { RpcError, toRpcError } from "../../calls/status.ts";
+import { toWireRevision } from "../../session/codec/convert.ts";
+import { awaitsSuccessor } from "../../session/outcome.ts";
+import { keyDigest } from "../../session/partition.ts";
+import { sortedAttributes } from "../../store/codec/session-codec.ts";
+import type { ListCursor } from "../../store/commands/read-sessions.ts";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
 import type {
   AnnounceCommand,
   Announcement,
   CompletedChange,
-} from "../../store/commands/update-session.js";
-import { SESSIONS_PER_STEP } from "../../store/steps.js";
-import { refuseReusedId, requestRecord } from "../common/idempotency.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { UPDATE_SUBJECT_RULES } from "../validation/session-rules.js";
-import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.js";
-import { changeSession } from "./update-session.js";
+} from "../../store/commands/update-session.ts";
+import { SESSIONS_PER_STEP } from "../../store/steps.ts";
+import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules } from "../validation/field-rules.ts";
+import { UPDATE_SUBJECT_RULES } from "../validation/session-rules.ts";
+import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.ts";
+import { changeSession } from "./update-session.ts";
 
 /*
  * Changes attributes in all sessions of a subject, so that none keeps the old values (P-140).

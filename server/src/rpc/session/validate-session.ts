@@ -4,26 +4,26 @@ import {
   TouchMode,
 } from "@coatcheck/proto";
 
-import type { Caller } from "../../configuration/callers/caller.js";
-import { floorMillis, fromWireRevision } from "../../session/codec/convert.js";
-import { parseDelegation, type ParsedDelegation } from "../../session/delegation-token.js";
-import type { ValidationOutcome } from "../../session/outcome.js";
-import { partitionOf } from "../../session/partition.js";
-import { parseToken, tokenDigest } from "../../session/token.js";
-import { decryptRecord } from "../../store/codec/encrypted-data.js";
-import { sessionOf } from "../../store/codec/session-codec.js";
-import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
-import { tenantsToWatch } from "../auth/authorization.js";
-import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { VALIDATE_RULES } from "../validation/session-rules.js";
+import type { Caller } from "../../configuration/callers/caller.ts";
+import { floorMillis, fromWireRevision } from "../../session/codec/convert.ts";
+import { parseDelegation, type ParsedDelegation } from "../../session/delegation-token.ts";
+import type { ValidationOutcome } from "../../session/outcome.ts";
+import { partitionOf } from "../../session/partition.ts";
+import { parseToken, tokenDigest } from "../../session/token.ts";
+import { decryptRecord } from "../../store/codec/encrypted-data.ts";
+import { sessionOf } from "../../store/codec/session-codec.ts";
+import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.ts";
+import { tenantsToWatch } from "../auth/authorization.ts";
+import type { AdmittedCall } from "../pipeline/admitted-call.ts";
+import { enforceRules, invalidField } from "../validation/field-rules.ts";
+import { VALIDATE_RULES } from "../validation/session-rules.ts";
 import {
   encodeFollowedSessionReply,
   encodeRejection,
   encodeValidateReply,
-} from "../wire/validate-reply.js";
-import type { Verified } from "./delegation-signer.js";
-import type { SessionContext } from "./session-context.js";
+} from "../wire/validate-reply.ts";
+import type { Verified } from "./delegation-signer.ts";
+import type { SessionContext } from "./session-context.ts";
 
 /** A store command. With a delegation token, it has no credential until that token is verified. */
 export interface ParsedValidation extends ValidateCommand {

@@ -10,10 +10,10 @@ import {
   type SetIncidentModeRequest,
 } from "@coatcheck/proto";
 
-import { isMalformedRange, RANGE_FORMAT } from "../../session/codec/address-search.js";
-import { ceilMillis } from "../../session/codec/convert.js";
-import { MAX_STALENESS_MS } from "../../session/policy.js";
-import { STATISTICS_DAYS_MAX } from "../../store/statistics.js";
+import { isMalformedRange, RANGE_FORMAT } from "../../session/codec/address-search.ts";
+import { ceilMillis } from "../../session/codec/convert.ts";
+import { MAX_STALENESS_MS } from "../../session/policy.ts";
+import { STATISTICS_DAYS_MAX } from "../../store/statistics.ts";
 import {
   duration,
   freeText,
@@ -25,10 +25,10 @@ import {
   rulesOf,
   type RuleTable,
   sessionId,
-} from "./field-rules.js";
-import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
-import { adminCause } from "./revoke-rules.js";
-import { IP_ADDRESS_BOUNDS, NAME_BOUNDS } from "./session-rules.js";
+} from "./field-rules.ts";
+import { SUBJECT_BYTES_MAX } from "./owner-rules.ts";
+import { adminCause } from "./revoke-rules.ts";
+import { IP_ADDRESS_BOUNDS, NAME_BOUNDS } from "./session-rules.ts";
 
 /** The confirmation phrase that RevokeAllSessions requires, to prevent accidental calls. */
 const CONFIRM_REVOKE_ALL = "revoke all sessions";

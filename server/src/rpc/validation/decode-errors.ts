@@ -1,7 +1,7 @@
 import type { ServiceDefinition } from "@grpc/grpc-js";
 
-import { recordRequestSize } from "../../calls/request-size.js";
-import { invalidField } from "./field-rules.js";
+import { recordRequestSize } from "../../calls/request-size.ts";
+import { invalidField } from "./field-rules.ts";
 
 /*
  * Rejects requests that cannot be decoded.

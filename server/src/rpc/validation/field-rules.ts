@@ -1,9 +1,9 @@
 import type { Duration, Revision, Timestamp } from "@coatcheck/proto";
 
-import { RpcError } from "../../calls/status.js";
-import { floorMillis } from "../../session/codec/convert.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { parseSessionId } from "../../session/token.js";
+import { RpcError } from "../../calls/status.ts";
+import { floorMillis } from "../../session/codec/convert.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { parseSessionId } from "../../session/token.ts";
 
 /*
  * The types and building blocks of request validation. The rules of each message are in the other

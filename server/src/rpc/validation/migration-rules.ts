@@ -14,8 +14,8 @@ import {
   requestId,
   rulesOf,
   type RuleTable,
-} from "./field-rules.js";
-import { TENANT_ID_BOUNDS } from "./session-rules.js";
+} from "./field-rules.ts";
+import { TENANT_ID_BOUNDS } from "./session-rules.ts";
 
 /** The maximum batch size. A batch's scripts are queued in Redis together and delay other calls. */
 const IMPORT_ITEMS_MAX = 64;

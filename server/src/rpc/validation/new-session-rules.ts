@@ -7,9 +7,9 @@ import type {
   SessionLifetime,
 } from "@coatcheck/proto";
 
-import { LOGIN_MARKER } from "../../session/login-marker.js";
-import { subjectPartition } from "../../session/partition.js";
-import { parseToken } from "../../session/token.js";
+import { LOGIN_MARKER } from "../../session/login-marker.ts";
+import { subjectPartition } from "../../session/partition.ts";
+import { parseToken } from "../../session/token.ts";
 import {
   duration,
   type FieldRule,
@@ -20,7 +20,7 @@ import {
   mustBe,
   revision,
   type RuleTable,
-} from "./field-rules.js";
+} from "./field-rules.ts";
 
 /*
  * The rules shared by both ways to start a session: CreateSession, and RotateSession with

@@ -5,7 +5,7 @@ import {
   mustBe,
   type RuleTable,
   sessionId,
-} from "./field-rules.js";
+} from "./field-rules.ts";
 
 /*
  * The rules of requests that identify a session by id or token and can require a certain owner.

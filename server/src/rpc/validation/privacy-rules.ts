@@ -8,10 +8,10 @@ import {
   knownEnum,
   requestId,
   rulesOf,
-} from "./field-rules.js";
-import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
-import { REASON_BYTES } from "./revoke-rules.js";
-import { TENANT_ID_BOUNDS } from "./session-rules.js";
+} from "./field-rules.ts";
+import { SUBJECT_BYTES_MAX } from "./owner-rules.ts";
+import { REASON_BYTES } from "./revoke-rules.ts";
+import { TENANT_ID_BOUNDS } from "./session-rules.ts";
 
 const ERASE_PAGE_MAX = 10_000;
 

@@ -1,6 +1,6 @@
 import type { ProviderLogin } from "@coatcheck/proto";
 
-import { type FieldRule, type FieldsOf, identifier, instant, mustBe } from "./field-rules.js";
+import { type FieldRule, type FieldsOf, identifier, instant, mustBe } from "./field-rules.ts";
 
 const ISSUER_BYTES = { bytesMin: 1, bytesMax: 512 };
 const CLIENT_ID_BYTES = { bytesMin: 1, bytesMax: 256 };

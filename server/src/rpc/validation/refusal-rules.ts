@@ -5,7 +5,7 @@ import {
   ValidationOutcome,
 } from "@coatcheck/proto";
 
-import { identifier, inRange, itemCount, mustBe, rulesOf, sessionId } from "./field-rules.js";
+import { identifier, inRange, itemCount, mustBe, rulesOf, sessionId } from "./field-rules.ts";
 
 /** The maximum number of sessions per report, which matches the audit trail's batch size. */
 const REFUSAL_ITEMS_MAX = 64;

@@ -8,7 +8,7 @@ import {
   type RevokeTenantSessionsRequest,
 } from "@coatcheck/proto";
 
-import { parseSessionId } from "../../session/token.js";
+import { parseSessionId } from "../../session/token.ts";
 import {
   type FieldsOf,
   freeText,
@@ -24,9 +24,9 @@ import {
   textDetail,
   utf8Bytes,
   withDetail,
-} from "./field-rules.js";
-import { ownedSessionId, owner, optionalSessionId, SUBJECT_BYTES_MAX } from "./owner-rules.js";
-import { NAME_BOUNDS, TENANT_ID_BOUNDS } from "./session-rules.js";
+} from "./field-rules.ts";
+import { ownedSessionId, owner, optionalSessionId, SUBJECT_BYTES_MAX } from "./owner-rules.ts";
+import { NAME_BOUNDS, TENANT_ID_BOUNDS } from "./session-rules.ts";
 
 /*
  * The rules of requests that end sessions.

@@ -18,7 +18,7 @@ import {
   type RecoverSessionRequest,
 } from "@coatcheck/proto";
 
-import { ATTRIBUTES_MAX } from "../../session/policy.js";
+import { ATTRIBUTES_MAX } from "../../session/policy.ts";
 import {
   amr,
   duration,
@@ -39,7 +39,7 @@ import {
   sizeDetail,
   utf8Bytes,
   withDetail,
-} from "./field-rules.js";
+} from "./field-rules.ts";
 import {
   device,
   lifetime,
@@ -47,16 +47,16 @@ import {
   PREDECESSOR_RULES,
   onlyForNewSession,
   timeout,
-} from "./new-session-rules.js";
+} from "./new-session-rules.ts";
 import {
   ownedSessionId,
   owner,
   optionalTenantId,
   optionalSessionId,
   SUBJECT_BYTES_MAX,
-} from "./owner-rules.js";
-import { providerLogin } from "./provider-rules.js";
-import { TENANTS_MAX } from "./watch-rules.js";
+} from "./owner-rules.ts";
+import { providerLogin } from "./provider-rules.ts";
+import { TENANTS_MAX } from "./watch-rules.ts";
 
 /** The maximum batch size. */
 const BATCH_ITEMS_MAX = 256;

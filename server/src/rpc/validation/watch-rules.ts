@@ -4,7 +4,7 @@ import type {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 
-import { PARTITION_COUNT } from "../../session/partition.js";
+import { PARTITION_COUNT } from "../../session/partition.ts";
 import {
   entryDetail,
   type FieldRule,
@@ -14,7 +14,7 @@ import {
   rulesOf,
   utf8Bytes,
   withDetail,
-} from "./field-rules.js";
+} from "./field-rules.ts";
 
 /** The fields that WatchRevocations and SyncRevocations share. */
 export type PositionedRequest = Omit<WatchRevocationsRequest, "sparseProgress">;

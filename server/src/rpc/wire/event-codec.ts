@@ -13,9 +13,9 @@ import {
 } from "@coatcheck/proto";
 import { encodeItem } from "@coatcheck/proto/internal/item-frames";
 
-import type { Coverage } from "../../revocations/log/tenant-filter.js";
-import type { EventRange, ResetReason, WatchCodec } from "../../revocations/log/watch-codec.js";
-import type { SyncResult } from "../../revocations/sync/sync-result.js";
+import type { Coverage } from "../../revocations/log/tenant-filter.ts";
+import type { EventRange, ResetReason, WatchCodec } from "../../revocations/log/watch-codec.ts";
+import type { SyncResult } from "../../revocations/sync/sync-result.ts";
 import {
   millisToDuration,
   millisToTimestamp,
@@ -23,9 +23,9 @@ import {
   toWireReason,
   toWireRevision,
   toWireTrigger,
-} from "../../session/codec/convert.js";
-import type { EventTarget, RevocationEvent } from "../../session/event.js";
-import { putVarint, varintBytes } from "./varint.js";
+} from "../../session/codec/convert.ts";
+import type { EventTarget, RevocationEvent } from "../../session/event.ts";
+import { putVarint, varintBytes } from "./varint.ts";
 
 /*
  * Encodes the responses of WatchRevocations and SyncRevocations.

@@ -1,7 +1,7 @@
 import { Status } from "@coatcheck/proto";
 
-import { RpcError, toRpcStatus } from "../../calls/status.js";
-import { putVarint, varintBytes } from "./varint.js";
+import { RpcError, toRpcStatus } from "../../calls/status.ts";
+import { putVarint, varintBytes } from "./varint.ts";
 
 /*
  * Encodes the responses of BatchValidateSessions and of the item streams. The result of each item

@@ -6,13 +6,13 @@ import {
   toWireEnd,
   toWireOutcome,
   toWireRevision,
-} from "../../session/codec/convert.js";
-import type { ValidationOutcome } from "../../session/outcome.js";
-import type { Revision } from "../../session/revision.js";
-import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { UpdateResult } from "../../store/commands/update-session.js";
-import type { ValidateReply } from "../../store/commands/validate-session.js";
-import { putVarint, varintBytes } from "./varint.js";
+} from "../../session/codec/convert.ts";
+import type { ValidationOutcome } from "../../session/outcome.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { SessionRecord } from "../../store/commands/session-record.ts";
+import type { UpdateResult } from "../../store/commands/update-session.ts";
+import type { ValidateReply } from "../../store/commands/validate-session.ts";
+import { putVarint, varintBytes } from "./varint.ts";
 
 /*
  * Encodes the response to a validation.

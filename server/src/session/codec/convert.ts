@@ -19,9 +19,9 @@ import type {
   RotationTrigger,
   SessionEnd,
   ValidationOutcome,
-} from "../outcome.js";
-import type { BindingMode, SessionPolicy } from "../policy.js";
-import type { Revision } from "../revision.js";
+} from "../outcome.ts";
+import type { BindingMode, SessionPolicy } from "../policy.ts";
+import type { Revision } from "../revision.ts";
 
 const OUTCOMES: Readonly<Record<ValidationOutcome, WireOutcome>> = {
   valid: WireOutcome.VALID,

@@ -1,6 +1,6 @@
 import { Device, Session } from "@coatcheck/proto";
 
-import { matchesAddress } from "./address-search.js";
+import { matchesAddress } from "./address-search.ts";
 
 /*
  * Searches for sessions by fields that have no index.

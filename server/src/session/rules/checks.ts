@@ -4,8 +4,8 @@ import {
   WHOLE_ADDRESS,
 } from "@coatcheck/proto/internal/ip-address";
 
-import type { ValidationOutcome } from "../outcome.js";
-import type { BindingMode } from "../policy.js";
+import type { ValidationOutcome } from "../outcome.ts";
+import type { BindingMode } from "../policy.ts";
 
 /*
  * Implements the two optional checks of a validation: that the token comes from the device it was

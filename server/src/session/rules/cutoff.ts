@@ -1,5 +1,5 @@
-import type { SessionEnd } from "../outcome.js";
-import { compareRevisions, type Revision } from "../revision.js";
+import type { SessionEnd } from "../outcome.ts";
+import { compareRevisions, type Revision } from "../revision.ts";
 
 /*
  * A cutoff revokes many sessions with a single write instead of one write per session.

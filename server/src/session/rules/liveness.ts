@@ -1,5 +1,5 @@
-import type { SessionEnd } from "../outcome.js";
-import type { SessionPolicy } from "../policy.js";
+import type { SessionEnd } from "../outcome.ts";
+import type { SessionPolicy } from "../policy.ts";
 
 /*
  * Computes a session's deadlines, and decides when activity is written to extend the idle deadline.

@@ -1,4 +1,4 @@
-import { compareRevisions, type Revision } from "../revision.js";
+import { compareRevisions, type Revision } from "../revision.ts";
 
 /*
  * Decides whether a reader can resume the revocation log from its position without missing events.

@@ -1,6 +1,6 @@
-import type { RotationTrigger } from "../outcome.js";
-import { isReuse } from "./token-reuse.js";
-import type { RetiredToken, TokenSlots, TokenStatus } from "./token-slots.js";
+import type { RotationTrigger } from "../outcome.ts";
+import { isReuse } from "./token-reuse.ts";
+import type { RetiredToken, TokenSlots, TokenStatus } from "./token-slots.ts";
 
 /*
  * Decides what a rotation does, based on the presented token and the trigger, and computes the

@@ -1,4 +1,4 @@
-import type { LimitAction } from "../policy.js";
+import type { LimitAction } from "../policy.ts";
 
 /*
  * Chooses which of a subject's sessions to evict so that a new one fits within the limits.

@@ -1,9 +1,9 @@
 import { Session } from "@coatcheck/proto";
 
-import { decrypt, encrypt, type Keyring } from "../../session/cipher.js";
-import type { SessionRecord } from "../commands/session-record.js";
-import { KeyUnavailableError } from "../store-error.js";
-import { encodeSessionData } from "./session-codec.js";
+import { decrypt, encrypt, type Keyring } from "../../session/cipher.ts";
+import type { SessionRecord } from "../commands/session-record.ts";
+import { KeyUnavailableError } from "../store-error.ts";
+import { encodeSessionData } from "./session-codec.ts";
 
 /*
  * Encrypts the attributes inside a session's stored data, its `data` (S-58). The result is still a

@@ -1,19 +1,19 @@
 import { Session } from "@coatcheck/proto";
 
-import type { Keyring } from "../../session/cipher.js";
-import { bindTraces } from "../../tracing/active-traces.js";
-import type { RotateCommand } from "../commands/rotate-session.js";
-import type { SessionRecord } from "../commands/session-record.js";
-import type { SessionStore } from "../session-store.js";
-import { peekToken } from "../steps.js";
-import { StoreUnavailableError } from "../store-error.js";
+import type { Keyring } from "../../session/cipher.ts";
+import { bindTraces } from "../../tracing/active-traces.ts";
+import type { RotateCommand } from "../commands/rotate-session.ts";
+import type { SessionRecord } from "../commands/session-record.ts";
+import type { SessionStore } from "../session-store.ts";
+import { peekToken } from "../steps.ts";
+import { StoreUnavailableError } from "../store-error.ts";
 import {
   decryptRecord,
   decryptSessionData,
   encryptSessionData,
   keyUnavailable,
   privateDataOf,
-} from "./encrypted-data.js";
+} from "./encrypted-data.ts";
 
 /**
  * Wraps a store so that attributes are encrypted on writes and decrypted on reads, without relying

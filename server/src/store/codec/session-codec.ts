@@ -6,9 +6,9 @@ import {
   millisToDuration,
   millisToTimestamp,
   toWireEnd,
-} from "../../session/codec/convert.js";
-import type { StatedAuthentication } from "../../session/rules/checks.js";
-import type { SessionRecord } from "../commands/session-record.js";
+} from "../../session/codec/convert.ts";
+import type { StatedAuthentication } from "../../session/rules/checks.ts";
+import type { SessionRecord } from "../commands/session-record.ts";
 
 /*
  * Encodes and decodes sessions.

@@ -2,8 +2,8 @@ import { createHmac, type KeyObject } from "node:crypto";
 
 import { Session } from "@coatcheck/proto";
 
-import { keyDigest } from "../../session/partition.js";
-import { encodeSessionData } from "./session-codec.js";
+import { keyDigest } from "../../session/partition.ts";
+import { encodeSessionData } from "./session-codec.ts";
 
 /**
  * Hashes the values, or the absence, of the attributes with these key digests (P-141). The encryption

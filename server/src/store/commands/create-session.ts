@@ -1,9 +1,9 @@
-import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
-import type { SessionPolicy } from "../../session/policy.js";
-import type { Revision } from "../../session/revision.js";
-import type { StatedAuthentication } from "../../session/rules/checks.js";
-import type { Audited, IdempotentRequest, RequestIdReused } from "./common.js";
-import type { SessionRecord } from "./session-record.js";
+import type { SessionEnd, ValidationOutcome } from "../../session/outcome.ts";
+import type { SessionPolicy } from "../../session/policy.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { StatedAuthentication } from "../../session/rules/checks.ts";
+import type { Audited, IdempotentRequest, RequestIdReused } from "./common.ts";
+import type { SessionRecord } from "./session-record.ts";
 
 /** The most events that a creation reads after `checkedThrough`. `lib/login_marker.lua` has a copy. */
 export const UNCHECKED_EVENTS_MAX = 100;

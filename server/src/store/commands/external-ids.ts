@@ -1,4 +1,4 @@
-import type { Revision } from "../../session/revision.js";
+import type { Revision } from "../../session/revision.ts";
 
 /**
  * A command to read, create or extend an import mapping, which links a session from another store

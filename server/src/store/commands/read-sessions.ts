@@ -1,4 +1,4 @@
-import type { SessionRecord } from "./session-record.js";
+import type { SessionRecord } from "./session-record.ts";
 
 /** A request for one page of a subject's sessions. */
 export interface ListQuery {

@@ -1,7 +1,7 @@
-import type { InitiatingEntity, RevocationReason } from "../../session/outcome.js";
-import type { Revision } from "../../session/revision.js";
-import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
-import type { ListCursor } from "./read-sessions.js";
+import type { InitiatingEntity, RevocationReason } from "../../session/outcome.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.ts";
+import type { ListCursor } from "./read-sessions.ts";
 
 export interface RevokeCommand extends Audited, Conditional {
   readonly sessionId: string;

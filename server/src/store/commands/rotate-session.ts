@@ -1,8 +1,8 @@
-import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.js";
-import type { Revision } from "../../session/revision.js";
-import type { StatedAuthentication } from "../../session/rules/checks.js";
-import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
-import type { SessionRecord } from "./session-record.js";
+import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { StatedAuthentication } from "../../session/rules/checks.ts";
+import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.ts";
+import type { SessionRecord } from "./session-record.ts";
 
 /** A command to replace a session's token with a new one, its successor. */
 export interface RotateCommand extends Audited, Conditional {

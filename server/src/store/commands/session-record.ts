@@ -1,5 +1,5 @@
-import type { SessionEnd } from "../../session/outcome.js";
-import type { Revision } from "../../session/revision.js";
+import type { SessionEnd } from "../../session/outcome.ts";
+import type { Revision } from "../../session/revision.ts";
 
 export interface SessionRecord {
   readonly sessionId: string;

@@ -1,4 +1,4 @@
-import type { ValidateReply } from "./validate-session.js";
+import type { ValidateReply } from "./validate-session.ts";
 
 /** A touch: a client's report that it validated a session from its cache. */
 export interface SessionTouch {

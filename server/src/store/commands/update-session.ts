@@ -1,7 +1,7 @@
-import type { Revision } from "../../session/revision.js";
-import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
-import type { EarlierVersion, HeldRecord, SessionRecord } from "./session-record.js";
-import type { ValidateReply } from "./validate-session.js";
+import type { Revision } from "../../session/revision.ts";
+import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.ts";
+import type { EarlierVersion, HeldRecord, SessionRecord } from "./session-record.ts";
+import type { ValidateReply } from "./validate-session.ts";
 
 /** A command to replace a session's data, its idle timeout, or both. */
 export interface UpdateCommand extends Audited, Conditional {

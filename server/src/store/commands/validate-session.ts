@@ -1,11 +1,11 @@
-import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
-import type { Revision } from "../../session/revision.js";
+import type { SessionEnd, ValidationOutcome } from "../../session/outcome.ts";
+import type { Revision } from "../../session/revision.ts";
 import type {
   AuthenticationRequirements,
   BindingField,
   PresentedDevice,
-} from "../../session/rules/checks.js";
-import type { SessionRecord } from "./session-record.js";
+} from "../../session/rules/checks.ts";
+import type { SessionRecord } from "./session-record.ts";
 
 export interface ValidateCommand {
   readonly sessionId: string;

@@ -1,9 +1,9 @@
-import { keyDigest } from "../../session/partition.js";
-import { AUDIT_STREAMS } from "../audit-trail.js";
-import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
-import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-metrics.js";
-import { activeIncident, type MemoryPartition } from "./partition/memory-partition.js";
+import { keyDigest } from "../../session/partition.ts";
+import { AUDIT_STREAMS } from "../audit-trail.ts";
+import type { SetIncidentCommand, SetIncidentResult } from "../incident.ts";
+import type { PartitionStatistics, StatisticsQuery } from "../statistics.ts";
+import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-metrics.ts";
+import { activeIncident, type MemoryPartition } from "./partition/memory-partition.ts";
 
 /**
  * Sets or ends the incident mode, unless the partition has already applied a call of the same or a

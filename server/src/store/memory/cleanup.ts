@@ -1,8 +1,8 @@
-import { nextDeadlineMs } from "../../session/rules/liveness.js";
-import type { EraseResult, SweepResult } from "../commands/cleanup.js";
-import type { MemoryPartition } from "./partition/memory-partition.js";
-import { isRecoverable, type MemoryRecord, retainedUntilMs } from "./partition/memory-record.js";
-import { retainedForChainMs } from "./partition/recovery.js";
+import { nextDeadlineMs } from "../../session/rules/liveness.ts";
+import type { EraseResult, SweepResult } from "../commands/cleanup.ts";
+import type { MemoryPartition } from "./partition/memory-partition.ts";
+import { isRecoverable, type MemoryRecord, retainedUntilMs } from "./partition/memory-record.ts";
+import { retainedForChainMs } from "./partition/recovery.ts";
 
 /** The maximum number of sessions that one sweep step checks, which keeps each step short. */
 export const SWEEP_MAX = 25;

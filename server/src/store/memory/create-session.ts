@@ -1,26 +1,26 @@
-import { unpooled } from "../../base/unpooled.js";
-import { keyDigest, partitionShare } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import { toStoredAuthentication } from "../../session/rules/checks.js";
+import { unpooled } from "../../base/unpooled.ts";
+import { keyDigest, partitionShare } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import { toStoredAuthentication } from "../../session/rules/checks.ts";
 import {
   applyBothLimits,
   findSurplus,
   type SessionLimit,
   STEP_MAX,
-} from "../../session/rules/session-limit.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
+} from "../../session/rules/session-limit.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
 import {
   type CreateCommand,
   type CreateStep,
   UNCHECKED_EVENTS_MAX,
-} from "../commands/create-session.js";
-import { StoreUnavailableError } from "../store-error.js";
-import { sweepSessions } from "./cleanup.js";
-import { removeDead, scanOldest } from "./limit-scan.js";
-import type { SavedResult } from "./partition/idempotency-records.js";
-import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
-import type { MemoryRecord } from "./partition/memory-record.js";
-import { findRecoverable, transfer, inherit } from "./partition/recovery.js";
+} from "../commands/create-session.ts";
+import { StoreUnavailableError } from "../store-error.ts";
+import { sweepSessions } from "./cleanup.ts";
+import { removeDead, scanOldest } from "./limit-scan.ts";
+import type { SavedResult } from "./partition/idempotency-records.ts";
+import { type MemoryPartition, ownerOf } from "./partition/memory-partition.ts";
+import type { MemoryRecord } from "./partition/memory-record.ts";
+import { findRecoverable, transfer, inherit } from "./partition/recovery.ts";
 
 /**
  * The maximum number of sweep steps that one creation runs to free its tenant's capacity. The

@@ -2,8 +2,8 @@ import type {
   ImportMappingCommand,
   ProviderIndexCommand,
   ProviderIndexResult,
-} from "../commands/external-ids.js";
-import type { MemoryPartition } from "./partition/memory-partition.js";
+} from "../commands/external-ids.ts";
+import type { MemoryPartition } from "./partition/memory-partition.ts";
 
 /**
  * Returns the session id of an import mapping. If `keepMs` is set, it also creates a missing

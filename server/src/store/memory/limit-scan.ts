@@ -1,8 +1,8 @@
-import { type SessionLimit, STEP_MAX } from "../../session/rules/session-limit.js";
-import type { CreateCommand } from "../commands/create-session.js";
-import type { MemoryPartition } from "./partition/memory-partition.js";
-import { isRecoverable, type MemoryRecord, type RecordedEnd } from "./partition/memory-record.js";
-import { WAITING_FROM } from "./partition/session-index.js";
+import { type SessionLimit, STEP_MAX } from "../../session/rules/session-limit.ts";
+import type { CreateCommand } from "../commands/create-session.ts";
+import type { MemoryPartition } from "./partition/memory-partition.ts";
+import { isRecoverable, type MemoryRecord, type RecordedEnd } from "./partition/memory-record.ts";
+import { WAITING_FROM } from "./partition/session-index.ts";
 
 /**
  * The maximum number of sessions to scan if the subject is below its session limit and no

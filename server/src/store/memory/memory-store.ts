@@ -1,15 +1,15 @@
 import { randomInt } from "node:crypto";
 
-import type { Clock, Timer } from "../../base/clock.js";
-import { randomBase62 } from "../../base/random.js";
+import type { Clock, Timer } from "../../base/clock.ts";
+import { randomBase62 } from "../../base/random.ts";
 import {
   PARTITION_COUNT,
   partitionAt,
   partitionOf,
   subjectPartition,
-} from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import type { ArchiveBatch, ArchiveStep } from "../archive.js";
+} from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { ArchiveBatch, ArchiveStep } from "../archive.ts";
 import {
   AUDIT_LENGTH,
   AUDIT_RETENTION_MS,
@@ -20,28 +20,28 @@ import {
   type DeniedCall,
   type ExportBatch,
   type ExportStep,
-} from "../audit-trail.js";
-import type { CreateCommand, CreateStep } from "../commands/create-session.js";
-import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import { routineShare } from "../memory-order.js";
+} from "../audit-trail.ts";
+import type { CreateCommand, CreateStep } from "../commands/create-session.ts";
+import type { SetIncidentCommand, SetIncidentResult } from "../incident.ts";
+import { routineShare } from "../memory-order.ts";
 import {
   LOG_RETENTION_MS,
   NotificationListeners,
   type PullResult,
   type RevocationLog,
-} from "../revocation-log.js";
-import { RevocationSweeper } from "../revocation-sweeper.js";
-import type { SessionStore } from "../session-store.js";
-import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
-import { createInSteps } from "../steps.js";
-import { StoreFullError, StoreUnavailableError } from "../store-error.js";
-import type { PartitionSize, StoreHealth } from "../store-metrics.js";
-import type { Replication, Store, StoreOptions } from "../store.js";
-import { measurePartition, readStatistics, setIncident } from "./admin.js";
-import { eraseSession, reapSessions, sweepSessions } from "./cleanup.js";
-import { type CreateProgress, createSession } from "./create-session.js";
-import { indexProvider, upsertImportMapping } from "./external-ids.js";
-import { activeIncident, MemoryPartition } from "./partition/memory-partition.js";
+} from "../revocation-log.ts";
+import { RevocationSweeper } from "../revocation-sweeper.ts";
+import type { SessionStore } from "../session-store.ts";
+import type { PartitionStatistics, StatisticsQuery } from "../statistics.ts";
+import { createInSteps } from "../steps.ts";
+import { StoreFullError, StoreUnavailableError } from "../store-error.ts";
+import type { PartitionSize, StoreHealth } from "../store-metrics.ts";
+import type { Replication, Store, StoreOptions } from "../store.ts";
+import { measurePartition, readStatistics, setIncident } from "./admin.ts";
+import { eraseSession, reapSessions, sweepSessions } from "./cleanup.ts";
+import { type CreateProgress, createSession } from "./create-session.ts";
+import { indexProvider, upsertImportMapping } from "./external-ids.ts";
+import { activeIncident, MemoryPartition } from "./partition/memory-partition.ts";
 import {
   findSessions,
   hasRequest,
@@ -49,11 +49,11 @@ import {
   listSessions,
   readSession,
   scanSubject,
-} from "./read-sessions.js";
-import { revokeDevice, revokeScope, revokeSession } from "./revoke-sessions.js";
-import { replaceSession, rotateSession } from "./rotate-session.js";
-import { announceChange, rewriteSession, updateSession } from "./update-session.js";
-import { touchSessions, validateSession } from "./validate-session.js";
+} from "./read-sessions.ts";
+import { revokeDevice, revokeScope, revokeSession } from "./revoke-sessions.ts";
+import { replaceSession, rotateSession } from "./rotate-session.ts";
+import { announceChange, rewriteSession, updateSession } from "./update-session.ts";
+import { touchSessions, validateSession } from "./validate-session.ts";
 
 /*
  * An in-process store for local development and for the tests of services that use Coatcheck.

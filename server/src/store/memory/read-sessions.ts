@@ -1,5 +1,5 @@
-import { keyDigest } from "../../session/partition.js";
-import type { Precondition } from "../commands/common.js";
+import { keyDigest } from "../../session/partition.ts";
+import type { Precondition } from "../commands/common.ts";
 import type {
   FindQuery,
   FindStep,
@@ -9,13 +9,13 @@ import type {
   SessionFilter,
   SubjectScanQuery,
   SubjectScanStep,
-} from "../commands/read-sessions.js";
-import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
-import { SESSIONS_PER_STEP } from "../steps.js";
-import type { MemoryPartition } from "./partition/memory-partition.js";
-import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.js";
-import { findLatestRecovered } from "./partition/recovery.js";
-import type { SubjectIndex } from "./partition/session-index.js";
+} from "../commands/read-sessions.ts";
+import type { ReadOptions, SessionRecord } from "../commands/session-record.ts";
+import { SESSIONS_PER_STEP } from "../steps.ts";
+import type { MemoryPartition } from "./partition/memory-partition.ts";
+import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.ts";
+import { findLatestRecovered } from "./partition/recovery.ts";
+import type { SubjectIndex } from "./partition/session-index.ts";
 
 /** The maximum number of sessions that one step skips because of their tenant or state. */
 const SKIPPED_MAX = 500;

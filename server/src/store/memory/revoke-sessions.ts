@@ -1,10 +1,10 @@
-import type { EventTarget } from "../../session/event.js";
-import { awaitsSuccessor } from "../../session/outcome.js";
-import { keyDigest } from "../../session/partition.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
-import { findToken } from "../../session/rules/token-slots.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
-import type { ListCursor } from "../commands/read-sessions.js";
+import type { EventTarget } from "../../session/event.ts";
+import { awaitsSuccessor } from "../../session/outcome.ts";
+import { keyDigest } from "../../session/partition.ts";
+import { compareRevisions, type Revision } from "../../session/revision.ts";
+import { findToken } from "../../session/rules/token-slots.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
+import type { ListCursor } from "../commands/read-sessions.ts";
 import type {
   DeviceProgress,
   RevocationScope,
@@ -14,13 +14,13 @@ import type {
   RevokeResult,
   RevokeScopeCommand,
   RevokeScopeResult,
-} from "../commands/revoke-sessions.js";
-import { beginSweep, SWEEP_MAX, sweepRecords } from "./cleanup.js";
-import { CLIENT_CUTOFFS_MAX, type CutoffScope } from "./partition/cutoff-table.js";
-import type { MemoryPartition } from "./partition/memory-partition.js";
-import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.js";
-import { findLatestRecovered, isRevoked, latestRecoveredIdOf } from "./partition/recovery.js";
-import { RECOVERED_FROM } from "./partition/session-index.js";
+} from "../commands/revoke-sessions.ts";
+import { beginSweep, SWEEP_MAX, sweepRecords } from "./cleanup.ts";
+import { CLIENT_CUTOFFS_MAX, type CutoffScope } from "./partition/cutoff-table.ts";
+import type { MemoryPartition } from "./partition/memory-partition.ts";
+import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.ts";
+import { findLatestRecovered, isRevoked, latestRecoveredIdOf } from "./partition/recovery.ts";
+import { RECOVERED_FROM } from "./partition/session-index.ts";
 
 /** The maximum number of the subject's sessions that one batch checks for the device. */
 const DEVICE_SCAN_MAX = 100;

@@ -1,25 +1,25 @@
-import { unpooled } from "../../base/unpooled.js";
-import type { ValidationOutcome } from "../../session/outcome.js";
-import { toStoredAuthentication } from "../../session/rules/checks.js";
+import { unpooled } from "../../base/unpooled.ts";
+import type { ValidationOutcome } from "../../session/outcome.ts";
+import { toStoredAuthentication } from "../../session/rules/checks.ts";
 import {
   decideRotation,
   rotateImmediately,
   rotateWithGrace,
-} from "../../session/rules/rotation.js";
-import { findToken } from "../../session/rules/token-slots.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
+} from "../../session/rules/rotation.ts";
+import { findToken } from "../../session/rules/token-slots.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
 import type {
   ReplaceCommand,
   ReplaceResult,
   RotateCommand,
   RotateResult,
-} from "../commands/rotate-session.js";
-import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
+} from "../commands/rotate-session.ts";
+import { type MemoryPartition, ownerOf } from "./partition/memory-partition.ts";
 import {
   type SavedRotation,
   failsPrecondition,
   type MemoryRecord,
-} from "./partition/memory-record.js";
+} from "./partition/memory-record.ts";
 
 /** The context of a rotation whose session record exists. */
 interface Rotation {

@@ -1,10 +1,10 @@
-import { unpooled } from "../../base/unpooled.js";
-import { awaitsSuccessor } from "../../session/outcome.js";
-import { keyDigest } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
-import { findToken } from "../../session/rules/token-slots.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
+import { unpooled } from "../../base/unpooled.ts";
+import { awaitsSuccessor } from "../../session/outcome.ts";
+import { keyDigest } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.ts";
+import { findToken } from "../../session/rules/token-slots.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
 import {
   type AnnounceCommand,
   type AnnounceResult,
@@ -14,14 +14,14 @@ import {
   TRACKED_SESSIONS_MAX,
   type UpdateCommand,
   type UpdateResult,
-} from "../commands/update-session.js";
-import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
+} from "../commands/update-session.ts";
+import { type MemoryPartition, ownerOf } from "./partition/memory-partition.ts";
 import {
   failsPrecondition,
   isRecoverable,
   type MemoryRecord,
   touchDueInMs,
-} from "./partition/memory-record.js";
+} from "./partition/memory-record.ts";
 
 /** Must match `ORDER_TTL_MS` in `lua/lib/change_order.lua`. */
 const ORDER_TTL_MS = 1_200_000;

@@ -1,11 +1,11 @@
-import type { ValidationOutcome } from "../../session/outcome.js";
-import { compareRevisions } from "../../session/revision.js";
-import { evaluateBinding, evaluateRequirements } from "../../session/rules/checks.js";
-import { findToken, type TokenStatus } from "../../session/rules/token-slots.js";
-import type { SessionTouch, TouchResult } from "../commands/touch-sessions.js";
-import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
-import { StoreBehindError } from "../store-error.js";
-import type { MemoryPartition } from "./partition/memory-partition.js";
+import type { ValidationOutcome } from "../../session/outcome.ts";
+import { compareRevisions } from "../../session/revision.ts";
+import { evaluateBinding, evaluateRequirements } from "../../session/rules/checks.ts";
+import { findToken, type TokenStatus } from "../../session/rules/token-slots.ts";
+import type { SessionTouch, TouchResult } from "../commands/touch-sessions.ts";
+import type { ValidateCommand, ValidateReply } from "../commands/validate-session.ts";
+import { StoreBehindError } from "../store-error.ts";
+import type { MemoryPartition } from "./partition/memory-partition.ts";
 import {
   failsPrecondition,
   isRecoverable,
@@ -13,7 +13,7 @@ import {
   recordTouch,
   retainedUntilMs,
   touchDueInMs,
-} from "./partition/memory-record.js";
+} from "./partition/memory-record.ts";
 
 /** The fields of a validation result that describe a rejection. */
 type Refusal = Pick<ValidateReply, "outcome" | "end" | "recoverableForMs">;

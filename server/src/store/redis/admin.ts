@@ -1,16 +1,16 @@
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { AUDIT_STREAMS } from "../audit-trail.js";
-import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { AUDIT_STREAMS } from "../audit-trail.ts";
+import type { SetIncidentCommand, SetIncidentResult } from "../incident.ts";
 import {
   LIFETIME_BUCKETS,
   type PartitionStatistics,
   STATISTICS_TENANTS_MAX,
   type StatisticsQuery,
-} from "../statistics.js";
-import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-metrics.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import { tenantDigest } from "./scripts/keys.js";
-import { readCounts, ReplyList } from "./scripts/reply.js";
+} from "../statistics.ts";
+import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-metrics.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import { tenantDigest } from "./scripts/keys.ts";
+import { readCounts, ReplyList } from "./scripts/reply.ts";
 
 /** Sets the incident mode of a partition. */
 export async function setIncident(

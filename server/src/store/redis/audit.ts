@@ -1,4 +1,4 @@
-import { ARCHIVE_WAIT_MS_MAX, type ArchiveBatch, type ArchiveStep } from "../archive.js";
+import { ARCHIVE_WAIT_MS_MAX, type ArchiveBatch, type ArchiveStep } from "../archive.ts";
 import {
   AUDIT_READ_MAX,
   AUDIT_SCAN_MAX,
@@ -16,10 +16,10 @@ import {
   type ExportBatch,
   type ExportStep,
   ORDERS_PER_MS,
-} from "../audit-trail.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import { decodeRecord, parseEntity, parseReason } from "./scripts/decode-session.js";
-import { decodeRevision, readJsonFields, ReplyList, toNumber } from "./scripts/reply.js";
+} from "../audit-trail.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import { decodeRecord, parseEntity, parseReason } from "./scripts/decode-session.ts";
+import { decodeRevision, readJsonFields, ReplyList, toNumber } from "./scripts/reply.ts";
 
 const FIRST_OFFSET = { atMs: 0, order: 0 };
 

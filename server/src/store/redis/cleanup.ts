@@ -1,6 +1,6 @@
-import type { EraseResult, SweepResult } from "../commands/cleanup.js";
-import { mutate, mutateSession, unexpectedStatus } from "./connection/mutation.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
+import type { EraseResult, SweepResult } from "../commands/cleanup.ts";
+import { mutate, mutateSession, unexpectedStatus } from "./connection/mutation.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
 
 /** The number of entries that one catch-up step deletes from each audit trail. */
 const AUDIT_BATCH = 100;

@@ -1,19 +1,19 @@
-import { keyDigest, partitionOf, partitionShare } from "../../session/partition.js";
-import type { BindingMode } from "../../session/policy.js";
-import type { AuditLimits } from "../audit-trail.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
-import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.js";
-import type { SessionStore } from "../session-store.js";
-import { createInSteps } from "../steps.js";
-import { StoreUnavailableError } from "../store-error.js";
-import { type Attach, batchMutations } from "./connection/batched-mutation.js";
-import { encodePrecondition, unexpectedStatus } from "./connection/mutation.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import type { LossRepair } from "./failover/loss-repair.js";
-import type { HeldRecords } from "./held-records.js";
-import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
-import { tenantDigest } from "./scripts/keys.js";
-import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
+import { keyDigest, partitionOf, partitionShare } from "../../session/partition.ts";
+import type { BindingMode } from "../../session/policy.ts";
+import type { AuditLimits } from "../audit-trail.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
+import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.ts";
+import type { SessionStore } from "../session-store.ts";
+import { createInSteps } from "../steps.ts";
+import { StoreUnavailableError } from "../store-error.ts";
+import { type Attach, batchMutations } from "./connection/batched-mutation.ts";
+import { encodePrecondition, unexpectedStatus } from "./connection/mutation.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import type { LossRepair } from "./failover/loss-repair.ts";
+import type { HeldRecords } from "./held-records.ts";
+import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.ts";
+import { tenantDigest } from "./scripts/keys.ts";
+import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.ts";
 
 /** One step of a creation. After the first, it has the progress of the step before. */
 type StepCommand = CreateCommand & { readonly progress?: unknown };

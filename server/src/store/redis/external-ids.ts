@@ -1,14 +1,14 @@
-import { VOID_MAPPING } from "../../session/foreign-id.js";
-import { keyDigest } from "../../session/partition.js";
+import { VOID_MAPPING } from "../../session/foreign-id.ts";
+import { keyDigest } from "../../session/partition.ts";
 import type {
   ImportedSession,
   ImportMappingCommand,
   ProviderIndexCommand,
   ProviderIndexResult,
-} from "../commands/external-ids.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import type { WrittenMapping } from "./failover/state/recent-imports.js";
-import { encodeRevision, ReplyList, toBytes } from "./scripts/reply.js";
+} from "../commands/external-ids.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import type { WrittenMapping } from "./failover/state/recent-imports.ts";
+import { encodeRevision, ReplyList, toBytes } from "./scripts/reply.ts";
 
 /**
  * Reads an import mapping. Depending on the command, it also creates a missing one or extends its

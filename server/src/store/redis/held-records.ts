@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.js";
-import type { HeldRecord, SessionRecord } from "../commands/session-record.js";
+import type { Clock } from "../../base/clock.ts";
+import type { HeldRecord, SessionRecord } from "../commands/session-record.ts";
 
 /*
  * Holds the data of recently seen sessions, so that an update needs no read first. Nothing is ever

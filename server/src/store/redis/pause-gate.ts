@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from "../../base/clock.js";
+import { type Clock, systemClock } from "../../base/clock.ts";
 
 /** The longest time that calls wait for the pull, in ms. It covers a whole search for a witness. */
 const WAIT_MAX_MS = 500;

@@ -1,12 +1,12 @@
-import type { Revision } from "../../session/revision.js";
-import type { IncidentMode } from "../incident.js";
-import { PULL_MAX, type PullResult, type ResumeVerdict } from "../revocation-log.js";
-import { UnsupportedSchemaError } from "../store-error.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import type { PullFindings } from "./failover/loss-repair.js";
-import { decodeEvents } from "./scripts/decode-event.js";
-import { SCHEMA } from "./scripts/keys.js";
-import { decodeRevision, ReplyList, toNumber } from "./scripts/reply.js";
+import type { Revision } from "../../session/revision.ts";
+import type { IncidentMode } from "../incident.ts";
+import { PULL_MAX, type PullResult, type ResumeVerdict } from "../revocation-log.ts";
+import { UnsupportedSchemaError } from "../store-error.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import type { PullFindings } from "./failover/loss-repair.ts";
+import { decodeEvents } from "./scripts/decode-event.ts";
+import { SCHEMA } from "./scripts/keys.ts";
+import { decodeRevision, ReplyList, toNumber } from "./scripts/reply.ts";
 
 /** The arguments of a pull, which is one read of a partition's revocation log. */
 export interface PullCommand {

@@ -1,5 +1,5 @@
-import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.js";
-import type { Precondition } from "../commands/common.js";
+import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.ts";
+import type { Precondition } from "../commands/common.ts";
 import type {
   FindQuery,
   FindStep,
@@ -8,13 +8,13 @@ import type {
   ListQuery,
   SubjectScanQuery,
   SubjectScanStep,
-} from "../commands/read-sessions.js";
-import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
-import { fitPage, SESSIONS_PER_STEP } from "../steps.js";
-import { encodePrecondition } from "./connection/mutation.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import { decodeRecord, encodeState, unpackHistory } from "./scripts/decode-session.js";
-import { ReplyList, toBytes } from "./scripts/reply.js";
+} from "../commands/read-sessions.ts";
+import type { ReadOptions, SessionRecord } from "../commands/session-record.ts";
+import { fitPage, SESSIONS_PER_STEP } from "../steps.ts";
+import { encodePrecondition } from "./connection/mutation.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import { decodeRecord, encodeState, unpackHistory } from "./scripts/decode-session.ts";
+import { ReplyList, toBytes } from "./scripts/reply.ts";
 
 /** Reads the record of a session, live or ended. */
 export async function readSession(

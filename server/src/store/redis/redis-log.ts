@@ -1,20 +1,20 @@
-import { type Clock, sleep, systemClock, waitWithDeadline } from "../../base/clock.js";
-import { randomBase62 } from "../../base/random.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
+import { type Clock, sleep, systemClock, waitWithDeadline } from "../../base/clock.ts";
+import { randomBase62 } from "../../base/random.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
 import {
   type NotificationListener,
   NotificationListeners,
   type PullResult,
   type RevocationLog,
-} from "../revocation-log.js";
-import type { RedisConnections } from "./connection/redis-connections.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import type { LossRepair } from "./failover/loss-repair.js";
-import { preloadEvents } from "./failover/replay-events.js";
-import { PauseGate } from "./pause-gate.js";
-import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
-import type { Voter } from "./votes/voter.js";
+} from "../revocation-log.ts";
+import type { RedisConnections } from "./connection/redis-connections.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import type { LossRepair } from "./failover/loss-repair.ts";
+import { preloadEvents } from "./failover/replay-events.ts";
+import { PauseGate } from "./pause-gate.ts";
+import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.ts";
+import type { Voter } from "./votes/voter.ts";
 
 const DEPLOYMENT_ID_PARTITION = 0;
 

@@ -1,44 +1,44 @@
 import { randomInt } from "node:crypto";
 
-import { type Clock, sleep, systemClock, type Timer } from "../../base/clock.js";
-import { type Log, silentLog } from "../../base/log.js";
-import { PARTITION_COUNT, partitionOf } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import type { ArchiveBatch, ArchiveStep } from "../archive.js";
-import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
-import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import { reapRound } from "../reaper.js";
-import { LOG_RETENTION_MS, type RevocationLog } from "../revocation-log.js";
-import { RevocationSweeper } from "../revocation-sweeper.js";
-import type { SessionStore } from "../session-store.js";
-import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
-import type { PartitionSize, StoreHealth } from "../store-metrics.js";
-import type { Replication, Store, StoreOptions } from "../store.js";
-import { measurePartitions, readStatistics, setIncident } from "./admin.js";
-import { createAuditTrail, exportArchive } from "./audit.js";
-import { catchUpOnAudit, eraseSession, reapSessions, sweepSessions } from "./cleanup.js";
-import { AvailabilityLog } from "./connection/availability-log.js";
-import { createPlainClient, sentinelsOf } from "./connection/create-client.js";
-import { failureReason } from "./connection/failure-reason.js";
-import type { RedisCredentials } from "./connection/login.js";
+import { type Clock, sleep, systemClock, type Timer } from "../../base/clock.ts";
+import { type Log, silentLog } from "../../base/log.ts";
+import { PARTITION_COUNT, partitionOf } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import type { ArchiveBatch, ArchiveStep } from "../archive.ts";
+import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.ts";
+import type { SetIncidentCommand, SetIncidentResult } from "../incident.ts";
+import { reapRound } from "../reaper.ts";
+import { LOG_RETENTION_MS, type RevocationLog } from "../revocation-log.ts";
+import { RevocationSweeper } from "../revocation-sweeper.ts";
+import type { SessionStore } from "../session-store.ts";
+import type { PartitionStatistics, StatisticsQuery } from "../statistics.ts";
+import type { PartitionSize, StoreHealth } from "../store-metrics.ts";
+import type { Replication, Store, StoreOptions } from "../store.ts";
+import { measurePartitions, readStatistics, setIncident } from "./admin.ts";
+import { createAuditTrail, exportArchive } from "./audit.ts";
+import { catchUpOnAudit, eraseSession, reapSessions, sweepSessions } from "./cleanup.ts";
+import { AvailabilityLog } from "./connection/availability-log.ts";
+import { createPlainClient, sentinelsOf } from "./connection/create-client.ts";
+import { failureReason } from "./connection/failure-reason.ts";
+import type { RedisCredentials } from "./connection/login.ts";
 import {
   disconnect,
   RedisConnections,
   type RedisConnectionsOptions,
-} from "./connection/redis-connections.js";
-import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.js";
-import type { Sentinels } from "./connection/sentinels.js";
-import { TrustMode } from "./connection/trust-mode.js";
-import { createBatchingCreator } from "./create-session.js";
-import { PermissionMonitor } from "./doctor/permission-monitor.js";
-import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
-import { RedundancyMonitor } from "./doctor/redundancy-monitor.js";
-import type { VoteSettings } from "./doctor/voters.js";
-import { indexProvider, upsertImportMapping } from "./external-ids.js";
-import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
-import { ReplicaWaits } from "./failover/replica-waits.js";
-import { HeldRecords } from "./held-records.js";
-import { HistoryTrimmer } from "./history/history-trimmer.js";
+} from "./connection/redis-connections.ts";
+import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.ts";
+import type { Sentinels } from "./connection/sentinels.ts";
+import { TrustMode } from "./connection/trust-mode.ts";
+import { createBatchingCreator } from "./create-session.ts";
+import { PermissionMonitor } from "./doctor/permission-monitor.ts";
+import { Preflight, UnsafeRedisError } from "./doctor/preflight.ts";
+import { RedundancyMonitor } from "./doctor/redundancy-monitor.ts";
+import type { VoteSettings } from "./doctor/voters.ts";
+import { indexProvider, upsertImportMapping } from "./external-ids.ts";
+import { LossRepair, type RepairSources } from "./failover/loss-repair.ts";
+import { ReplicaWaits } from "./failover/replica-waits.ts";
+import { HeldRecords } from "./held-records.ts";
+import { HistoryTrimmer } from "./history/history-trimmer.ts";
 import {
   findSessions,
   hasRequest,
@@ -46,17 +46,17 @@ import {
   listSessions,
   readSession,
   scanSubject,
-} from "./read-sessions.js";
-import { RedisLog } from "./redis-log.js";
-import { createBatchingRevoker, revokeDevice, revokeScope } from "./revoke-sessions.js";
-import { replaceSession, rotateSession } from "./rotate-session.js";
-import { createKeySpace } from "./scripts/keys.js";
-import type { ScriptClient } from "./scripts/script-loader.js";
-import { announceChange, createBatchingUpdater, rewriteSession } from "./update-session.js";
-import { createBatchingValidator, touchSessions } from "./validate-session.js";
-import { readVoters } from "./votes/elections.js";
-import { EndpointWatch } from "./votes/endpoint-watch.js";
-import { Voter } from "./votes/voter.js";
+} from "./read-sessions.ts";
+import { RedisLog } from "./redis-log.ts";
+import { createBatchingRevoker, revokeDevice, revokeScope } from "./revoke-sessions.ts";
+import { replaceSession, rotateSession } from "./rotate-session.ts";
+import { createKeySpace } from "./scripts/keys.ts";
+import type { ScriptClient } from "./scripts/script-loader.ts";
+import { announceChange, createBatchingUpdater, rewriteSession } from "./update-session.ts";
+import { createBatchingValidator, touchSessions } from "./validate-session.ts";
+import { readVoters } from "./votes/elections.ts";
+import { EndpointWatch } from "./votes/endpoint-watch.ts";
+import { Voter } from "./votes/voter.ts";
 
 /*
  * The production store. Each operation runs a script from `server/lua/`, and each script is one

@@ -1,19 +1,19 @@
-import { sleep, systemClock } from "../../base/clock.js";
-import { randomBase62 } from "../../base/random.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import type { Revision } from "../../session/revision.js";
-import { StoreUnavailableError } from "../store-error.js";
-import type { Replication, Store } from "../store.js";
-import { parseRedisUrl } from "./connection/redis-url.js";
-import { TrustMode } from "./connection/trust-mode.js";
-import { INSPECTION_TIMEOUT_MS, withClient } from "./connection/with-client.js";
-import { defectsOf } from "./journal/defects.js";
-import { codeOf, JournalDirectory, type JournalScan } from "./journal/journal-directory.js";
-import { createRedisStore, type RedisStoreOptions } from "./redis-store.js";
-import { isInData, readRestoredData, type RestoredData } from "./restored-data.js";
-import { createKeySpace } from "./scripts/keys.js";
-import { overrideElections, VOTERS } from "./votes/elections.js";
-import { readVoteRecord } from "./votes/vote-file.js";
+import { sleep, systemClock } from "../../base/clock.ts";
+import { randomBase62 } from "../../base/random.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import type { Revision } from "../../session/revision.ts";
+import { StoreUnavailableError } from "../store-error.ts";
+import type { Replication, Store } from "../store.ts";
+import { parseRedisUrl } from "./connection/redis-url.ts";
+import { TrustMode } from "./connection/trust-mode.ts";
+import { INSPECTION_TIMEOUT_MS, withClient } from "./connection/with-client.ts";
+import { defectsOf } from "./journal/defects.ts";
+import { codeOf, JournalDirectory, type JournalScan } from "./journal/journal-directory.ts";
+import { createRedisStore, type RedisStoreOptions } from "./redis-store.ts";
+import { isInData, readRestoredData, type RestoredData } from "./restored-data.ts";
+import { createKeySpace } from "./scripts/keys.ts";
+import { overrideElections, VOTERS } from "./votes/elections.ts";
+import { readVoteRecord } from "./votes/vote-file.ts";
 
 /*
  * Makes a restored Redis safe to serve from, without a running authority: it applies revocation

@@ -1,8 +1,8 @@
-import { systemClock } from "../../base/clock.js";
-import { PARTITION_COUNT } from "../../session/partition.js";
-import { CLOCK_ERROR_MS, type Defect } from "./journal/defects.js";
-import type { KeySpace } from "./scripts/keys.js";
-import type { ScriptClient } from "./scripts/script-loader.js";
+import { systemClock } from "../../base/clock.ts";
+import { PARTITION_COUNT } from "../../session/partition.ts";
+import { CLOCK_ERROR_MS, type Defect } from "./journal/defects.ts";
+import type { KeySpace } from "./scripts/keys.ts";
+import type { ScriptClient } from "./scripts/script-loader.ts";
 
 /** A period, in Unix ms, from which a partition may lack writes. */
 interface Gap {

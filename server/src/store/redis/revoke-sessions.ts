@@ -1,5 +1,5 @@
-import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
+import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
 import type {
   DeviceProgress,
   RevokeCommand,
@@ -8,9 +8,9 @@ import type {
   RevokeResult,
   RevokeScopeCommand,
   RevokeScopeResult,
-} from "../commands/revoke-sessions.js";
-import type { SessionStore } from "../session-store.js";
-import { batchMutations } from "./connection/batched-mutation.js";
+} from "../commands/revoke-sessions.ts";
+import type { SessionStore } from "../session-store.ts";
+import { batchMutations } from "./connection/batched-mutation.ts";
 import {
   encodeCause,
   encodePrecondition,
@@ -18,10 +18,10 @@ import {
   encodeScope,
   mutate,
   unexpectedStatus,
-} from "./connection/mutation.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import type { HeldRecords } from "./held-records.js";
-import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
+} from "./connection/mutation.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import type { HeldRecords } from "./held-records.ts";
+import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.ts";
 
 /** Returns the store's `revoke` function, which batches the calls of one event loop turn. */
 export function createBatchingRevoker(

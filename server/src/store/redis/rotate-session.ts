@@ -1,21 +1,21 @@
-import { partitionOf } from "../../session/partition.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
+import { partitionOf } from "../../session/partition.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
 import type {
   ReplaceCommand,
   ReplaceResult,
   RotateCommand,
   RotateResult,
-} from "../commands/rotate-session.js";
+} from "../commands/rotate-session.ts";
 import {
   encodeAuthentication,
   encodePrecondition,
   encodeRequest,
   mutateSession,
   unexpectedStatus,
-} from "./connection/mutation.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
-import { decodeRevision, type ReplyList } from "./scripts/reply.js";
+} from "./connection/mutation.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.ts";
+import { decodeRevision, type ReplyList } from "./scripts/reply.ts";
 
 /** Replaces a session's token, or returns the result of the rotation that already replaced it. */
 export async function rotateSession(

@@ -1,5 +1,5 @@
-import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.js";
-import { REQUEST_ID_REUSED } from "../commands/common.js";
+import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.ts";
+import { REQUEST_ID_REUSED } from "../commands/common.ts";
 import type {
   AnnounceCommand,
   AnnounceResult,
@@ -8,19 +8,19 @@ import type {
   RewriteResult,
   UpdateCommand,
   UpdateResult,
-} from "../commands/update-session.js";
-import type { SessionStore } from "../session-store.js";
-import { batchMutations } from "./connection/batched-mutation.js";
+} from "../commands/update-session.ts";
+import type { SessionStore } from "../session-store.ts";
+import { batchMutations } from "./connection/batched-mutation.ts";
 import {
   encodePrecondition,
   encodeRequest,
   mutate,
   unexpectedStatus,
-} from "./connection/mutation.js";
-import type { ScriptRunner } from "./connection/script-runner.js";
-import type { HeldRecords } from "./held-records.js";
-import { decodeRecord, packHistory } from "./scripts/decode-session.js";
-import { decodeRevision, encodeRevision, ReplyList } from "./scripts/reply.js";
+} from "./connection/mutation.ts";
+import type { ScriptRunner } from "./connection/script-runner.ts";
+import type { HeldRecords } from "./held-records.ts";
+import { decodeRecord, packHistory } from "./scripts/decode-session.ts";
+import { decodeRevision, encodeRevision, ReplyList } from "./scripts/reply.ts";
 
 /** Returns the store's `update` function, which batches the calls of one event loop turn. */
 export function createBatchingUpdater(

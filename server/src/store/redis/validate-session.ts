@@ -1,15 +1,15 @@
-import { keyDigest, partitionOf } from "../../session/partition.js";
-import type { BindingField } from "../../session/rules/checks.js";
-import type { SessionTouch, TouchResult } from "../commands/touch-sessions.js";
-import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
-import { inSteps } from "../steps.js";
-import { StoreBehindError } from "../store-error.js";
-import { isRefusal } from "./connection/redis-error.js";
-import type { PartitionCall, ScriptRunner } from "./connection/script-runner.js";
-import { batchPerTurn, type Queued } from "./connection/turn-batches.js";
-import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.js";
-import { tenantDigest } from "./scripts/keys.js";
-import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./scripts/reply.js";
+import { keyDigest, partitionOf } from "../../session/partition.ts";
+import type { BindingField } from "../../session/rules/checks.ts";
+import type { SessionTouch, TouchResult } from "../commands/touch-sessions.ts";
+import type { ValidateCommand, ValidateReply } from "../commands/validate-session.ts";
+import { inSteps } from "../steps.ts";
+import { StoreBehindError } from "../store-error.ts";
+import { isRefusal } from "./connection/redis-error.ts";
+import type { PartitionCall, ScriptRunner } from "./connection/script-runner.ts";
+import { batchPerTurn, type Queued } from "./connection/turn-batches.ts";
+import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.ts";
+import { tenantDigest } from "./scripts/keys.ts";
+import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./scripts/reply.ts";
 
 /*
  * Validates tokens in Redis. This is the hot path, so a typical request sends only the digests of

@@ -2,11 +2,11 @@
 
 import { isDeepStrictEqual } from "node:util";
 
-import { DIFFERENCES } from "./differences.js";
-import type { Exchange } from "./exchange.js";
-import { showsSession } from "./follower.js";
-import type { Program, Step } from "./program.js";
-import type { Entry } from "./run.js";
+import { DIFFERENCES } from "./differences.ts";
+import type { Exchange } from "./exchange.ts";
+import { showsSession } from "./follower.ts";
+import type { Program, Step } from "./program.ts";
+import type { Entry } from "./run.ts";
 
 /** A program and the logs of its two runs. */
 export interface Runs {

@@ -5,7 +5,7 @@ import { Agent, createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { systemRandomness } from "#client/base/random.js";
+import { systemRandomness } from "#client/base/random.ts";
 import {
   type Clock,
   type SessionClient,
@@ -15,9 +15,9 @@ import {
 import { createClient } from "redis";
 import { inject, vi } from "vitest";
 
-import { startTcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { DAY, type Gate, MINUTE } from "./program.js";
-import { loadSdk } from "./sdk.js";
+import { startTcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { DAY, type Gate, MINUTE } from "./program.ts";
+import { loadSdk } from "./sdk.ts";
 
 /** Only the SDK's timers that report touches and refusals have this delay. */
 const TOUCH_FLUSH_MS = 4_321;

@@ -1,17 +1,17 @@
 // Turns a program's options into the two instances of an application.
 
-import type { SessionActions } from "#client/web/session-actions.js";
+import type { SessionActions } from "#client/web/session-actions.ts";
 import type { SessionClient } from "@coatcheck/client";
 import type { RequestSession } from "@coatcheck/client/express";
 import type { LoginDetails } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 
-import type { SharedContext } from "./context.js";
-import type { Exchange, Listener, User, View } from "./exchange.js";
-import type { OldStore } from "./old-store.js";
-import { servePlain } from "./plain-application.js";
-import { MINUTE, type Options, type Program } from "./program.js";
-import { checksCredential, serveSession, userIn } from "./session-application.js";
+import type { SharedContext } from "./context.ts";
+import type { Exchange, Listener, User, View } from "./exchange.ts";
+import type { OldStore } from "./old-store.ts";
+import { servePlain } from "./plain-application.ts";
+import { MINUTE, type Options, type Program } from "./program.ts";
+import { checksCredential, serveSession, userIn } from "./session-application.ts";
 
 export const SECRET = "a secret of the application";
 /** The application reports it only in a program that revokes a device. */

@@ -3,11 +3,11 @@
 
 import { isDeepStrictEqual } from "node:util";
 
-import type { CookieEffect, Field } from "./compare.js";
-import type { Exchange } from "./exchange.js";
-import type { Found } from "./follower.js";
-import { tokenIn } from "./jar.js";
-import type { Options, Program, Step } from "./program.js";
+import type { CookieEffect, Field } from "./compare.ts";
+import type { Exchange } from "./exchange.ts";
+import type { Found } from "./follower.ts";
+import { tokenIn } from "./jar.ts";
+import type { Options, Program, Step } from "./program.ts";
 
 /** One request, on express-session and on the replacement. */
 interface Pair {

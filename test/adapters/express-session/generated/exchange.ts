@@ -12,8 +12,8 @@ import { text } from "node:stream/consumers";
 
 import type { Follow, Session, Validation } from "@coatcheck/client";
 
-import type { SharedContext } from "./context.js";
-import { type Jar, tokenIn } from "./jar.js";
+import type { SharedContext } from "./context.ts";
+import { type Jar, tokenIn } from "./jar.ts";
 import {
   type Gate,
   type Operation,
@@ -21,7 +21,7 @@ import {
   type RequestStep,
   type Scope,
   STALLS,
-} from "./program.js";
+} from "./program.ts";
 
 /** The real time after which a response counts as stuck. */
 let stuckAfterMs = 10_000;

@@ -1,8 +1,8 @@
 // The schedules in which a user can be logged out without a logout, a revocation or an expiry.
 // docs/reference/cookies.md lists each of them.
 
-import type { Exchange } from "./exchange.js";
-import { GRACE_MS, type Login } from "./ledger.js";
+import type { Exchange } from "./exchange.ts";
+import { GRACE_MS, type Login } from "./ledger.ts";
 
 /** The response with a login's new token is lost or late, and the old token no longer works. */
 export function isNewTokenMissing({ undelivered }: Login): boolean {

@@ -6,13 +6,13 @@ import { isDeepStrictEqual } from "node:util";
 
 import session from "express-session";
 
-import { SECRET } from "./deployment.js";
-import type { Exchange } from "./exchange.js";
-import type { Jar } from "./jar.js";
-import type { OldStore } from "./old-store.js";
-import type { Program, RequestStep } from "./program.js";
-import type { Entry } from "./run.js";
-import { dataOf } from "./session-application.js";
+import { SECRET } from "./deployment.ts";
+import type { Exchange } from "./exchange.ts";
+import type { Jar } from "./jar.ts";
+import type { OldStore } from "./old-store.ts";
+import type { Program, RequestStep } from "./program.ts";
+import type { Entry } from "./run.ts";
+import { dataOf } from "./session-application.ts";
 
 /** A stored session. */
 export interface Found {

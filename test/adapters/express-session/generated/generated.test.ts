@@ -1,14 +1,14 @@
 import { beforeAll, expect, it } from "vitest";
 
-import { print } from "../../../kit/process/print.js";
-import { repetitions } from "../../../kit/random/scale.js";
-import { openSharedContext, type SharedContext } from "./context.js";
-import { plant, type Planted } from "./plant.js";
-import { HOUR, MINUTE, programs, visit } from "./program.js";
-import { Run } from "./run.js";
-import { draw, repeat, search } from "./search.js";
-import { PLAIN_OPTIONS, PLAIN_PROGRAM } from "./shrink.js";
-import { allCases, DEFAULT_CASES, sweep } from "./sweep.js";
+import { print } from "../../../kit/process/print.ts";
+import { repetitions } from "../../../kit/random/scale.ts";
+import { openSharedContext, type SharedContext } from "./context.ts";
+import { plant, type Planted } from "./plant.ts";
+import { HOUR, MINUTE, programs, visit } from "./program.ts";
+import { Run } from "./run.ts";
+import { draw, repeat, search } from "./search.ts";
+import { PLAIN_OPTIONS, PLAIN_PROGRAM } from "./shrink.ts";
+import { allCases, DEFAULT_CASES, sweep } from "./sweep.ts";
 
 const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? repetitions(6_400));
 /** The fewest planted values from which a field's own share is reliable. */

@@ -1,6 +1,6 @@
 import { Cookie } from "tough-cookie";
 
-import type { RequestStep } from "./program.js";
+import type { RequestStep } from "./program.ts";
 
 type Context = RequestStep["context"];
 

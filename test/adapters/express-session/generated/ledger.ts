@@ -2,9 +2,9 @@
 
 import type { LoginDetails } from "@coatcheck/client/express-session";
 
-import type { User } from "./exchange.js";
-import { Authentication, Privileges } from "./privileges.js";
-import { DAY, HOUR, MINUTE, type Options, type Scope } from "./program.js";
+import type { User } from "./exchange.ts";
+import { Authentication, Privileges } from "./privileges.ts";
+import { DAY, HOUR, MINUTE, type Options, type Scope } from "./program.ts";
 
 /** The policy's `rotation_grace`. */
 export const GRACE_MS = 30_000;

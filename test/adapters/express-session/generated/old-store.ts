@@ -1,7 +1,7 @@
 import { RedisStore } from "connect-redis";
 
-import type { SharedContext } from "./context.js";
-import type { Program } from "./program.js";
+import type { SharedContext } from "./context.ts";
+import type { Program } from "./program.ts";
 
 /** Takes a duration off a key's lifetime, because Redis does not follow the injected clock. */
 const AGE = `for _, key in ipairs(KEYS) do

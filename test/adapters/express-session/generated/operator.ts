@@ -3,12 +3,12 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { RunContext } from "./deployment.js";
-import type { User } from "./exchange.js";
-import type { Oracle } from "./oracle.js";
-import type { Update } from "./privileges.js";
-import { MINUTE, type Step } from "./program.js";
-import { userIn } from "./session-application.js";
+import type { RunContext } from "./deployment.ts";
+import type { User } from "./exchange.ts";
+import type { Oracle } from "./oracle.ts";
+import type { Update } from "./privileges.ts";
+import { MINUTE, type Step } from "./program.ts";
+import { userIn } from "./session-application.ts";
 
 /** The authority remembers a request id for ten minutes. */
 const REDELIVERY_MS = 9 * MINUTE;

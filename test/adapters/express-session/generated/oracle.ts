@@ -18,12 +18,12 @@
 
 import pick from "lodash/pick.js";
 
-import { type Exchange, type Observer, profileIn, type User, type View } from "./exchange.js";
-import { isNewTokenMissing, isPastGrace, OVERWRITES } from "./exemptions.js";
-import { type Jar, tokenIn } from "./jar.js";
-import { Ledger, type Login, refreshTermsFor, termsFor } from "./ledger.js";
-import { Authentication, type Update } from "./privileges.js";
-import type { Operation, Options, Program } from "./program.js";
+import { type Exchange, type Observer, profileIn, type User, type View } from "./exchange.ts";
+import { isNewTokenMissing, isPastGrace, OVERWRITES } from "./exemptions.ts";
+import { type Jar, tokenIn } from "./jar.ts";
+import { Ledger, type Login, refreshTermsFor, termsFor } from "./ledger.ts";
+import { Authentication, type Update } from "./privileges.ts";
+import type { Operation, Options, Program } from "./program.ts";
 
 /** The operations that end the request's session before they call back. */
 const ENDING: readonly Operation["do"][] = ["regenerate", "copy", "destroy", "login", "logout"];

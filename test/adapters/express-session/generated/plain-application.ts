@@ -8,9 +8,9 @@ import { getRequestListener } from "@hono/node-server";
 import express from "express";
 import fastify from "fastify";
 
-import type { SharedContext } from "./context.js";
-import type { Exchange, Handle, User, View } from "./exchange.js";
-import type { Adapter, Operation } from "./program.js";
+import type { SharedContext } from "./context.ts";
+import type { Exchange, Handle, User, View } from "./exchange.ts";
+import type { Adapter, Operation } from "./program.ts";
 
 interface PlainInstance {
   readonly adapter: Exclude<Adapter, "express-session">;

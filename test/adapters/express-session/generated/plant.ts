@@ -1,8 +1,8 @@
 // Measures the comparison itself: it must notice one wrong value in any request of a program.
 
-import { compare, type Field, lifetimeAfter, lifetimesOf, type Runs } from "./compare.js";
-import type { Exchange } from "./exchange.js";
-import type { Entry } from "./run.js";
+import { compare, type Field, lifetimeAfter, lifetimesOf, type Runs } from "./compare.ts";
+import type { Exchange } from "./exchange.ts";
+import type { Entry } from "./run.ts";
 
 type Request = Entry & { readonly exchange: Exchange };
 

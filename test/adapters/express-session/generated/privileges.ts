@@ -3,7 +3,7 @@
 import type { Session } from "@coatcheck/client";
 import type { LoginDetails } from "@coatcheck/client/express-session";
 
-import type { Profile, User } from "./exchange.js";
+import type { Profile, User } from "./exchange.ts";
 
 /** One call of `updateSubject`. Without a profile, it removes that key. */
 export interface Update {

@@ -12,11 +12,11 @@
 
 import type { Session, SessionClient } from "@coatcheck/client";
 
-import { DEVICE_ID, type RunContext } from "./deployment.js";
-import type { Exchange, User } from "./exchange.js";
-import type { Login } from "./ledger.js";
-import type { Oracle } from "./oracle.js";
-import type { Scope } from "./program.js";
+import { DEVICE_ID, type RunContext } from "./deployment.ts";
+import type { Exchange, User } from "./exchange.ts";
+import type { Login } from "./ledger.ts";
+import type { Oracle } from "./oracle.ts";
+import type { Scope } from "./program.ts";
 
 const OTHER_DEVICE_ID = "phone";
 

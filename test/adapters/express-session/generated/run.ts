@@ -7,20 +7,20 @@
  * No revocation is placed inside one SDK call, or in a request that does not wait for its save.
  */
 
-import type { SharedContext } from "./context.js";
+import type { SharedContext } from "./context.ts";
 import {
   deployCoatcheck,
   type AppInstance,
   deployOriginal,
   importSessions,
   type RunContext,
-} from "./deployment.js";
-import { Exchange } from "./exchange.js";
-import { Follower, type Found, foundBy } from "./follower.js";
-import { Jar } from "./jar.js";
-import { OldStore } from "./old-store.js";
-import { Operator } from "./operator.js";
-import { Oracle } from "./oracle.js";
+} from "./deployment.ts";
+import { Exchange } from "./exchange.ts";
+import { Follower, type Found, foundBy } from "./follower.ts";
+import { Jar } from "./jar.ts";
+import { OldStore } from "./old-store.ts";
+import { Operator } from "./operator.ts";
+import { Oracle } from "./oracle.ts";
 import {
   DAY,
   MINUTE,
@@ -30,8 +30,8 @@ import {
   STALLS,
   type Step,
   visit,
-} from "./program.js";
-import { Revoker } from "./revoker.js";
+} from "./program.ts";
+import { Revoker } from "./revoker.ts";
 
 /** A step that was executed, for the comparison of two runs. */
 export interface Entry {

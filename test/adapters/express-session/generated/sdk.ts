@@ -7,9 +7,9 @@ import type * as Fastify from "@coatcheck/client/fastify";
 import type * as Fetch from "@coatcheck/client/fetch";
 import type * as Testing from "@coatcheck/server/testing";
 
-import { ROOT } from "../../../kit/process/child.js";
-import { createTemporaryFolder } from "../../../kit/process/compile.js";
-import { compileRelease } from "../../../kit/process/release.js";
+import { ROOT } from "../../../kit/process/child.ts";
+import { createTemporaryFolder } from "../../../kit/process/compile.ts";
+import { compileRelease } from "../../../kit/process/release.ts";
 
 /** The commits whose SDK and authority are tested instead of the working tree's. */
 const RELEASES = {

@@ -4,14 +4,14 @@ import { inspect } from "node:util";
 
 import * as fc from "fast-check";
 
-import { print } from "../../../kit/process/print.js";
-import { SEED } from "../../../kit/random/seed.js";
-import { seededRandom } from "../../../kit/random/seeded-random.js";
-import { compare, type Runs } from "./compare.js";
-import type { SharedContext } from "./context.js";
-import type { Program } from "./program.js";
-import { Run } from "./run.js";
-import { describeProgram, shrink } from "./shrink.js";
+import { print } from "../../../kit/process/print.ts";
+import { SEED } from "../../../kit/random/seed.ts";
+import { seededRandom } from "../../../kit/random/seeded-random.ts";
+import { compare, type Runs } from "./compare.ts";
+import type { SharedContext } from "./context.ts";
+import type { Program } from "./program.ts";
+import { Run } from "./run.ts";
+import { describeProgram, shrink } from "./shrink.ts";
 
 /** Draws programs without end. */
 export async function* draw(

@@ -14,8 +14,8 @@ import express, {
 import cloneDeep from "lodash/cloneDeep.js";
 import passports from "passport";
 
-import type { Exchange, Handle, Listener, Profile, User, View } from "./exchange.js";
-import type { Operation, Program } from "./program.js";
+import type { Exchange, Handle, Listener, Profile, User, View } from "./exchange.ts";
+import type { Operation, Program } from "./program.ts";
 
 /** One instance's session middleware, and what its handlers need to know. */
 interface Instance {

@@ -1,6 +1,6 @@
 // fast-check's own shrinking needs thousands of runs for a program. This needs a few dozen.
 
-import { type Options, type Program, type Step, visit } from "./program.js";
+import { type Options, type Program, type Step, visit } from "./program.ts";
 
 export const PLAIN_PROGRAM = {
   oldStore: "none",

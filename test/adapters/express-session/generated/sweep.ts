@@ -1,7 +1,7 @@
 // Places a revocation after each call of a request in turn, so that no position depends on the seed.
 
-import { print } from "../../../kit/process/print.js";
-import type { SharedContext } from "./context.js";
+import { print } from "../../../kit/process/print.ts";
+import type { SharedContext } from "./context.ts";
 import {
   type Operation,
   type Options,
@@ -9,9 +9,9 @@ import {
   type Scope,
   SCOPES,
   visit,
-} from "./program.js";
-import { Run } from "./run.js";
-import { describeProgram, PLAIN_OPTIONS, PLAIN_PROGRAM } from "./shrink.js";
+} from "./program.ts";
+import { Run } from "./run.ts";
+import { describeProgram, PLAIN_OPTIONS, PLAIN_PROGRAM } from "./shrink.ts";
 
 interface Case {
   readonly operations: Operation[];

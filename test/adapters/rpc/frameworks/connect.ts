@@ -18,8 +18,8 @@ import {
   createGrpcWebTransport,
 } from "@connectrpc/connect-node";
 
-import { Account } from "../../web/frameworks/connect-service.js";
-import { type Framework, listen, runRecipe } from "../application.js";
+import { Account } from "../../web/frameworks/connect-service.ts";
+import { type Framework, listen, runRecipe } from "../application.ts";
 
 export const PROTOCOLS = {
   Connect: createConnectTransport,

@@ -3,8 +3,8 @@ import { promisify } from "node:util";
 import * as grpc from "@grpc/grpc-js";
 import { onTestFinished } from "vitest";
 
-import type { SentHeaders } from "../application.js";
-import { ACCOUNT, type Text } from "./nice-grpc.js";
+import type { SentHeaders } from "../application.ts";
+import { ACCOUNT, type Text } from "./nice-grpc.ts";
 
 /** Listens on a free port until the test ends, and returns the address. */
 export async function bind(

@@ -3,7 +3,7 @@ import { createServer, type RequestListener } from "node:http";
 import type { RequestSession } from "@coatcheck/client/http";
 import Koa from "koa";
 
-import { eventsOf, type Framework, listen, runRecipe } from "../application.js";
+import { eventsOf, type Framework, listen, runRecipe } from "../application.ts";
 
 export const onKoa: Framework = async (application) => {
   const { withSession, sendEvents } = await runRecipe<{

@@ -12,8 +12,8 @@ import {
 } from "nice-grpc";
 import { onTestFinished } from "vitest";
 
-import { type Framework, runRecipe } from "../application.js";
-import { GRPC_CODES } from "./connect.js";
+import { type Framework, runRecipe } from "../application.ts";
+import { GRPC_CODES } from "./connect.ts";
 
 export interface Text {
   readonly value: string;

@@ -10,7 +10,7 @@ import {
   listen,
   runRecipe,
   type SentHeaders,
-} from "../application.js";
+} from "../application.ts";
 
 interface Context {
   coatcheck: RequestSession;

@@ -13,7 +13,7 @@ import {
   listen,
   runRecipe,
   type SentHeaders,
-} from "../application.js";
+} from "../application.ts";
 
 // Importing Yoga's types would add the DOM library to all tests, which changes the type of `fetch`.
 const { createSchema } = createRequire(import.meta.url)("graphql-yoga") as {

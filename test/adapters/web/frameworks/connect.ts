@@ -5,8 +5,8 @@ import { Code, ConnectError, createClient, type HandlerContext } from "@connectr
 import { codeToHttpStatus } from "@connectrpc/connect/protocol-connect";
 import { connectNodeAdapter, createConnectTransport } from "@connectrpc/connect-node";
 
-import { Account } from "./connect-service.js";
-import { type Framework, type OpenResponse, OWN_HEADERS, RULES, serve } from "./framework.js";
+import { Account } from "./connect-service.ts";
+import { type Framework, type OpenResponse, OWN_HEADERS, RULES, serve } from "./framework.ts";
 
 const METHODS = { open: "logIn", user: "me", strong: "pay" } as const;
 

@@ -19,7 +19,7 @@ import {
   OWN_HEADERS,
   RULES,
   type TestRequest,
-} from "./framework.js";
+} from "./framework.ts";
 
 const HTTP_STATUS: Partial<Record<status, number>> = {
   [status.OK]: 200,

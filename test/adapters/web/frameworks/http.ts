@@ -16,7 +16,7 @@ import express5, { type RequestHandler } from "express";
 import { fastify, type RouteHandlerMethod } from "fastify";
 import { type Handler, Hono } from "hono";
 
-import { type Framework, OWN_HEADERS, RULES, serve, type RunningApp } from "./framework.js";
+import { type Framework, OWN_HEADERS, RULES, serve, type RunningApp } from "./framework.ts";
 
 const EVENTS = { "content-type": "text/event-stream" };
 const RULE_OF_PATH: Record<string, Rule> = {

@@ -12,11 +12,11 @@ import {
 } from "@coatcheck/proto";
 import { expect } from "vitest";
 
-import { bearer, newServiceKey } from "../../../kit/deployment/callers.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import type { Instance } from "../../support/deployment.js";
-import { without, type Steps } from "../../support/fixture.js";
-import type { Call } from "../../support/wire.js";
+import { bearer, newServiceKey } from "../../../kit/deployment/callers.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import type { Instance } from "../../support/deployment.ts";
+import { without, type Steps } from "../../support/fixture.ts";
+import type { Call } from "../../support/wire.ts";
 
 const { VALID, REVOKED, ROTATED, EXPIRED_IDLE } = ValidationOutcome;
 const PARTITIONS = 16;

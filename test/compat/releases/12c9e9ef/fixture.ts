@@ -1,5 +1,5 @@
-import type { Fixture } from "../../support/fixture.js";
-import { writeSessions } from "./data.js";
+import type { Fixture } from "../../support/fixture.ts";
+import { writeSessions } from "./data.ts";
 
 export const fixture: Fixture = {
   environment: () => ({}),

@@ -4,9 +4,9 @@
 import type { SessionClient } from "@coatcheck/client";
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/time/eventually.js";
-import type { Instance } from "../../support/deployment.js";
-import type { Steps } from "../../support/fixture.js";
+import { eventually } from "../../../kit/time/eventually.ts";
+import type { Instance } from "../../support/deployment.ts";
+import type { Steps } from "../../support/fixture.ts";
 
 const policy = "shop";
 const CONFLICT = { reason: "version-conflict" };

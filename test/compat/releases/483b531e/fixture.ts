@@ -1,11 +1,11 @@
 // voter-files.test.ts covers the voters' files and elections, which need a quorum. journal.test.ts
 // covers the journal's subject updates.
 
-import type { Instance } from "../../support/deployment.js";
-import type { Fixture, Steps } from "../../support/fixture.js";
-import { writeWith } from "../88e20c3d/fixture.js";
-import { fixture as earlier, writeMore as writeEarlier } from "../e436f6c3/fixture.js";
-import { writeAdditions } from "./data.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Fixture, Steps } from "../../support/fixture.ts";
+import { writeWith } from "../88e20c3d/fixture.ts";
+import { fixture as earlier, writeMore as writeEarlier } from "../e436f6c3/fixture.ts";
+import { writeAdditions } from "./data.ts";
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({

@@ -4,10 +4,10 @@ import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
-import { eventually } from "../../../kit/time/eventually.js";
-import { outputOf } from "../../support/build.js";
-import type { Instance } from "../../support/deployment.js";
-import { without, type Steps } from "../../support/fixture.js";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { outputOf } from "../../support/build.ts";
+import type { Instance } from "../../support/deployment.ts";
+import { without, type Steps } from "../../support/fixture.ts";
 
 export async function writeCheckpoints(instance: Instance): Promise<Steps> {
   const file = join(instance.folder, `${instance.build.name}.checkpoint`);

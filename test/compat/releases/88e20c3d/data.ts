@@ -4,10 +4,10 @@
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { expect } from "vitest";
 
-import type { Instance } from "../../support/deployment.js";
-import { without, type Steps } from "../../support/fixture.js";
-import type { Call } from "../../support/wire.js";
-import { idOf, login } from "../12c9e9ef/data.js";
+import type { Instance } from "../../support/deployment.ts";
+import { without, type Steps } from "../../support/fixture.ts";
+import type { Call } from "../../support/wire.ts";
+import { idOf, login } from "../12c9e9ef/data.ts";
 
 const tenantId = "acme";
 

@@ -9,8 +9,8 @@ import express, { type RequestHandler } from "express";
 import original from "express-session";
 import { expect } from "vitest";
 
-import type { Instance } from "../../support/deployment.js";
-import type { Steps } from "../../support/fixture.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Steps } from "../../support/fixture.ts";
 
 const OPTIONS = { secret: "keyboard cat", name: "shop", resave: false, saveUninitialized: false };
 const COOKIE = { maxAge: 3_600_000 };

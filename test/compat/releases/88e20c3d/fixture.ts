@@ -3,12 +3,12 @@
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Instance } from "../../support/deployment.js";
-import type { Fixture, Steps } from "../../support/fixture.js";
-import { fixture as earlier, write } from "../ae8e04c9/fixture.js";
-import { writeCheckpoints } from "./checkpoints.js";
-import { writeAdditions } from "./data.js";
-import { writeExpressSessions } from "./express-session.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Fixture, Steps } from "../../support/fixture.ts";
+import { fixture as earlier, write } from "../ae8e04c9/fixture.ts";
+import { writeCheckpoints } from "./checkpoints.ts";
+import { writeAdditions } from "./data.ts";
+import { writeExpressSessions } from "./express-session.ts";
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({

@@ -2,14 +2,14 @@
 // anonymous sessions from eviction, and revocations that found no record. Queues keep its delegation
 // tokens. The earlier releases' data includes the events that now have update proofs and device digests.
 
-import { mintSessionId } from "#server/session/token.js";
+import { mintSessionId } from "#server/session/token.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { expect } from "vitest";
 
-import { delegated, rotated } from "../../../kit/deployment/delegation.js";
-import type { Instance } from "../../support/deployment.js";
-import type { Steps } from "../../support/fixture.js";
+import { delegated, rotated } from "../../../kit/deployment/delegation.ts";
+import type { Instance } from "../../support/deployment.ts";
+import type { Steps } from "../../support/fixture.ts";
 
 const tenantId = "acme";
 

@@ -2,11 +2,11 @@
 // covers the voters' epochs. journal.test.ts covers replays of update proofs and unmatched
 // revocations, and successors.test.ts the device digests, which an instance checks only while it runs.
 
-import type { Instance } from "../../support/deployment.js";
-import type { Fixture, Steps } from "../../support/fixture.js";
-import { fixture as earlier, writeMore as writeEarlier } from "../483b531e/fixture.js";
-import { writeWith } from "../88e20c3d/fixture.js";
-import { writeAdditions } from "./data.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Fixture, Steps } from "../../support/fixture.ts";
+import { fixture as earlier, writeMore as writeEarlier } from "../483b531e/fixture.ts";
+import { writeWith } from "../88e20c3d/fixture.ts";
+import { writeAdditions } from "./data.ts";
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({

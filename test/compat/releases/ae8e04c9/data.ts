@@ -6,11 +6,11 @@ import { ImportOutcome, SessionState, ValidationOutcome } from "@coatcheck/proto
 import type { Redis } from "ioredis";
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/time/eventually.js";
-import type { Instance } from "../../support/deployment.js";
-import { without, type Steps } from "../../support/fixture.js";
-import type { Call } from "../../support/wire.js";
-import { idOf, login, WHY, type Tokens } from "../12c9e9ef/data.js";
+import { eventually } from "../../../kit/time/eventually.ts";
+import type { Instance } from "../../support/deployment.ts";
+import { without, type Steps } from "../../support/fixture.ts";
+import type { Call } from "../../support/wire.ts";
+import { idOf, login, WHY, type Tokens } from "../12c9e9ef/data.ts";
 
 const { VALID, REVOKED } = ValidationOutcome;
 const tenantId = "acme";

@@ -3,11 +3,11 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/time/eventually.js";
-import type { Instance } from "../../support/deployment.js";
-import type { Fixture, Steps } from "../../support/fixture.js";
-import { writeSessions } from "../12c9e9ef/data.js";
-import { writeAdditions } from "./data.js";
+import { eventually } from "../../../kit/time/eventually.ts";
+import type { Instance } from "../../support/deployment.ts";
+import type { Fixture, Steps } from "../../support/fixture.ts";
+import { writeSessions } from "../12c9e9ef/data.ts";
+import { writeAdditions } from "./data.ts";
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({

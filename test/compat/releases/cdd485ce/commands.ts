@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/time/eventually.js";
-import { outputOf } from "../../support/build.js";
-import type { Instance } from "../../support/deployment.js";
-import { commandSteps, jsonKeys, type Steps } from "../../support/fixture.js";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { outputOf } from "../../support/build.ts";
+import type { Instance } from "../../support/deployment.ts";
+import { commandSteps, jsonKeys, type Steps } from "../../support/fixture.ts";
 
 const WHY = ["--reason", "security_policy", "--note", "A drill", "--message", "Please log in"];
 

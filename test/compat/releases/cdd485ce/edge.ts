@@ -4,11 +4,11 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import { freePort } from "../../../kit/process/free-port.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import type { Instance } from "../../support/deployment.js";
-import { jsonKeys, type Steps } from "../../support/fixture.js";
-import { login } from "../12c9e9ef/data.js";
+import { freePort } from "../../../kit/process/free-port.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import type { Instance } from "../../support/deployment.ts";
+import { jsonKeys, type Steps } from "../../support/fixture.ts";
+import { login } from "../12c9e9ef/data.ts";
 
 export const EDGE_STEPS: Steps = {
   "edge routes": visitRoutes,

@@ -1,11 +1,11 @@
 // This release added no stored format. Its steps add the command lines and the edge's files.
 
-import { freePort } from "../../../kit/process/free-port.js";
-import type { Fixture } from "../../support/fixture.js";
-import { fixture as earlier } from "../e32ebbd9/fixture.js";
-import { commands } from "./commands.js";
-import { EDGE_STEPS, probeHealth } from "./edge.js";
-import { INIT_STEPS } from "./init.js";
+import { freePort } from "../../../kit/process/free-port.ts";
+import type { Fixture } from "../../support/fixture.ts";
+import { fixture as earlier } from "../e32ebbd9/fixture.ts";
+import { commands } from "./commands.ts";
+import { EDGE_STEPS, probeHealth } from "./edge.ts";
+import { INIT_STEPS } from "./init.ts";
 
 const health = `127.0.0.1:${await freePort()}`;
 

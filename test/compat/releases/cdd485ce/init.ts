@@ -5,8 +5,8 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import type { Instance } from "../../support/deployment.js";
-import type { Steps } from "../../support/fixture.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Steps } from "../../support/fixture.ts";
 
 const SETUPS = [
   "--tenant acme --ports 7443",

@@ -6,8 +6,8 @@ import { createHash } from "node:crypto";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { expect } from "vitest";
 
-import type { Instance } from "../../support/deployment.js";
-import type { Steps } from "../../support/fixture.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Steps } from "../../support/fixture.ts";
 
 const { VALID, ROTATED, REVOKED } = ValidationOutcome;
 const tenantId = "acme";

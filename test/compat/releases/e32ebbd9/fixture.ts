@@ -2,12 +2,12 @@
 // enterprise.test.ts covers the head fields and journals of COATCHECK_REDIS_ENTERPRISE, which cannot
 // be combined with the earlier COATCHECK_VOTER and COATCHECK_REDIS_REPLICAS.
 
-import type { Instance } from "../../support/deployment.js";
-import type { Fixture, Steps } from "../../support/fixture.js";
-import { writeWith } from "../88e20c3d/fixture.js";
-import { fixture as earlier, writeMore as writeEarlier } from "../89ad1710/fixture.js";
-import { writeAdditions } from "./data.js";
-import { writeSetup } from "./setup.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Fixture, Steps } from "../../support/fixture.ts";
+import { writeWith } from "../88e20c3d/fixture.ts";
+import { fixture as earlier, writeMore as writeEarlier } from "../89ad1710/fixture.ts";
+import { writeAdditions } from "./data.ts";
+import { writeSetup } from "./setup.ts";
 
 export const fixture: Fixture = {
   environment: (folder, phase) => ({

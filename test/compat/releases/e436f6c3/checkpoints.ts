@@ -3,8 +3,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Instance } from "../../support/deployment.js";
-import { without, type Steps } from "../../support/fixture.js";
+import type { Instance } from "../../support/deployment.ts";
+import { without, type Steps } from "../../support/fixture.ts";
 
 export async function writeExpiryCheckpoint({ connectSdk }: Instance): Promise<Steps> {
   await using client = await connectSdk();

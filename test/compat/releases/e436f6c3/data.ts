@@ -4,8 +4,8 @@
 import type { Session, SessionClient } from "@coatcheck/client";
 import { expect } from "vitest";
 
-import type { Instance } from "../../support/deployment.js";
-import type { Steps } from "../../support/fixture.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Steps } from "../../support/fixture.ts";
 
 const MINUTE_MS = 60_000;
 const policy = "shop";

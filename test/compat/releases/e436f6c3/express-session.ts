@@ -4,9 +4,9 @@
 import type * as Replacement from "@coatcheck/client/express-session";
 import { expect } from "vitest";
 
-import type { Instance } from "../../support/deployment.js";
-import type { Steps } from "../../support/fixture.js";
-import { visit } from "../88e20c3d/express-session.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Steps } from "../../support/fixture.ts";
+import { visit } from "../88e20c3d/express-session.ts";
 
 const VALUES = { passport: { user: "abe" }, cart: [7] };
 const options = { exactName: true };

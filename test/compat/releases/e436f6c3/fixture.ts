@@ -1,12 +1,12 @@
 // A restart invalidates login markers and puts a gap into the expiries, so login-marker.test.ts and
 // expiries.test.ts pass both between running instances. journal.test.ts covers the lost imports.
 
-import type { Instance } from "../../support/deployment.js";
-import type { Fixture, Steps } from "../../support/fixture.js";
-import { fixture as earlier, writeWith } from "../88e20c3d/fixture.js";
-import { writeExpiryCheckpoint } from "./checkpoints.js";
-import { writeAdditions } from "./data.js";
-import { writeExpressSession } from "./express-session.js";
+import type { Instance } from "../../support/deployment.ts";
+import type { Fixture, Steps } from "../../support/fixture.ts";
+import { fixture as earlier, writeWith } from "../88e20c3d/fixture.ts";
+import { writeExpiryCheckpoint } from "./checkpoints.ts";
+import { writeAdditions } from "./data.ts";
+import { writeExpressSession } from "./express-session.ts";
 
 export const fixture: Fixture = {
   // COATCHECK_REDIS_DURABILITY cannot be combined with the earlier COATCHECK_REDIS_REPLICAS.

@@ -1,8 +1,8 @@
-import { episodeAt } from "../faults/fault.js";
-import type { HistoryRecord, CallReturned, CallSent } from "../history.js";
-import type { Evidence } from "./evidence.js";
-import { isCovered } from "./lifetimes.js";
-import { type CheckResult, checkCases } from "./violation.js";
+import { episodeAt } from "../faults/fault.ts";
+import type { HistoryRecord, CallReturned, CallSent } from "../history.ts";
+import type { Evidence } from "./evidence.ts";
+import { isCovered } from "./lifetimes.ts";
+import { type CheckResult, checkCases } from "./violation.ts";
 
 interface Rejection {
   readonly by: string;

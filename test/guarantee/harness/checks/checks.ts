@@ -1,7 +1,7 @@
-import { checkCauses } from "./causes.js";
-import type { Evidence } from "./evidence.js";
-import { checkFollowed } from "./followed.js";
-import { checkRemovedKeys } from "./removed-keys.js";
+import { checkCauses } from "./causes.ts";
+import type { Evidence } from "./evidence.ts";
+import { checkFollowed } from "./followed.ts";
+import { checkRemovedKeys } from "./removed-keys.ts";
 import {
   checkBarrier,
   checkBound,
@@ -10,10 +10,10 @@ import {
   checkProof,
   checkResurrection,
   checkRevisions,
-} from "./staleness.js";
-import { checkNothingMissed, checkStreams } from "./streams.js";
-import type { CheckResult } from "./violation.js";
-import { checkAppliedOnce, checkNoLostWrite, checkNotApplied } from "./writes.js";
+} from "./staleness.ts";
+import { checkNothingMissed, checkStreams } from "./streams.ts";
+import type { CheckResult } from "./violation.ts";
+import { checkAppliedOnce, checkNoLostWrite, checkNotApplied } from "./writes.ts";
 
 export const CHECKS: readonly ((evidence: Evidence) => CheckResult)[] = [
   ...[checkBound, checkProof, checkBarrier, checkDeadlines, checkResurrection],

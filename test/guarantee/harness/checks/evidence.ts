@@ -1,6 +1,6 @@
-import type { Episode } from "../faults/fault.js";
-import type { HistoryRecord } from "../history.js";
-import { Lifetimes } from "./lifetimes.js";
+import type { Episode } from "../faults/fault.ts";
+import type { HistoryRecord } from "../history.ts";
+import { Lifetimes } from "./lifetimes.ts";
 
 interface LateAccept {
   readonly ticket: string;

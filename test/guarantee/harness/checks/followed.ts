@@ -1,5 +1,5 @@
-import type { Evidence } from "./evidence.js";
-import { type CheckResult, checkCases } from "./violation.js";
+import type { Evidence } from "./evidence.ts";
+import { type CheckResult, checkCases } from "./violation.ts";
 
 /**
  * The time after which a follower gives up without a response, doubled in case the service or the

@@ -1,7 +1,7 @@
-import { compareRevisions } from "#client/base/revision.js";
+import { compareRevisions } from "#client/base/revision.ts";
 import type { Revision } from "@coatcheck/client";
 
-import type { EventReceived, HistoryRecord, CallReturned, CallSent, TokenRef } from "../history.js";
+import type { EventReceived, HistoryRecord, CallReturned, CallSent, TokenRef } from "../history.ts";
 
 /** Each instance estimates the store's clock from its responses, so their estimates differ. */
 const CLOCK_ESTIMATE_ERROR_MS = 500;

@@ -1,6 +1,6 @@
-import type { HistoryRecord, ValidationRun } from "../history.js";
-import { CLOCK_DRIFT, type Evidence } from "./evidence.js";
-import { type CheckResult, checkCases } from "./violation.js";
+import type { HistoryRecord, ValidationRun } from "../history.ts";
+import { CLOCK_DRIFT, type Evidence } from "./evidence.ts";
+import { type CheckResult, checkCases } from "./violation.ts";
 
 /** How long a receiver may accept a removed key's tokens. The services have no stale limit. */
 export const KEY_BOUND_MS = 60_000 * (1 + CLOCK_DRIFT);

@@ -1,6 +1,6 @@
-import type { HistoryRecord, ValidationRun } from "../history.js";
-import type { Evidence } from "./evidence.js";
-import { type CheckResult, checkCases } from "./violation.js";
+import type { HistoryRecord, ValidationRun } from "../history.ts";
+import type { Evidence } from "./evidence.ts";
+import { type CheckResult, checkCases } from "./violation.ts";
 
 interface StaleAccept {
   readonly by: string;

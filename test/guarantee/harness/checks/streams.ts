@@ -1,9 +1,9 @@
-import { compareRevisions } from "#client/base/revision.js";
+import { compareRevisions } from "#client/base/revision.ts";
 import type { Revision } from "@coatcheck/client";
 
-import type { CallSent } from "../history.js";
-import type { Evidence } from "./evidence.js";
-import { type CheckResult, checkCases } from "./violation.js";
+import type { CallSent } from "../history.ts";
+import type { Evidence } from "./evidence.ts";
+import { type CheckResult, checkCases } from "./violation.ts";
 
 /** R3, I5 to I8: every stream was in order, without duplicates or unreported gaps. */
 export function checkStreams({ history }: Evidence): CheckResult {

@@ -1,7 +1,7 @@
-import { STEP_DELAY_MS } from "../faults/clocks.js";
-import type { CallReturned, CallSent, SessionSnapshot } from "../history.js";
-import type { Evidence } from "./evidence.js";
-import { type CheckResult, checkCases } from "./violation.js";
+import { STEP_DELAY_MS } from "../faults/clocks.ts";
+import type { CallReturned, CallSent, SessionSnapshot } from "../history.ts";
+import type { Evidence } from "./evidence.ts";
+import { type CheckResult, checkCases } from "./violation.ts";
 
 /*
  * Checks updates and creations against the sessions that later calls returned. A lost creation is a

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { ConfigurationOnDisk } from "../../../kit/deployment/callers.js";
-import type { Deployment } from "../../../kit/deployment/deployment.js";
-import { type Keys, keysSection } from "../../../kit/deployment/encryption-keys.js";
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { freePort } from "../../../kit/process/free-port.js";
-import { parseSeries } from "../../../kit/telemetry/prometheus.js";
-import type { WallClock } from "../../../kit/time/wall-clock.js";
-import { RestartableProcess } from "./restartable-process.js";
+import type { ConfigurationOnDisk } from "../../../kit/deployment/callers.ts";
+import type { Deployment } from "../../../kit/deployment/deployment.ts";
+import { type Keys, keysSection } from "../../../kit/deployment/encryption-keys.ts";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { freePort } from "../../../kit/process/free-port.ts";
+import { parseSeries } from "../../../kit/telemetry/prometheus.ts";
+import type { WallClock } from "../../../kit/time/wall-clock.ts";
+import { RestartableProcess } from "./restartable-process.ts";
 
 interface AuthorityOptions {
   readonly name: string;

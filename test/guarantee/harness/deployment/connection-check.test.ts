@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 
-import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { detectSharedConnection } from "./connection-check.js";
+import { productionDeployment as deployment } from "../../../kit/deployment/vitest.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { detectSharedConnection } from "./connection-check.ts";
 
 describe("the SDK's connections", () => {
   it("keep the Sync stream apart from validations (P-31, P-126)", async () => {

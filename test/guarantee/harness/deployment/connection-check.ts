@@ -1,4 +1,4 @@
-import type { Transform } from "../../../kit/network/proxied-connection.js";
+import type { Transform } from "../../../kit/network/proxied-connection.ts";
 
 /** The start of every session token. */
 const TOKEN_PREFIX = "cc1_";

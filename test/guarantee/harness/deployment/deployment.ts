@@ -1,18 +1,18 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 
-import { Deployment } from "../../../kit/deployment/deployment.js";
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { ReplicatedRedis } from "../../../kit/redis/replicated.js";
-import { WallClock } from "../../../kit/time/wall-clock.js";
-import type { Violation } from "../checks/violation.js";
-import { AuthorityInstance } from "./authority-instance.js";
-import { detectSharedConnection } from "./connection-check.js";
-import { ListenerProcess } from "./listener-process.js";
-import type { RestartableProcess } from "./restartable-process.js";
-import { ServiceProcess } from "./service-process.js";
+import { Deployment } from "../../../kit/deployment/deployment.ts";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { ReplicatedRedis } from "../../../kit/redis/replicated.ts";
+import { WallClock } from "../../../kit/time/wall-clock.ts";
+import type { Violation } from "../checks/violation.ts";
+import { AuthorityInstance } from "./authority-instance.ts";
+import { detectSharedConnection } from "./connection-check.ts";
+import { ListenerProcess } from "./listener-process.ts";
+import type { RestartableProcess } from "./restartable-process.ts";
+import { ServiceProcess } from "./service-process.ts";
 
 /** The staleness bound L. */
 export const L_MS = 1_000;

@@ -1,8 +1,8 @@
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { startChild } from "../../../kit/process/child.js";
-import type { WallClock } from "../../../kit/time/wall-clock.js";
-import type { ListenerOptions } from "../traffic/messages.js";
-import { RestartableProcess } from "./restartable-process.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { startChild } from "../../../kit/process/child.ts";
+import type { WallClock } from "../../../kit/time/wall-clock.ts";
+import type { ListenerOptions } from "../traffic/messages.ts";
+import { RestartableProcess } from "./restartable-process.ts";
 
 /** Runs `traffic/listener.ts`, which reads the raw revocation stream. */
 export class ListenerProcess extends RestartableProcess {

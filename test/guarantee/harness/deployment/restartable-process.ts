@@ -1,9 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Child } from "../../../kit/process/child.js";
-import type { WallClock } from "../../../kit/time/wall-clock.js";
-import type { Command } from "../traffic/messages.js";
+import type { Child } from "../../../kit/process/child.ts";
+import type { WallClock } from "../../../kit/time/wall-clock.ts";
+import type { Command } from "../traffic/messages.ts";
 
 export abstract class RestartableProcess {
   readonly name: string;

@@ -1,15 +1,15 @@
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { startChild } from "../../../kit/process/child.js";
-import type { WallClock } from "../../../kit/time/wall-clock.js";
-import type { TransportCounts } from "../history.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { startChild } from "../../../kit/process/child.ts";
+import type { WallClock } from "../../../kit/time/wall-clock.ts";
+import type { TransportCounts } from "../history.ts";
 import type {
   Report,
   ServiceMessage,
   ServiceOptions,
   Broadcast,
   Success,
-} from "../traffic/messages.js";
-import { RestartableProcess } from "./restartable-process.js";
+} from "../traffic/messages.ts";
+import { RestartableProcess } from "./restartable-process.ts";
 
 /** The proxies between one service and one authority instance. */
 interface ServiceLinks {

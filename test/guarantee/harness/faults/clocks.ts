@@ -2,10 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis } from "ioredis";
 
-import { pick } from "../../../kit/random/seeded-random.js";
-import { WallClock } from "../../../kit/time/wall-clock.js";
-import type { SystemUnderTest } from "../deployment/deployment.js";
-import type { Fault } from "./fault.js";
+import { pick } from "../../../kit/random/seeded-random.ts";
+import { WallClock } from "../../../kit/time/wall-clock.ts";
+import type { SystemUnderTest } from "../deployment/deployment.ts";
+import type { Fault } from "./fault.ts";
 
 const HOUR_S = 3_600;
 /** The time within which a process sees a clock step. */

@@ -2,10 +2,10 @@ import { readdirSync, readFileSync, rmSync, statSync, truncateSync } from "node:
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Child, startProcess } from "../../../kit/process/child.js";
-import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import type { SystemUnderTest } from "../deployment/deployment.js";
-import { type ActiveFault, type Fault, missingProgram } from "./fault.js";
+import { type Child, startProcess } from "../../../kit/process/child.ts";
+import type { RedisServer } from "../../../kit/redis/start-redis.ts";
+import type { SystemUnderTest } from "../deployment/deployment.ts";
+import { type ActiveFault, type Fault, missingProgram } from "./fault.ts";
 
 /** The time for a setting to take effect, or for strace to attach. */
 const SETTLED_MS = 500;

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import type { AuthorityInstance } from "../deployment/authority-instance.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import type { AuthorityInstance } from "../deployment/authority-instance.ts";
 
 /*
  * Checks that a fault took effect. Without them, a fault that does nothing would pass.

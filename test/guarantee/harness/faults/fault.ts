@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 
-import type { SystemUnderTest } from "../deployment/deployment.js";
+import type { SystemUnderTest } from "../deployment/deployment.ts";
 
 /** A process or link that a fault affects. A link is named after its client. */
 interface FaultTarget {

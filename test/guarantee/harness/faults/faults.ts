@@ -1,15 +1,15 @@
-import { seededRandom } from "../../../kit/random/seeded-random.js";
-import { CLOCK_FAULTS } from "./clocks.js";
-import { DISK_FAULTS } from "./disk.js";
-import type { Fault } from "./fault.js";
-import { INCIDENT_FAULTS } from "./incident.js";
-import { ITEM_STREAM_FAULTS } from "./item-streams.js";
-import { NETWORK_FAULTS } from "./network.js";
-import { choosePairs } from "./pairs.js";
-import { PROCESS_FAULTS } from "./processes.js";
-import { REDIS_FAULTS } from "./redis.js";
-import { RESOURCE_FAULTS } from "./resources.js";
-import { VOTE_FAULTS } from "./votes.js";
+import { seededRandom } from "../../../kit/random/seeded-random.ts";
+import { CLOCK_FAULTS } from "./clocks.ts";
+import { DISK_FAULTS } from "./disk.ts";
+import type { Fault } from "./fault.ts";
+import { INCIDENT_FAULTS } from "./incident.ts";
+import { ITEM_STREAM_FAULTS } from "./item-streams.ts";
+import { NETWORK_FAULTS } from "./network.ts";
+import { choosePairs } from "./pairs.ts";
+import { PROCESS_FAULTS } from "./processes.ts";
+import { REDIS_FAULTS } from "./redis.ts";
+import { RESOURCE_FAULTS } from "./resources.ts";
+import { VOTE_FAULTS } from "./votes.ts";
 
 /** Kinds of faults that disturb the same part of the system. */
 export interface Family {

@@ -1,10 +1,10 @@
 import { AdminServiceClient, SetIncidentModeRequest } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { pick } from "../../../kit/random/seeded-random.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { L_MS, type SystemUnderTest } from "../deployment/deployment.js";
-import type { Fault } from "./fault.js";
+import { pick } from "../../../kit/random/seeded-random.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { L_MS, type SystemUnderTest } from "../deployment/deployment.ts";
+import type { Fault } from "./fault.ts";
 
 /** Longer than the fault lasts. */
 const LASTS_S = 60;

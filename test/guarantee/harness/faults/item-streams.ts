@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { pick } from "../../../kit/random/seeded-random.js";
-import { L_MS } from "../deployment/deployment.js";
-import type { TransportCounts } from "../history.js";
-import type { Fault } from "./fault.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { pick } from "../../../kit/random/seeded-random.ts";
+import { L_MS } from "../deployment/deployment.ts";
+import type { TransportCounts } from "../history.ts";
+import type { Fault } from "./fault.ts";
 
 /** Disturbs a service's links once, and ends the disturbance. */
 type Pulse = (links: readonly TcpProxy[], random: () => number) => Promise<void>;

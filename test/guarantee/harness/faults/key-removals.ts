@@ -7,15 +7,15 @@
 import { createHash, createSecretKey } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "#server/base/clock.js";
-import { fingerprintOf } from "#server/session/delegation-token.js";
+import { machineNowMs } from "#server/base/clock.ts";
+import { fingerprintOf } from "#server/session/delegation-token.ts";
 
-import { print } from "../../../kit/process/print.js";
-import { seededRandom } from "../../../kit/random/seeded-random.js";
-import { KEY_BOUND_MS } from "../checks/removed-keys.js";
-import { FIRST_KEY } from "../deployment/authority-instance.js";
-import type { SystemUnderTest } from "../deployment/deployment.js";
-import { HistoryWriter } from "../history.js";
+import { print } from "../../../kit/process/print.ts";
+import { seededRandom } from "../../../kit/random/seeded-random.ts";
+import { KEY_BOUND_MS } from "../checks/removed-keys.ts";
+import { FIRST_KEY } from "../deployment/authority-instance.ts";
+import type { SystemUnderTest } from "../deployment/deployment.ts";
+import { HistoryWriter } from "../history.ts";
 
 /** Only a run of at least this length removes keys, because each removal takes over a minute to check. */
 export const KEY_REMOVAL_RUN_S = 180;

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { pick, shuffled } from "../../../kit/random/seeded-random.js";
-import type { SystemUnderTest } from "../deployment/deployment.js";
-import { trackProxyFaults } from "./effects.js";
-import type { ActiveFault, Fault } from "./fault.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { pick, shuffled } from "../../../kit/random/seeded-random.ts";
+import type { SystemUnderTest } from "../deployment/deployment.ts";
+import { trackProxyFaults } from "./effects.ts";
+import type { ActiveFault, Fault } from "./fault.ts";
 
 const STAGGER_MAX_MS = 200;
 

@@ -1,9 +1,9 @@
-import { pick, shuffled } from "../../../kit/random/seeded-random.js";
-import { L_MS, type SystemUnderTest } from "../deployment/deployment.js";
-import type { Fault } from "./fault.js";
-import { NETWORK_FAULTS } from "./network.js";
-import { PROCESS_FAULTS } from "./processes.js";
-import { REDIS_FAULTS } from "./redis.js";
+import { pick, shuffled } from "../../../kit/random/seeded-random.ts";
+import { L_MS, type SystemUnderTest } from "../deployment/deployment.ts";
+import type { Fault } from "./fault.ts";
+import { NETWORK_FAULTS } from "./network.ts";
+import { PROCESS_FAULTS } from "./processes.ts";
+import { REDIS_FAULTS } from "./redis.ts";
 
 /** The name prefix that selects pairs on the command line. */
 export const PAIR_PREFIX = "two at once";

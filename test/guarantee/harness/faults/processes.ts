@@ -1,10 +1,10 @@
-import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
+import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.ts";
 
-import type { Child } from "../../../kit/process/child.js";
-import { pick } from "../../../kit/random/seeded-random.js";
-import type { RestartableProcess } from "../deployment/restartable-process.js";
-import { isStopped } from "./effects.js";
-import type { ActiveFault, Fault } from "./fault.js";
+import type { Child } from "../../../kit/process/child.ts";
+import { pick } from "../../../kit/random/seeded-random.ts";
+import type { RestartableProcess } from "../deployment/restartable-process.ts";
+import { isStopped } from "./effects.ts";
+import type { ActiveFault, Fault } from "./fault.ts";
 
 function freeze(name: string, { pid }: Child): ActiveFault {
   process.kill(pid, "SIGSTOP");

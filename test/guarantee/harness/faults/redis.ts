@@ -1,15 +1,15 @@
 import { cpSync, mkdirSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { HASH_TAGS } from "#server/store/redis/scripts/keys.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { HASH_TAGS } from "#server/store/redis/scripts/keys.ts";
 
-import { pick } from "../../../kit/random/seeded-random.js";
-import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { L_MS, MAX_LAG_MS, type SystemUnderTest } from "../deployment/deployment.js";
-import { isStopped, trackLostEvents } from "./effects.js";
-import type { ActiveFault, Fault } from "./fault.js";
+import { pick } from "../../../kit/random/seeded-random.ts";
+import type { RedisServer } from "../../../kit/redis/start-redis.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { L_MS, MAX_LAG_MS, type SystemUnderTest } from "../deployment/deployment.ts";
+import { isStopped, trackLostEvents } from "./effects.ts";
+import type { ActiveFault, Fault } from "./fault.ts";
 
 const REPEAT_MS = 100;
 /** The time for a setting to take effect. */

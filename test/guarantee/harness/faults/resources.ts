@@ -2,10 +2,10 @@ import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Child } from "../../../kit/process/child.js";
-import { pick } from "../../../kit/random/seeded-random.js";
-import { L_MS } from "../deployment/deployment.js";
-import { type ActiveFault, type Fault, missingProgram } from "./fault.js";
+import type { Child } from "../../../kit/process/child.ts";
+import { pick } from "../../../kit/random/seeded-random.ts";
+import { L_MS } from "../deployment/deployment.ts";
+import { type ActiveFault, type Fault, missingProgram } from "./fault.ts";
 
 /** A starved process alternates between running and being paused. */
 const RUN_MS = 15;

@@ -1,11 +1,11 @@
 import { rmSync } from "node:fs";
 
-import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.ts";
 
-import { pick, shuffled } from "../../../kit/random/seeded-random.js";
-import { L_MS } from "../deployment/deployment.js";
-import { isStopped, trackLostEvents } from "./effects.js";
-import type { Fault } from "./fault.js";
+import { pick, shuffled } from "../../../kit/random/seeded-random.ts";
+import { L_MS } from "../deployment/deployment.ts";
+import { isStopped, trackLostEvents } from "./effects.ts";
+import type { Fault } from "./fault.ts";
 
 /** Long enough for a cache to be wrong, if an instance trusted a primary beyond the window. */
 const LASTS_MS = VOTE_WINDOW_MS + 4 * L_MS;

@@ -1,9 +1,9 @@
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 
-import { pick, shuffled } from "../../../kit/random/seeded-random.js";
-import { type HistoryWriter, type Operation, OPERATIONS } from "../history.js";
-import type { IssuedToken, RevokedToken } from "./messages.js";
+import { pick, shuffled } from "../../../kit/random/seeded-random.ts";
+import { type HistoryWriter, type Operation, OPERATIONS } from "../history.ts";
+import type { IssuedToken, RevokedToken } from "./messages.ts";
 import {
   delegated,
   delegateAsGateway,
@@ -12,8 +12,8 @@ import {
   snapshotOf,
   type Target,
   TERMS,
-} from "./operations.js";
-import type { ProbedToken, Prober } from "./prober.js";
+} from "./operations.ts";
+import type { ProbedToken, Prober } from "./prober.ts";
 
 /** Enough live sessions that every call has a target. */
 const LIVE_TOKENS_MIN = 12;

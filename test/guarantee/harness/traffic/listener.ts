@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 import type { Revision as SdkRevision } from "@coatcheck/client";
 import {
   RevocationEventKind,
@@ -11,9 +11,9 @@ import {
 } from "@coatcheck/proto";
 import { credentials, type ServiceError, status } from "@grpc/grpc-js";
 
-import { StrictReader } from "../../../unit/server/revocations/strict-reader.js";
-import { HistoryWriter } from "../history.js";
-import type { ListenerOptions, Command } from "./messages.js";
+import { StrictReader } from "../../../unit/server/revocations/strict-reader.ts";
+import { HistoryWriter } from "../history.ts";
+import type { ListenerOptions, Command } from "./messages.ts";
 
 /*
  * A process that reads the revocation stream without the SDK and records the events. It enforces

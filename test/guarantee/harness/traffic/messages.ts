@@ -1,6 +1,6 @@
 import type { Freshness, Revision } from "@coatcheck/client";
 
-import type { TransportCounts, Operation, TokenRef } from "../history.js";
+import type { TransportCounts, Operation, TokenRef } from "../history.ts";
 
 export interface ServiceOptions {
   readonly name: string;

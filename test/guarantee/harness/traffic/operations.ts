@@ -1,9 +1,9 @@
 import type { Revocation, Session, SessionClient, SubjectRevocation } from "@coatcheck/client";
 import { delegationHeaders, SessionGate, SessionRefusal } from "@coatcheck/client/http";
 
-import { pick } from "../../../kit/random/seeded-random.js";
-import type { Operation, CallReturned, CallSent, SessionSnapshot, TokenRef } from "../history.js";
-import type { IssuedToken } from "./messages.js";
+import { pick } from "../../../kit/random/seeded-random.ts";
+import type { Operation, CallReturned, CallSent, SessionSnapshot, TokenRef } from "../history.ts";
+import type { IssuedToken } from "./messages.ts";
 
 export type Target = Pick<CallSent, "ticket" | "subject" | "exceptSessionId" | "deviceId">;
 export type Outcome = Omit<CallReturned, "kind" | "call" | "atMs" | "reason">;

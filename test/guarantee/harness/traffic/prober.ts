@@ -1,8 +1,8 @@
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 import type { SessionClient, ValidateOptions, Validation } from "@coatcheck/client";
 
-import type { History, ValidationRun } from "../history.js";
-import type { IssuedToken, RevokedToken } from "./messages.js";
+import type { History, ValidationRun } from "../history.ts";
+import type { IssuedToken, RevokedToken } from "./messages.ts";
 
 /** The pause before the next validation after a cache miss. */
 const MISS_PAUSE_MS = 50;

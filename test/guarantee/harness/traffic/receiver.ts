@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 
-import type { History, HistoryWriter } from "../history.js";
-import type { IssuedToken, RevokedToken } from "./messages.js";
-import { Prober } from "./prober.js";
+import type { History, HistoryWriter } from "../history.ts";
+import type { IssuedToken, RevokedToken } from "./messages.ts";
+import { Prober } from "./prober.ts";
 
 const PROBE_INTERVAL_MS = 25;
 /** A new client misses on all of its tokens during an outage, and that load would delay the recovery. */

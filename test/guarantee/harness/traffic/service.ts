@@ -1,19 +1,19 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 import {
   createSessionClient,
   type SessionClient,
   type SessionClientOptions,
 } from "@coatcheck/client";
 
-import { seededRandom } from "../../../kit/random/seeded-random.js";
-import { HistoryWriter } from "../history.js";
-import { Caller } from "./caller.js";
-import type { IssuedToken, ServiceMessage, ServiceOptions, Command, Success } from "./messages.js";
-import { Prober } from "./prober.js";
-import { Receiver } from "./receiver.js";
-import { tapStreams } from "./stream-tap.js";
+import { seededRandom } from "../../../kit/random/seeded-random.ts";
+import { HistoryWriter } from "../history.ts";
+import { Caller } from "./caller.ts";
+import type { IssuedToken, ServiceMessage, ServiceOptions, Command, Success } from "./messages.ts";
+import { Prober } from "./prober.ts";
+import { Receiver } from "./receiver.ts";
+import { tapStreams } from "./stream-tap.ts";
 
 /*
  * A service process with the SDK. It continuously validates its own and the other services' tokens,

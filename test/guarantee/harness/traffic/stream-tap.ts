@@ -1,4 +1,4 @@
-import { machineNowMs } from "#server/base/clock.js";
+import { machineNowMs } from "#server/base/clock.ts";
 import {
   RevocationServiceClient,
   RevocationServiceService,
@@ -12,7 +12,7 @@ import {
 } from "@coatcheck/proto/internal/item-frames";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 
-import type { CallCounts, TransportCounts } from "../history.js";
+import type { CallCounts, TransportCounts } from "../history.ts";
 
 type Call = ClientDuplexStream<Buffer, ResultFrames>;
 type Counts = { -readonly [Name in keyof CallCounts]: number };

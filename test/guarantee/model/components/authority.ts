@@ -1,35 +1,35 @@
-import type { SyncReply, WatchMessage } from "#client/base/event.js";
-import type { Revision } from "#client/base/revision.js";
-import type { ValidationReply } from "#client/base/session.js";
-import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.js";
-import { fromValidateResponse } from "#client/transport/session-messages.js";
-import { IncidentTracker } from "#server/revocations/log/incident-tracker.js";
-import { RevocationHub } from "#server/revocations/log/revocation-hub.js";
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
-import { resolveWatchOptions } from "#server/revocations/log/watch-options.js";
-import { WatcherRegistry } from "#server/revocations/stream/watcher-registry.js";
-import type { WatchSink } from "#server/revocations/stream/watcher-types.js";
-import { buildSyncResult } from "#server/revocations/sync/sync-result.js";
-import { codecWithCurrentBound, encodeSyncResponse } from "#server/rpc/wire/event-codec.js";
-import { encodeValidateReply } from "#server/rpc/wire/validate-reply.js";
+import type { SyncReply, WatchMessage } from "#client/base/event.ts";
+import type { Revision } from "#client/base/revision.ts";
+import type { ValidationReply } from "#client/base/session.ts";
+import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.ts";
+import { fromValidateResponse } from "#client/transport/session-messages.ts";
+import { IncidentTracker } from "#server/revocations/log/incident-tracker.ts";
+import { RevocationHub } from "#server/revocations/log/revocation-hub.ts";
+import { createTenantFilter } from "#server/revocations/log/tenant-filter.ts";
+import { resolveWatchOptions } from "#server/revocations/log/watch-options.ts";
+import { WatcherRegistry } from "#server/revocations/stream/watcher-registry.ts";
+import type { WatchSink } from "#server/revocations/stream/watcher-types.ts";
+import { buildSyncResult } from "#server/revocations/sync/sync-result.ts";
+import { codecWithCurrentBound, encodeSyncResponse } from "#server/rpc/wire/event-codec.ts";
+import { encodeValidateReply } from "#server/rpc/wire/validate-reply.ts";
 import {
   SyncRevocationsResponse,
   ValidateSessionResponse,
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { byPartition } from "../../../unit/server/revocations/scripted-log.js";
-import { StrictReader } from "../../../unit/server/revocations/strict-reader.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { byPartition } from "../../../unit/server/revocations/scripted-log.ts";
+import { StrictReader } from "../../../unit/server/revocations/strict-reader.ts";
 import {
   type Failover,
   FailoverStore,
   type Replay,
   type SessionStatus,
   type Write,
-} from "./failover-store.js";
-import { fingerprintState } from "./fingerprint.js";
-import type { ModelSession } from "./sessions.js";
+} from "./failover-store.ts";
+import { fingerprintState } from "./fingerprint.ts";
+import type { ModelSession } from "./sessions.ts";
 
 /** `slot` identifies a request, so that its response can be matched to it. */
 export type AuthorityInput =

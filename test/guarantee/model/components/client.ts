@@ -1,16 +1,16 @@
-import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/event.js";
-import type { Instant } from "#client/base/instant.js";
-import { compareRevisions, type Revision } from "#client/base/revision.js";
-import type { ValidationReply } from "#client/base/session.js";
-import type { SessionSnapshot } from "#client/cache/entry-table.js";
-import type { PendingSync } from "#client/cache/log-follower.js";
-import { type CacheLimits, ValidationCache } from "#client/cache/validation-cache.js";
+import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/event.ts";
+import type { Instant } from "#client/base/instant.ts";
+import { compareRevisions, type Revision } from "#client/base/revision.ts";
+import type { ValidationReply } from "#client/base/session.ts";
+import type { SessionSnapshot } from "#client/cache/entry-table.ts";
+import type { PendingSync } from "#client/cache/log-follower.ts";
+import { type CacheLimits, ValidationCache } from "#client/cache/validation-cache.ts";
 
-import { affects, endsSession } from "../../schedules/invariants.js";
-import type { AuthorityInput } from "./authority.js";
-import { fingerprintState, UNLIMITED } from "./fingerprint.js";
-import type { ModelSession } from "./sessions.js";
-import { StreamedRequests } from "./streamed-requests.js";
+import { affects, endsSession } from "../../schedules/invariants.ts";
+import type { AuthorityInput } from "./authority.ts";
+import { fingerprintState, UNLIMITED } from "./fingerprint.ts";
+import type { ModelSession } from "./sessions.ts";
+import { StreamedRequests } from "./streamed-requests.ts";
 
 /** `slot` identifies a request in flight. */
 export type ClientInput =

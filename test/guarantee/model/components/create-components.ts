@@ -1,13 +1,13 @@
-import { type Configuration, L_MS } from "../configurations.js";
+import { type Configuration, L_MS } from "../configurations.ts";
 import {
   AuthorityComponent,
   type AuthorityInput,
   type AuthorityOutput,
   type AuthorityView,
-} from "./authority.js";
-import { ClientComponent, type ClientInput, type ClientOutput, type ClientView } from "./client.js";
-import { UNLIMITED } from "./fingerprint.js";
-import { StateGraph } from "./state-graph.js";
+} from "./authority.ts";
+import { ClientComponent, type ClientInput, type ClientOutput, type ClientView } from "./client.ts";
+import { UNLIMITED } from "./fingerprint.ts";
+import { StateGraph } from "./state-graph.ts";
 
 /** The real code under test. */
 export interface Components {

@@ -1,30 +1,30 @@
-import type { RevocationEvent } from "#server/session/event.js";
-import type { Revision } from "#server/session/revision.js";
-import type { ValidateReply } from "#server/store/commands/validate-session.js";
-import { setIncident } from "#server/store/memory/admin.js";
-import { createSession } from "#server/store/memory/create-session.js";
+import type { RevocationEvent } from "#server/session/event.ts";
+import type { Revision } from "#server/session/revision.ts";
+import type { ValidateReply } from "#server/store/commands/validate-session.ts";
+import { setIncident } from "#server/store/memory/admin.ts";
+import { createSession } from "#server/store/memory/create-session.ts";
 import {
   activeIncident,
   type MemoryPartition,
-} from "#server/store/memory/partition/memory-partition.js";
+} from "#server/store/memory/partition/memory-partition.ts";
 import {
   type NotificationListener,
   PULL_MAX,
   type PullResult,
   type RevocationLog,
-} from "#server/store/revocation-log.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+} from "#server/store/revocation-log.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 
-import { Primary } from "../../schedules/primary.js";
+import { Primary } from "../../schedules/primary.ts";
 import {
   change,
   createCommand,
   revoke,
   revokeGroup,
   validate,
-} from "../../schedules/store-operations.js";
-import type { SimulatedTime } from "../../schedules/time.js";
-import { type ModelSession, SUBJECTS, TENANT } from "./sessions.js";
+} from "../../schedules/store-operations.ts";
+import type { SimulatedTime } from "../../schedules/time.ts";
+import { type ModelSession, SUBJECTS, TENANT } from "./sessions.ts";
 
 export type Write =
   | { readonly kind: "create"; readonly session: ModelSession }

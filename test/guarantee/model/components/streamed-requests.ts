@@ -1,6 +1,6 @@
-import type { PendingValidation } from "#client/cache/verdict.js";
-import { ItemBacklog, itemMethod, type PendingItem } from "#client/transport/item-backlog.js";
-import { ItemStream } from "#client/transport/item-stream.js";
+import type { PendingValidation } from "#client/cache/verdict.ts";
+import { ItemBacklog, itemMethod, type PendingItem } from "#client/transport/item-backlog.ts";
+import { ItemStream } from "#client/transport/item-stream.ts";
 import {
   ValidateSessionRequest,
   ValidateSessionResponse,
@@ -9,8 +9,8 @@ import {
 import { encodeItem, ITEM_FIELDS } from "@coatcheck/proto/internal/item-frames";
 import { status } from "@grpc/grpc-js";
 
-import { FakeValidationChannel } from "../../../unit/client/support/fake-validation-streams.js";
-import { createClock } from "../../schedules/time.js";
+import { FakeValidationChannel } from "../../../unit/client/support/fake-validation-streams.ts";
+import { createClock } from "../../schedules/time.ts";
 
 /** Deadlines never pass in the model: a late response is checked like any other. */
 const FROZEN_CLOCK = createClock(() => 0);

@@ -1,5 +1,5 @@
-import { L_MS } from "../configurations.js";
-import { type Moment, Run, type Step } from "./run.js";
+import { L_MS } from "../configurations.ts";
+import { type Moment, Run, type Step } from "./run.ts";
 
 /*
  * Runs every combination of a few disturbances at the moments of two consecutive Syncs. Timers

@@ -1,6 +1,6 @@
-import type { Clock } from "#client/base/clock.js";
-import type { CallContext, SendArguments } from "#client/transport/unary-call.js";
-import { toRpcError, toServiceError } from "#server/calls/status.js";
+import type { Clock } from "#client/base/clock.ts";
+import type { CallContext, SendArguments } from "#client/transport/unary-call.ts";
+import { toRpcError, toServiceError } from "#server/calls/status.ts";
 import {
   type RevocationServiceClient,
   type SyncRevocationsRequest,
@@ -11,8 +11,8 @@ import { type ServiceError, status } from "@grpc/grpc-js";
 import {
   type FakeValidationCall,
   FakeValidationChannel,
-} from "../../../unit/client/support/fake-validation-streams.js";
-import type { ServedCall, SyncService } from "../../protocol/sync-service.js";
+} from "../../../unit/client/support/fake-validation-streams.ts";
+import type { ServedCall, SyncService } from "../../protocol/sync-service.ts";
 
 const ONE_WAY_MS = 10;
 

@@ -1,23 +1,23 @@
-import { instantOf } from "#client/base/instant.js";
-import { compareRevisions, type Revision } from "#client/base/revision.js";
-import { type Lease, leaseHolds } from "#client/cache/partition-state.js";
-import { ValidationCache } from "#client/cache/validation-cache.js";
-import { CacheSynchronizer } from "#client/sync/cache-synchronizer.js";
-import { sendSync } from "#client/transport/revocation-calls.js";
-import { SyncStreams } from "#client/transport/sync-stream.js";
-import type { Transport, WatchListener } from "#client/transport/transport.js";
-import { POLL_MAX_MS } from "#server/authority/fixed-limits.js";
-import { IncidentTracker } from "#server/revocations/log/incident-tracker.js";
-import { RevocationHub } from "#server/revocations/log/revocation-hub.js";
-import { resolveWatchOptions } from "#server/revocations/log/watch-options.js";
-import { eventCodec } from "#server/rpc/wire/event-codec.js";
+import { instantOf } from "#client/base/instant.ts";
+import { compareRevisions, type Revision } from "#client/base/revision.ts";
+import { type Lease, leaseHolds } from "#client/cache/partition-state.ts";
+import { ValidationCache } from "#client/cache/validation-cache.ts";
+import { CacheSynchronizer } from "#client/sync/cache-synchronizer.ts";
+import { sendSync } from "#client/transport/revocation-calls.ts";
+import { SyncStreams } from "#client/transport/sync-stream.ts";
+import type { Transport, WatchListener } from "#client/transport/transport.ts";
+import { POLL_MAX_MS } from "#server/authority/fixed-limits.ts";
+import { IncidentTracker } from "#server/revocations/log/incident-tracker.ts";
+import { RevocationHub } from "#server/revocations/log/revocation-hub.ts";
+import { resolveWatchOptions } from "#server/revocations/log/watch-options.ts";
+import { eventCodec } from "#server/rpc/wire/event-codec.ts";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { SyncService } from "../../protocol/sync-service.js";
-import { UNLIMITED_CACHE } from "../components/create-components.js";
-import { L_MS } from "../configurations.js";
-import { Network } from "./network.js";
-import { SlowLog } from "./store.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { SyncService } from "../../protocol/sync-service.ts";
+import { UNLIMITED_CACHE } from "../components/create-components.ts";
+import { L_MS } from "../configurations.ts";
+import { Network } from "./network.ts";
+import { SlowLog } from "./store.ts";
 
 const PARTITIONS = 2;
 

@@ -1,9 +1,9 @@
-import type { Clock } from "#server/base/clock.js";
-import type { Revision } from "#server/session/revision.js";
-import type { IncidentMode } from "#server/store/incident.js";
-import type { PullResult } from "#server/store/revocation-log.js";
+import type { Clock } from "#server/base/clock.ts";
+import type { Revision } from "#server/session/revision.ts";
+import type { IncidentMode } from "#server/store/incident.ts";
+import type { PullResult } from "#server/store/revocation-log.ts";
 
-import { ScriptedLog } from "../../../unit/server/revocations/scripted-log.js";
+import { ScriptedLog } from "../../../unit/server/revocations/scripted-log.ts";
 
 /** Long enough that a poll is in flight when a Sync arrives. */
 const READ_MS = 60;

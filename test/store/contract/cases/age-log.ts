@@ -1,7 +1,7 @@
-import { TRIM_DELAY_MS, TRIM_RETAINED_EVENTS_MAX } from "#server/store/revocation-log.js";
+import { TRIM_DELAY_MS, TRIM_RETAINED_EVENTS_MAX } from "#server/store/revocation-log.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION, request, type World } from "../world.js";
+import { type ContractCase, PARTITION, request, type World } from "../world.ts";
 
 const RETENTION_MS = 60_000;
 const DUE_MS = RETENTION_MS + TRIM_DELAY_MS;

@@ -1,7 +1,7 @@
-import type { AuditEntry, AuditStream } from "#server/store/audit-trail.js";
+import type { AuditEntry, AuditStream } from "#server/store/audit-trail.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION, type World } from "../world.js";
+import { type ContractCase, PARTITION, type World } from "../world.ts";
 
 const FINAL = { idleTimeoutMs: 1_000, recoveryWindowMs: 0, retentionMs: 10_000 };
 const RECOVERABLE = { ...FINAL, recoveryWindowMs: 5_000 };

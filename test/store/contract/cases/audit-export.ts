@@ -1,8 +1,8 @@
-import type { ExportBatch, ExportStep } from "#server/store/audit-trail.js";
+import type { ExportBatch, ExportStep } from "#server/store/audit-trail.ts";
 import { describe, expect } from "vitest";
 
-import { appendDenied, AUDIT } from "../audit-helpers.js";
-import { type ContractCase, PARTITION, type World } from "../world.js";
+import { appendDenied, AUDIT } from "../audit-helpers.ts";
+import { type ContractCase, PARTITION, type World } from "../world.ts";
 
 const DAY_MS = 86_400_000;
 const CLAIM_MS = 10_000;

@@ -1,8 +1,8 @@
-import { AUDIT_STREAMS, encodeOffset } from "#server/store/audit-trail.js";
+import { AUDIT_STREAMS, encodeOffset } from "#server/store/audit-trail.ts";
 import { describe, expect } from "vitest";
 
-import { AUDIT, readTrail } from "../audit-helpers.js";
-import { type ContractCase, PARTITION, SUBJECT, type World } from "../world.js";
+import { AUDIT, readTrail } from "../audit-helpers.ts";
+import { type ContractCase, PARTITION, SUBJECT, type World } from "../world.ts";
 
 const UPDATE = { ...AUDIT, method: "coatcheck.v1.SessionService/UpdateSession" };
 const UPDATE_SUBJECT = { ...AUDIT, method: "coatcheck.v1.SessionService/UpdateSubjectSessions" };

@@ -1,8 +1,8 @@
-import type { AuditStream } from "#server/store/audit-trail.js";
+import type { AuditStream } from "#server/store/audit-trail.ts";
 import { describe, expect } from "vitest";
 
-import { appendDenied, AUDIT, readTrail } from "../audit-helpers.js";
-import { type ContractCase, TENANT, type World } from "../world.js";
+import { appendDenied, AUDIT, readTrail } from "../audit-helpers.ts";
+import { type ContractCase, TENANT, type World } from "../world.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -1,8 +1,8 @@
-import type { Revision } from "#server/session/revision.js";
-import type { AuditEntry, AuditOffset } from "#server/store/audit-trail.js";
+import type { Revision } from "#server/session/revision.ts";
+import type { AuditEntry, AuditOffset } from "#server/store/audit-trail.ts";
 import { describe, expect } from "vitest";
 
-import { appendDenied, AUDIT, readTrail } from "../audit-helpers.js";
+import { appendDenied, AUDIT, readTrail } from "../audit-helpers.ts";
 import {
   cause,
   type ContractCase,
@@ -12,7 +12,7 @@ import {
   START_MS,
   SUBJECT,
   TENANT,
-} from "../world.js";
+} from "../world.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -6,7 +6,7 @@ import {
   PARTITION,
   type SessionCredential,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 const IDLE = { idleTimeoutMs: 60_000 };
 const HOUR_MS = 3_600_000;

@@ -1,7 +1,7 @@
-import type { LimitAction } from "#server/session/policy.js";
+import type { LimitAction } from "#server/session/policy.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, mustBe, PARTITION, request, START_MS, type World } from "../world.js";
+import { type ContractCase, mustBe, PARTITION, request, START_MS, type World } from "../world.ts";
 
 /** Tests session creation, including session limits, evictions and idempotent retries. */
 export function describeCreate(test: ContractCase): void {

@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 
-import { type ContractCase, mustBe, request, SUBJECT, TENANT, type World } from "../world.js";
+import { type ContractCase, mustBe, request, SUBJECT, TENANT, type World } from "../world.ts";
 
 /** More sessions on one device than a single store step reads or revokes. */
 const MANY = 130;

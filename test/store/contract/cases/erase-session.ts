@@ -1,8 +1,8 @@
-import type { ArchiveBatch } from "#server/store/archive.js";
-import type { SubjectScanQuery } from "#server/store/commands/read-sessions.js";
+import type { ArchiveBatch } from "#server/store/archive.ts";
+import type { SubjectScanQuery } from "#server/store/commands/read-sessions.ts";
 import { describe, expect } from "vitest";
 
-import { cause, type ContractCase, PARTITION, SUBJECT, TENANT, type World } from "../world.js";
+import { cause, type ContractCase, PARTITION, SUBJECT, TENANT, type World } from "../world.ts";
 
 const BRIEF = { idleTimeoutMs: 1_000, recoveryWindowMs: 0, retentionMs: 10_000 };
 

@@ -1,9 +1,9 @@
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import { EVICTED_OWNERS_MAX } from "#server/store/audit-trail.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import { EVICTED_OWNERS_MAX } from "#server/store/audit-trail.ts";
 import { describe, expect } from "vitest";
 
-import { ExpiryFollower } from "../expiry-follower.js";
-import { type ContractCase, PARTITION, type World } from "../world.js";
+import { ExpiryFollower } from "../expiry-follower.ts";
+import { type ContractCase, PARTITION, type World } from "../world.ts";
 
 const FINAL = { idleTimeoutMs: 1_000, recoveryWindowMs: 0 };
 const elapsedMs = new WeakMap<World, number>();

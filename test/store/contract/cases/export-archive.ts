@@ -1,7 +1,7 @@
-import type { ArchiveBatch, ArchiveStep } from "#server/store/archive.js";
+import type { ArchiveBatch, ArchiveStep } from "#server/store/archive.ts";
 import { describe, expect } from "vitest";
 
-import { cause, type ContractCase, PARTITION, type World } from "../world.js";
+import { cause, type ContractCase, PARTITION, type World } from "../world.ts";
 
 const FINAL = { idleTimeoutMs: 1_000, recoveryWindowMs: 0, retentionMs: 10_000 };
 

@@ -1,5 +1,5 @@
-import type { SessionFilter } from "#server/store/commands/read-sessions.js";
-import type { SessionRecord } from "#server/store/commands/session-record.js";
+import type { SessionFilter } from "#server/store/commands/read-sessions.ts";
+import type { SessionRecord } from "#server/store/commands/session-record.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -9,7 +9,7 @@ import {
   START_MS,
   TENANT,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 /** More sessions than one search step scans. */
 const MANY = 200;

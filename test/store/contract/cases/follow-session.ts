@@ -1,8 +1,8 @@
-import type { Revision } from "#server/session/revision.js";
-import type { ValidateReply } from "#server/store/commands/validate-session.js";
+import type { Revision } from "#server/session/revision.ts";
+import type { ValidateReply } from "#server/store/commands/validate-session.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, type SessionCredential, START_MS, type World } from "../world.js";
+import { type ContractCase, type SessionCredential, START_MS, type World } from "../world.ts";
 
 /** Identifies a followed session by its id and token family. */
 interface FollowedSession extends Pick<SessionCredential, "sessionId"> {

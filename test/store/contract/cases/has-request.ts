@@ -1,7 +1,7 @@
-import { PARTITION_COUNT } from "#server/session/partition.js";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION, request } from "../world.js";
+import { type ContractCase, PARTITION, request } from "../world.ts";
 
 const LOGIN = request("login");
 

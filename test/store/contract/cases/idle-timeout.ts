@@ -8,7 +8,7 @@ import {
   type SessionCredential,
   START_MS,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 const MINUTE = { idleTimeoutMs: 60_000, recoveryWindowMs: 0, retentionMs: 10_000 };
 

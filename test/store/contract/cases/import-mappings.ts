@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION } from "../world.js";
+import { type ContractCase, PARTITION } from "../world.ts";
 
 const MAPPING = { partition: PARTITION, mappingKey: "ticket" };
 const HOUR_MS = 3_600_000;

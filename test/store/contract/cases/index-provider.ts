@@ -1,10 +1,10 @@
 import type {
   ProviderIndexResult,
   ProviderIndexStep,
-} from "#server/store/commands/external-ids.js";
+} from "#server/store/commands/external-ids.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION, type World } from "../world.js";
+import { type ContractCase, PARTITION, type World } from "../world.ts";
 
 const HOUR_MS = 3_600_000;
 const ISSUED_MS = 1_800_000_000_000;

@@ -1,7 +1,7 @@
-import type { ListCursor } from "#server/store/commands/read-sessions.js";
+import type { ListCursor } from "#server/store/commands/read-sessions.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, freshDigest, PARTITION, type World } from "../world.js";
+import { type ContractCase, freshDigest, PARTITION, type World } from "../world.ts";
 
 const labelDigest = "label";
 const BRIEF = { idleTimeoutMs: 1_000, recoveryWindowMs: 0, retentionMs: 10_000 };

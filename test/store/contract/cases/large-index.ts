@@ -1,4 +1,4 @@
-import type { LimitAction } from "#server/session/policy.js";
+import type { LimitAction } from "#server/session/policy.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -10,7 +10,7 @@ import {
   SUBJECT,
   TENANT,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 /** How many sessions the subject has before a limit applies: more than any one script reads. */
 const MANY = 1_200;

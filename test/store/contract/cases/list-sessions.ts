@@ -1,8 +1,8 @@
-import type { ListCursor } from "#server/store/commands/read-sessions.js";
-import type { SessionRecord } from "#server/store/commands/session-record.js";
+import type { ListCursor } from "#server/store/commands/read-sessions.ts";
+import type { SessionRecord } from "#server/store/commands/session-record.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, sessionIds, START_MS, SUBJECT, TENANT, type World } from "../world.js";
+import { type ContractCase, sessionIds, START_MS, SUBJECT, TENANT, type World } from "../world.ts";
 
 export function describeList(test: ContractCase): void {
   describe("listing a subject's sessions", () => {

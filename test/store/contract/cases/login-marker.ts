@@ -1,7 +1,7 @@
-import { UNCHECKED_EVENTS_MAX } from "#server/store/commands/create-session.js";
+import { UNCHECKED_EVENTS_MAX } from "#server/store/commands/create-session.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, mustBe, SUBJECT, TENANT, type World } from "../world.js";
+import { type ContractCase, mustBe, SUBJECT, TENANT, type World } from "../world.ts";
 
 async function revokeOthers(world: World, count: number): Promise<void> {
   const scope = {

@@ -1,8 +1,8 @@
-import type { PartitionSize } from "#server/store/store-metrics.js";
+import type { PartitionSize } from "#server/store/store-metrics.ts";
 import { describe, expect } from "vitest";
 
-import { AUDIT } from "../audit-helpers.js";
-import { type ContractCase, PARTITION, type World } from "../world.js";
+import { AUDIT } from "../audit-helpers.ts";
+import { type ContractCase, PARTITION, type World } from "../world.ts";
 
 export function describeMeasure(test: ContractCase): void {
   async function measurePartition(world: World): Promise<PartitionSize> {

@@ -1,16 +1,16 @@
-import type { RotationTrigger } from "#server/session/outcome.js";
+import type { RotationTrigger } from "#server/session/outcome.ts";
 import * as fc from "fast-check";
 import { describe, expect } from "vitest";
 
-import { repetitions } from "../../../kit/random/scale.js";
-import { SEED } from "../../../kit/random/seed.js";
+import { repetitions } from "../../../kit/random/scale.ts";
+import { SEED } from "../../../kit/random/seed.ts";
 import {
   type ContractCase,
   freshDigest,
   PARTITION,
   type SessionCredential,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 /*
  * Runs random sequences of session operations against the store and against a minimal model. In the

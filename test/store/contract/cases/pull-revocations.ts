@@ -1,8 +1,8 @@
-import type { Revision } from "#server/session/revision.js";
-import type { ResumeVerdict } from "#server/store/revocation-log.js";
+import type { Revision } from "#server/session/revision.ts";
+import type { ResumeVerdict } from "#server/store/revocation-log.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION, type World } from "../world.js";
+import { type ContractCase, PARTITION, type World } from "../world.ts";
 
 /** Appends `count` events by revoking the tenant, which needs no sessions. */
 async function append(world: World, count: number): Promise<void> {

@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 
-import { type ContractCase, freshDigest, START_MS, TENANT } from "../world.js";
+import { type ContractCase, freshDigest, START_MS, TENANT } from "../world.ts";
 
 export function describeRead(test: ContractCase): void {
   describe("reading a session", () => {

@@ -5,10 +5,10 @@ import {
   LIFETIME_BUCKETS,
   type PartitionStatistics,
   STATISTICS_TENANTS_MAX,
-} from "#server/store/statistics.js";
+} from "#server/store/statistics.ts";
 import { describe, expect } from "vitest";
 
-import { cause, type ContractCase, PARTITION, request, START_MS, type World } from "../world.js";
+import { cause, type ContractCase, PARTITION, request, START_MS, type World } from "../world.ts";
 
 const LONG_LIVED = { idleTimeoutMs: 0, absoluteTimeoutMs: 30 * DAY_MS };
 

@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 
-import { SEED } from "../../../kit/random/seed.js";
+import { SEED } from "../../../kit/random/seed.ts";
 import {
   cause,
   type ContractCase,
@@ -9,7 +9,7 @@ import {
   type SessionCredential,
   START_MS,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 /** Tests the reaper, which must delete every session record eventually but never too early. */
 export function describeReap(test: ContractCase): void {

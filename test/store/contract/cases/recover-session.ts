@@ -1,4 +1,4 @@
-import type { CreateCommand, CreateResult } from "#server/store/commands/create-session.js";
+import type { CreateCommand, CreateResult } from "#server/store/commands/create-session.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -13,7 +13,7 @@ import {
   SUBJECT,
   TENANT,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 const IDLE_MS = 60_000;
 const WINDOW_MS = 3_600_000;

@@ -1,4 +1,4 @@
-import type { ReplaceResult } from "#server/store/commands/rotate-session.js";
+import type { ReplaceResult } from "#server/store/commands/rotate-session.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -9,7 +9,7 @@ import {
   type SessionCredential,
   START_MS,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 /** Tests replacing an anonymous session with the session that a login created. */
 export function describeReplace(test: ContractCase): void {

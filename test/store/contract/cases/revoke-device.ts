@@ -1,7 +1,7 @@
 import type {
   DeviceProgress,
   RevokeDeviceCommand,
-} from "#server/store/commands/revoke-sessions.js";
+} from "#server/store/commands/revoke-sessions.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -12,7 +12,7 @@ import {
   START_MS,
   SUBJECT,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 interface Progress {
   readonly finished: boolean;

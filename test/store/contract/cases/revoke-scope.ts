@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 
-import { cause, type ContractCase, mustBe, PARTITION, request, START_MS } from "../world.js";
+import { cause, type ContractCase, mustBe, PARTITION, request, START_MS } from "../world.ts";
 
 /** Tests cutoffs, which revoke a whole group of sessions with one event. */
 export function describeRevokeScope(test: ContractCase): void {

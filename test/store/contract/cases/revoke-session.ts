@@ -1,4 +1,4 @@
-import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.js";
+import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -9,7 +9,7 @@ import {
   PARTITION,
   request,
   START_MS,
-} from "../world.js";
+} from "../world.ts";
 
 // The record types make compilation fail if a new reason or initiator is missing here.
 const REASONS = Object.keys({

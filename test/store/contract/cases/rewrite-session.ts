@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 
-import { type ContractCase, START_MS } from "../world.js";
+import { type ContractCase, START_MS } from "../world.ts";
 
 const BYTES = {
   // The first two bytes are the prefix of encrypted session data.

@@ -1,4 +1,4 @@
-import type { RotationTrigger } from "#server/session/outcome.js";
+import type { RotationTrigger } from "#server/session/outcome.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -9,7 +9,7 @@ import {
   type SessionCredential,
   START_MS,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 const FIXATION_DEFENCE: readonly RotationTrigger[] = [
   "login",

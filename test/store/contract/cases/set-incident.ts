@@ -2,10 +2,10 @@ import type {
   IncidentMode,
   SetIncidentCommand,
   SetIncidentResult,
-} from "#server/store/incident.js";
+} from "#server/store/incident.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION, START_MS, type World } from "../world.js";
+import { type ContractCase, PARTITION, START_MS, type World } from "../world.ts";
 
 const MINUTE_MS = 60_000;
 

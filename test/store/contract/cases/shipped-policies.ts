@@ -1,7 +1,7 @@
-import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";
+import { SHIPPED_POLICIES } from "#server/session/shipped-policies.ts";
 import { describe, expect } from "vitest";
 
-import type { ContractCase, World } from "../world.js";
+import type { ContractCase, World } from "../world.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

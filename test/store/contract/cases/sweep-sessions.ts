@@ -6,7 +6,7 @@ import {
   PARTITION,
   type SessionCredential,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 /** More sessions than one sweep step scans. */
 const MANY = 330;

@@ -8,7 +8,7 @@ import {
   request,
   START_MS,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 // A cap of 33 allows 3 sessions in each of the 16 partitions: 33 / 16, rounded up.
 const CAP = 33;

@@ -1,4 +1,4 @@
-import type { Precondition } from "#server/store/commands/common.js";
+import type { Precondition } from "#server/store/commands/common.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -10,7 +10,7 @@ import {
   SUBJECT,
   TENANT,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 const FOREIGN = { tenantIds: ["globex", "initech"] };
 const OWN = { tenantIds: ["globex", TENANT] };

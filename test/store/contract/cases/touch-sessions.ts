@@ -1,4 +1,4 @@
-import type { ValidationOutcome } from "#server/session/outcome.js";
+import type { ValidationOutcome } from "#server/session/outcome.ts";
 import { describe, expect } from "vitest";
 
 import {
@@ -8,7 +8,7 @@ import {
   type SessionCredential,
   START_MS,
   type World,
-} from "../world.js";
+} from "../world.ts";
 
 /**
  * Tests touches, which report the activity of sessions that clients validated from their caches.

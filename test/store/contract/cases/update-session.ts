@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 
-import { type ContractCase, mustBe, request, START_MS } from "../world.js";
+import { type ContractCase, mustBe, request, START_MS } from "../world.ts";
 
 export function describeUpdate(test: ContractCase): void {
   describe("updating a session", () => {

@@ -1,9 +1,9 @@
-import type { BindingMode } from "#server/session/policy.js";
-import type { ValidateCommand } from "#server/store/commands/validate-session.js";
-import { StoreBehindError } from "#server/store/store-error.js";
+import type { BindingMode } from "#server/session/policy.ts";
+import type { ValidateCommand } from "#server/store/commands/validate-session.ts";
+import { StoreBehindError } from "#server/store/store-error.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, freshDigest, mustBe, START_MS, TENANT, type World } from "../world.js";
+import { type ContractCase, freshDigest, mustBe, START_MS, TENANT, type World } from "../world.ts";
 
 /**
  * Tests validation: outcomes and their precedence, deadlines, touches, binding and requirements.

@@ -1,6 +1,6 @@
 import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 
-import { type Row, rule } from "./rule.js";
+import { type Row, rule } from "./rule.ts";
 
 /**
  * Two address strings and the prefix lengths to compare. Without a prefix, all bits are compared.

@@ -1,4 +1,4 @@
-import type { BindingMode } from "#server/session/policy.js";
+import type { BindingMode } from "#server/session/policy.ts";
 import {
   type AuthenticationRequirements,
   type BindingRules,
@@ -6,9 +6,9 @@ import {
   evaluateRequirements,
   type PresentedDevice,
   type StoredAuthentication,
-} from "#server/session/rules/checks.js";
+} from "#server/session/rules/checks.ts";
 
-import { around, type Row, rule } from "./rule.js";
+import { around, type Row, rule } from "./rule.ts";
 
 interface Comparison extends BindingRules {
   readonly presented: PresentedDevice;

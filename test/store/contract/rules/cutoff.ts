@@ -1,7 +1,7 @@
-import type { Revision } from "#server/session/revision.js";
-import { type Cutoff, firstCutoff, strongerCutoff } from "#server/session/rules/cutoff.js";
+import type { Revision } from "#server/session/revision.ts";
+import { type Cutoff, firstCutoff, strongerCutoff } from "#server/session/rules/cutoff.ts";
 
-import { around, type Row, rule } from "./rule.js";
+import { around, type Row, rule } from "./rule.ts";
 
 /**
  * A realistic generation number. It is large enough that Lua formats it as 1.764e+15 by default.

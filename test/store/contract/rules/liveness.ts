@@ -3,9 +3,9 @@ import {
   isTouchDue,
   type Lifetime,
   nextDeadlineMs,
-} from "#server/session/rules/liveness.js";
+} from "#server/session/rules/liveness.ts";
 
-import { around, type Row, rule } from "./rule.js";
+import { around, type Row, rule } from "./rule.ts";
 
 const LIFETIME: Lifetime = {
   lastSeenAtMs: 1_000,

@@ -1,13 +1,13 @@
 // Tests the Lua session rules in a real Redis. Each row runs as one script, assembled from the Lua
 // libraries in the same way as the production scripts.
 
-import { randomBase62 } from "#server/base/random.js";
-import { spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
+import { randomBase62 } from "#server/base/random.ts";
+import { spliceLibraries } from "#server/store/redis/scripts/script-loader.ts";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 
-import type { Rule } from "./rule.js";
-import { RULES } from "./rules.js";
+import type { Rule } from "./rule.ts";
+import { RULES } from "./rules.ts";
 
 const prefix = `rules:{${randomBase62(10)}}:`;
 const head = `${prefix}head`;

@@ -1,7 +1,7 @@
-import { compareRevisions, type Revision } from "#server/session/revision.js";
-import { decideResume, type LogHistory } from "#server/session/rules/resume.js";
+import { compareRevisions, type Revision } from "#server/session/revision.ts";
+import { decideResume, type LogHistory } from "#server/session/rules/resume.ts";
 
-import { type Row, rule } from "./rule.js";
+import { type Row, rule } from "./rule.ts";
 
 /** Builds a revision with a realistic generation number. `generation` 0 is the oldest. */
 function at(generation: number, sequence: number): Revision {

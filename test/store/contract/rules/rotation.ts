@@ -1,13 +1,13 @@
-import type { RotationTrigger } from "#server/session/outcome.js";
+import type { RotationTrigger } from "#server/session/outcome.ts";
 import {
   decideRotation,
   type RotationDecision,
   rotateImmediately,
   rotateWithGrace,
-} from "#server/session/rules/rotation.js";
-import type { TokenSlots, TokenStatus } from "#server/session/rules/token-slots.js";
+} from "#server/session/rules/rotation.ts";
+import type { TokenSlots, TokenStatus } from "#server/session/rules/token-slots.ts";
 
-import { around, type Row, rule } from "./rule.js";
+import { around, type Row, rule } from "./rule.ts";
 
 const FIXATION_DEFENCE: readonly RotationTrigger[] = [
   "login",

@@ -1,13 +1,13 @@
-import { ADDRESS } from "./address.js";
-import { BINDING, REQUIREMENTS } from "./checks.js";
-import { FIRST_CUTOFF, STRONGER_CUTOFF } from "./cutoff.js";
-import { EXPIRY, NEXT_DEADLINE, TOUCH } from "./liveness.js";
-import { RESUME } from "./resume.js";
-import { RETIRED_TOKENS, ROTATION } from "./rotation.js";
-import type { Rule } from "./rule.js";
-import { SESSION_LIMIT } from "./session-limit.js";
-import { TOKEN_REUSE } from "./token-reuse.js";
-import { TOKEN_STANDING } from "./token-slots.js";
+import { ADDRESS } from "./address.ts";
+import { BINDING, REQUIREMENTS } from "./checks.ts";
+import { FIRST_CUTOFF, STRONGER_CUTOFF } from "./cutoff.ts";
+import { EXPIRY, NEXT_DEADLINE, TOUCH } from "./liveness.ts";
+import { RESUME } from "./resume.ts";
+import { RETIRED_TOKENS, ROTATION } from "./rotation.ts";
+import type { Rule } from "./rule.ts";
+import { SESSION_LIMIT } from "./session-limit.ts";
+import { TOKEN_REUSE } from "./token-reuse.ts";
+import { TOKEN_STANDING } from "./token-slots.ts";
 
 /** Every session rule that is implemented in both TypeScript and Lua. */
 export const RULES: readonly Rule[] = [

@@ -1,12 +1,12 @@
-import type { LimitAction } from "#server/session/policy.js";
+import type { LimitAction } from "#server/session/policy.ts";
 import {
   applyBothLimits,
   applySessionLimit,
   findSurplus,
   type LimitCandidate,
-} from "#server/session/rules/session-limit.js";
+} from "#server/session/rules/session-limit.ts";
 
-import { type Row, rule } from "./rule.js";
+import { type Row, rule } from "./rule.ts";
 
 interface Creation {
   readonly live: readonly LimitCandidate[];

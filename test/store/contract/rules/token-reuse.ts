@@ -1,6 +1,6 @@
-import { isReuse } from "#server/session/rules/token-reuse.js";
+import { isReuse } from "#server/session/rules/token-reuse.ts";
 
-import { around, type Row, rule } from "./rule.js";
+import { around, type Row, rule } from "./rule.ts";
 
 interface Retired {
   readonly endedAtMs: number;

@@ -1,6 +1,6 @@
-import { findToken, type TokenSlots, type TokenStatus } from "#server/session/rules/token-slots.js";
+import { findToken, type TokenSlots, type TokenStatus } from "#server/session/rules/token-slots.ts";
 
-import { around, type Row, rule } from "./rule.js";
+import { around, type Row, rule } from "./rule.ts";
 
 /** When the previous token's grace period ends. */
 const GRACE_ENDS_MS = 1_764_000_030_000;

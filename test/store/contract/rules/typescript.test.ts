@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 
-import { RULES } from "./rules.js";
+import { RULES } from "./rules.ts";
 
 // Vitest cuts a `$name` title off at 40 characters, but prints `%s` in full.
 describe.each(RULES.map((rule) => [rule.title, rule] as const))(

@@ -1,21 +1,21 @@
 import { createHash } from "node:crypto";
 
-import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.js";
-import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
-import type { Revision } from "#server/session/revision.js";
-import { mintSessionId } from "#server/session/token.js";
-import { AUDIT_STREAMS } from "#server/store/audit-trail.js";
-import type { IdempotentRequest, Precondition } from "#server/store/commands/common.js";
-import type { ListCursor, SessionFilter } from "#server/store/commands/read-sessions.js";
-import type { RevocationCause, RevocationScope } from "#server/store/commands/revoke-sessions.js";
-import type { SessionRecord } from "#server/store/commands/session-record.js";
-import type { ValidateCommand } from "#server/store/commands/validate-session.js";
-import { DAY_MS } from "#server/store/statistics.js";
+import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.ts";
+import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { AUDIT_STREAMS } from "#server/store/audit-trail.ts";
+import type { IdempotentRequest, Precondition } from "#server/store/commands/common.ts";
+import type { ListCursor, SessionFilter } from "#server/store/commands/read-sessions.ts";
+import type { RevocationCause, RevocationScope } from "#server/store/commands/revoke-sessions.ts";
+import type { SessionRecord } from "#server/store/commands/session-record.ts";
+import type { ValidateCommand } from "#server/store/commands/validate-session.ts";
+import { DAY_MS } from "#server/store/statistics.ts";
 
-import type { StoreHarness } from "../../../kit/store/store-harness.js";
-import { PARTITION, START_MS, SUBJECT, TENANT } from "../world.js";
-import { NormalForm } from "./normal-form.js";
-import type { Step } from "./step.js";
+import type { StoreHarness } from "../../../kit/store/store-harness.ts";
+import { PARTITION, START_MS, SUBJECT, TENANT } from "../world.ts";
+import { NormalForm } from "./normal-form.ts";
+import type { Step } from "./step.ts";
 
 /*
  * Runs the steps of one sequence on one store. Two runs that share a `SessionNames` use the same

@@ -2,12 +2,12 @@
 
 import { beforeAll, describe } from "vitest";
 
-import { suiteDeployment } from "../../../kit/deployment/vitest.js";
-import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
-import { createRedisHarness } from "../../../kit/redis/harness.js";
-import type { CreateHarness } from "../../../kit/store/store-harness.js";
-import { describeRevocationLog, describeSessionStore } from "../../contract/store.contract.js";
-import { enterprise } from "./fixtures.js";
+import { suiteDeployment } from "../../../kit/deployment/vitest.ts";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.ts";
+import { createRedisHarness } from "../../../kit/redis/harness.ts";
+import type { CreateHarness } from "../../../kit/store/store-harness.ts";
+import { describeRevocationLog, describeSessionStore } from "../../contract/store.contract.ts";
+import { enterprise } from "./fixtures.ts";
 
 // The harness sets clocks through one connection, so the cluster has a single shard.
 describe.each(["redis", "redis+cluster"])("on Redis Enterprise with %s://", (scheme) => {

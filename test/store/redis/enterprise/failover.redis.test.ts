@@ -6,12 +6,12 @@ import type { SessionClient } from "@coatcheck/client";
 import { RotationTrigger } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { SEED } from "../../../kit/random/seed.js";
-import { pick, seededRandom } from "../../../kit/random/seeded-random.js";
-import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { countValid, L_MS, logIn, logOut, POLICIES, startInstance } from "./fixtures.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { SEED } from "../../../kit/random/seed.ts";
+import { pick, seededRandom } from "../../../kit/random/seeded-random.ts";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { countValid, L_MS, logIn, logOut, POLICIES, startInstance } from "./fixtures.ts";
 
 const TARGETS = ["another process", "the same process"] as const;
 

@@ -1,10 +1,10 @@
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
 import { ValidationOutcome } from "@coatcheck/proto";
 
-import type { Instance } from "../../../kit/deployment/deployment.js";
-import { deployment } from "../../../kit/deployment/vitest.js";
-import type { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import type { Instance } from "../../../kit/deployment/deployment.ts";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import type { EnterpriseRedis } from "../../../kit/redis/enterprise.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 export const L_MS = 3_000;
 export const enterprise = { limitBytes: 2 ** 30 };

@@ -3,25 +3,25 @@
 import { mkdirSync, readdirSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 
-import { VOID_MAPPING } from "#server/session/foreign-id.js";
-import { createScriptClient } from "#server/store/redis/connection/create-client.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
-import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
-import { eventLine } from "#server/store/redis/journal/segment.js";
-import { readRestoredData } from "#server/store/redis/restored-data.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import { loadScript } from "#server/store/redis/scripts/script-loader.js";
+import { VOID_MAPPING } from "#server/session/foreign-id.ts";
+import { createScriptClient } from "#server/store/redis/connection/create-client.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.ts";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.ts";
+import { eventLine } from "#server/store/redis/journal/segment.ts";
+import { readRestoredData } from "#server/store/redis/restored-data.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
+import { loadScript } from "#server/store/redis/scripts/script-loader.ts";
 import { describe, expect, inject, it, vi } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
-import { beforeScriptCalls } from "../../../kit/redis/provider-rewrites.js";
-import { dumpKeys, rollBackTo } from "../../../kit/redis/snapshots.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { freshDigest, PARTITION, TENANT, type World } from "../../contract/world.js";
-import { joinWorld } from "../fixtures.js";
-import { enterprise } from "./fixtures.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.ts";
+import { beforeScriptCalls } from "../../../kit/redis/provider-rewrites.ts";
+import { dumpKeys, rollBackTo } from "../../../kit/redis/snapshots.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { freshDigest, PARTITION, TENANT, type World } from "../../contract/world.ts";
+import { joinWorld } from "../fixtures.ts";
+import { enterprise } from "./fixtures.ts";
 
 /** Starts two stores, which pull only when a test does. */
 async function startPair() {

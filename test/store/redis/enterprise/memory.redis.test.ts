@@ -1,20 +1,20 @@
 // The memory reserve on Redis Enterprise, where scripts cannot read the memory (P-159).
 
-import { systemClock } from "#server/base/clock.js";
-import { VOID_MAPPING } from "#server/session/foreign-id.js";
-import { subjectPartition } from "#server/session/partition.js";
-import { mintSessionId } from "#server/session/token.js";
-import { HASH_TAGS } from "#server/store/redis/scripts/keys.js";
-import { StoreFullError } from "#server/store/store-error.js";
+import { systemClock } from "#server/base/clock.ts";
+import { VOID_MAPPING } from "#server/session/foreign-id.ts";
+import { subjectPartition } from "#server/session/partition.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import { HASH_TAGS } from "#server/store/redis/scripts/keys.ts";
+import { StoreFullError } from "#server/store/store-error.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
-import { addBallast, steadyLuaMemory } from "../../../kit/redis/memory.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { PARTITION, request, TENANT, type World } from "../../contract/world.js";
-import { joinWorld } from "../fixtures.js";
-import { countValid, logIn, logOut, POLICIES, startInstance } from "./fixtures.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.ts";
+import { addBallast, steadyLuaMemory } from "../../../kit/redis/memory.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { PARTITION, request, TENANT, type World } from "../../contract/world.ts";
+import { joinWorld } from "../fixtures.ts";
+import { countValid, logIn, logOut, POLICIES, startInstance } from "./fixtures.ts";
 
 const limitBytes = 64 * 2 ** 20;
 

@@ -1,14 +1,14 @@
 // The setting, the doctor, the start and the restore on Redis Enterprise, as an operator uses them.
 
-import { readEnvironment } from "#server/configuration/environment/read-environment.js";
+import { readEnvironment } from "#server/configuration/environment/read-environment.ts";
 import { Propagation } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { runCli } from "../../../kit/process/run-cli.js";
-import { EnterpriseRedis } from "../../../kit/redis/enterprise.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { countValid, enterprise, logIn, logOut, POLICIES, startInstance } from "./fixtures.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { runCli } from "../../../kit/process/run-cli.ts";
+import { EnterpriseRedis } from "../../../kit/redis/enterprise.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { countValid, enterprise, logIn, logOut, POLICIES, startInstance } from "./fixtures.ts";
 
 describe("COATCHECK_REDIS_ENTERPRISE", () => {
   function read(value: string, others = {}) {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { eventually } from "../../../kit/time/eventually.js";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 /** The last acknowledged write of a session. */
 type Write = "login" | "update" | "logout";

@@ -2,17 +2,17 @@
 
 import { readFileSync } from "node:fs";
 
-import { systemClock } from "#server/base/clock.js";
-import type { TrustSettings } from "#server/store/redis/connection/trust-mode.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import { systemClock } from "#server/base/clock.ts";
+import type { TrustSettings } from "#server/store/redis/connection/trust-mode.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { ROOT } from "../../../kit/process/child.js";
-import { runCli } from "../../../kit/process/run-cli.js";
-import { withLeastPrivilege } from "../../../kit/redis/acl.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { startFleet } from "../votes/fleet.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { ROOT } from "../../../kit/process/child.ts";
+import { runCli } from "../../../kit/process/run-cli.ts";
+import { withLeastPrivilege } from "../../../kit/redis/acl.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { startFleet } from "../votes/fleet.ts";
 
 /** Returns the settings in the first code block under a heading of the manual. */
 function settingsIn(page: string, heading: string): Record<string, string> {

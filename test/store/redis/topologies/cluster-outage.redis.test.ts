@@ -1,13 +1,13 @@
 // A cluster that loses one primary.
 
-import { sleep } from "#server/base/clock.js";
-import { subjectPartition } from "#server/session/partition.js";
-import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
+import { sleep } from "#server/base/clock.ts";
+import { subjectPartition } from "#server/session/partition.ts";
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { Member } from "../votes/fleet.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { Member } from "../votes/fleet.ts";
 
 const SUBJECTS = Array.from({ length: 40 }, (_, index) => `user-${index}`);
 /** The subjects on the first primary, and on the others. Partitions are in slot order. */

@@ -4,9 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { runCli } from "../../../kit/process/run-cli.js";
-import { bytesOfKeys, steadyLuaMemory } from "../../../kit/redis/memory.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { runCli } from "../../../kit/process/run-cli.ts";
+import { bytesOfKeys, steadyLuaMemory } from "../../../kit/redis/memory.ts";
 
 const LIMIT = 24 * 2 ** 20;
 const USERS = 4_000;

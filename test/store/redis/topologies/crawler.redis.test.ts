@@ -5,10 +5,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { session } from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
-import { startApplication } from "../../../adapters/express-session/application.js";
-import { Visitor } from "../../../adapters/express-session/visitor.js";
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { steadyLuaMemory, untilEvictionCatchesUp } from "../../../kit/redis/memory.js";
+import { startApplication } from "../../../adapters/express-session/application.ts";
+import { Visitor } from "../../../adapters/express-session/visitor.ts";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { steadyLuaMemory, untilEvictionCatchesUp } from "../../../kit/redis/memory.ts";
 
 const LIMIT = 12 * 2 ** 20;
 const BOUND_MS = 3_000;

@@ -2,9 +2,9 @@
 
 import { beforeEach, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { runDoctor } from "../../../kit/redis/clients.js";
-import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { runDoctor } from "../../../kit/redis/clients.ts";
+import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.ts";
 
 let redis: SampleRedis;
 

@@ -1,21 +1,21 @@
 // The primary to which an instance's connections lead, and its configuration epoch.
 
-import { sleep, systemClock } from "#server/base/clock.js";
-import { silentLog } from "#server/base/log.js";
-import { AvailabilityLog } from "#server/store/redis/connection/availability-log.js";
-import { sentinelsOf } from "#server/store/redis/connection/create-client.js";
-import { RedisConnections } from "#server/store/redis/connection/redis-connections.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
-import { LossRepair } from "#server/store/redis/failover/loss-repair.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { sleep, systemClock } from "#server/base/clock.ts";
+import { silentLog } from "#server/base/log.ts";
+import { AvailabilityLog } from "#server/store/redis/connection/availability-log.ts";
+import { sentinelsOf } from "#server/store/redis/connection/create-client.ts";
+import { RedisConnections } from "#server/store/redis/connection/redis-connections.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.ts";
+import { LossRepair } from "#server/store/redis/failover/loss-repair.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import type { Cluster } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { storeOptions } from "../../../kit/redis/harness.js";
-import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { storeOptions } from "../../../kit/redis/harness.ts";
+import type { RedisServer } from "../../../kit/redis/start-redis.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 async function connect(url: string): Promise<RedisConnections> {
   const target = parseRedisUrl(url);

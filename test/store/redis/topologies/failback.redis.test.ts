@@ -5,14 +5,14 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { partitionOf } from "#server/session/partition.js";
+import { partitionOf } from "#server/session/partition.ts";
 import { expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../../kit/redis/acl.js";
-import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { Member, startFleet } from "../votes/fleet.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../../kit/redis/acl.ts";
+import type { RedisServer } from "../../../kit/redis/start-redis.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { Member, startFleet } from "../votes/fleet.ts";
 
 const DURABLE = { appendonly: "yes", appendfsync: "no" };
 const LONG = { timeout: 240_000 };

@@ -6,11 +6,11 @@ import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { docsCodeBlock } from "../../../kit/docs/code-blocks.js";
-import { REDIS_PROGRAM } from "../../../kit/redis/program.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { FAILOVER } from "../guide-shell.js";
-import { HAS_THREE_HOSTS, type Host, ThreeHosts } from "./three-hosts.js";
+import { docsCodeBlock } from "../../../kit/docs/code-blocks.ts";
+import { REDIS_PROGRAM } from "../../../kit/redis/program.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { FAILOVER } from "../guide-shell.ts";
+import { HAS_THREE_HOSTS, type Host, ThreeHosts } from "./three-hosts.ts";
 
 async function writeSetup(): Promise<{ setup: ThreeHosts; first: Host; second: Host }> {
   const setup = new ThreeHosts();

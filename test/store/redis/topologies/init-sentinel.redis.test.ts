@@ -3,15 +3,15 @@
 import { mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 
-import { quoteForShell } from "#server/base/sanitize.js";
+import { quoteForShell } from "#server/base/sanitize.ts";
 import { Redis } from "ioredis";
 import { expect, it, onTestFinished } from "vitest";
 
-import { REDIS_PROGRAM } from "../../../kit/redis/program.js";
-import { setupTls } from "../../../kit/redis/setup-tls.js";
-import { slowLoad } from "../../../kit/redis/slow-load.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { createProject, FAILOVER, readPage, startShell, untilDiscovered } from "../guide-shell.js";
+import { REDIS_PROGRAM } from "../../../kit/redis/program.ts";
+import { setupTls } from "../../../kit/redis/setup-tls.ts";
+import { slowLoad } from "../../../kit/redis/slow-load.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { createProject, FAILOVER, readPage, startShell, untilDiscovered } from "../guide-shell.ts";
 
 interface Printed {
   readonly [name: `host_${number}_commands`]: readonly string[];

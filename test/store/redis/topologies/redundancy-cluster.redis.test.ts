@@ -2,10 +2,10 @@
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { freePort } from "../../../kit/process/free-port.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { diagnose, lost, POLL, startInstance } from "./redundancy.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { freePort } from "../../../kit/process/free-port.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { diagnose, lost, POLL, startInstance } from "./redundancy.ts";
 
 const QUICK = { "cluster-node-timeout": "1000" };
 

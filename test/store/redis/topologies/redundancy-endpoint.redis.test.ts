@@ -1,15 +1,15 @@
 // The Redis replicas behind one endpoint, as at a managed service.
 
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
-import { RedundancyMonitor } from "#server/store/redis/doctor/redundancy-monitor.js";
-import type { ScriptClient } from "#server/store/redis/scripts/script-loader.js";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.ts";
+import { RedundancyMonitor } from "#server/store/redis/doctor/redundancy-monitor.ts";
+import type { ScriptClient } from "#server/store/redis/scripts/script-loader.ts";
 import { expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { CollectedLog } from "../../../kit/telemetry/collected-log.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { CHECK_MS, diagnose, lost, POLL, startInstance, TWO_DECLARED } from "./redundancy.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { CollectedLog } from "../../../kit/telemetry/collected-log.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { CHECK_MS, diagnose, lost, POLL, startInstance, TWO_DECLARED } from "./redundancy.ts";
 
 it("counts neither a frozen nor a loading Redis replica, and expects only declared ones", async () => {
   const primary = await deployment.startRedis();

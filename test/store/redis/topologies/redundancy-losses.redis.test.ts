@@ -2,10 +2,10 @@
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { metricValue, scrape } from "../../../kit/telemetry/prometheus.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { CHECK_MS, diagnose, lost, POLL, startInstance, startSetup } from "./redundancy.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { metricValue, scrape } from "../../../kit/telemetry/prometheus.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { CHECK_MS, diagnose, lost, POLL, startInstance, startSetup } from "./redundancy.ts";
 
 it("reports dead Redis replicas once, also to a new instance, until they return", async () => {
   const { primary, replicas, url } = await startSetup(2);

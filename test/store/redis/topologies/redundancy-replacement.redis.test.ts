@@ -2,8 +2,8 @@
 
 import { expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { diagnose, POLL, startInstance, startSentinel, startSetup, urlOf } from "./redundancy.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { diagnose, POLL, startInstance, startSentinel, startSetup, urlOf } from "./redundancy.ts";
 
 it("follows a failover, and ends once the host is replaced at another address", async () => {
   const { primary, replicas, sentinels, url } = await startSetup(2);

@@ -2,16 +2,16 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { systemClock } from "#server/base/clock.js";
-import type { TrustSettings } from "#server/store/redis/connection/trust-mode.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import { systemClock } from "#server/base/clock.ts";
+import type { TrustSettings } from "#server/store/redis/connection/trust-mode.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
 import { expect } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../../kit/telemetry/collected-log.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { createStore } from "../fixtures.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import type { RedisServer } from "../../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../../kit/telemetry/collected-log.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { createStore } from "../fixtures.ts";
 
 export const POLL = { timeout: 15_000, interval: 50 };
 export const CHECK_MS = 5_000;

@@ -1,13 +1,13 @@
 // What follows a replaced password file: a cluster failover, or the expiry of a token (S-49).
 
-import { createPlainClient } from "#server/store/redis/connection/create-client.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { createPlainClient } from "#server/store/redis/connection/create-client.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { connectionsTo, startStore, untilServing } from "../../../kit/redis/clients.js";
-import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { connectionsTo, startStore, untilServing } from "../../../kit/redis/clients.ts";
+import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 const FIRST = passwordOf("coatcheck");
 

@@ -4,13 +4,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, it } from "vitest";
 
-import { validationOutcome } from "../../../kit/clients/sdk.js";
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { tlsConfig } from "../../../kit/redis/samples.js";
-import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { Member } from "../votes/fleet.js";
-import { startInstance, type Variables, voting } from "./voter-processes.js";
+import { validationOutcome } from "../../../kit/clients/sdk.ts";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { tlsConfig } from "../../../kit/redis/samples.ts";
+import type { RedisServer } from "../../../kit/redis/start-redis.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { Member } from "../votes/fleet.ts";
+import { startInstance, type Variables, voting } from "./voter-processes.ts";
 
 const DURABLE = { appendonly: "yes", appendfsync: "no" };
 const LONG = { timeout: 240_000 };

@@ -1,20 +1,20 @@
 // Following the Sentinels to a new primary.
 
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { Sentinels } from "#server/store/redis/connection/sentinels.js";
-import type { Store } from "#server/store/store.js";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { Sentinels } from "#server/store/redis/connection/sentinels.ts";
+import type { Store } from "#server/store/store.ts";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
 import {
   connectionsTo,
   type RedisAccess,
   runDoctor,
   startStore,
   untilServing,
-} from "../../../kit/redis/clients.js";
-import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.js";
-import { eventually } from "../../../kit/time/eventually.js";
+} from "../../../kit/redis/clients.ts";
+import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 let redis: SampleRedis;
 

@@ -2,9 +2,9 @@
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../kit/time/eventually.js";
-import { AcknowledgedWrites } from "./acknowledged-writes.js";
-import { HAS_THREE_HOSTS, type Host, on, STEP_DOWN, ThreeHosts } from "./three-hosts.js";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { AcknowledgedWrites } from "./acknowledged-writes.ts";
+import { HAS_THREE_HOSTS, type Host, on, STEP_DOWN, ThreeHosts } from "./three-hosts.ts";
 
 const [PAUSE, FAILOVER] = ["CLIENT PAUSE 4000 WRITE", "SENTINEL FAILOVER"];
 const SWITCH_OVER = [PAUSE, FAILOVER, "REPLICAOF", "CLIENT UNPAUSE", "CONFIG REWRITE"];

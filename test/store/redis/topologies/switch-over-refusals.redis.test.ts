@@ -2,8 +2,8 @@
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../kit/time/eventually.js";
-import { HAS_THREE_HOSTS, type Host, on, STEP_DOWN, ThreeHosts } from "./three-hosts.js";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { HAS_THREE_HOSTS, type Host, on, STEP_DOWN, ThreeHosts } from "./three-hosts.ts";
 
 const PAUSE = "CLIENT PAUSE 4000 WRITE";
 const [FAILOVER, UNPAUSE, WAIT] = ["SENTINEL FAILOVER", "CLIENT UNPAUSE", "sleep 30"];

@@ -5,9 +5,9 @@ import { join } from "node:path";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { repetitions } from "../../../kit/random/scale.js";
-import { AcknowledgedWrites } from "./acknowledged-writes.js";
-import { HAS_THREE_HOSTS, STEP_DOWN, ThreeHosts } from "./three-hosts.js";
+import { repetitions } from "../../../kit/random/scale.ts";
+import { AcknowledgedWrites } from "./acknowledged-writes.ts";
+import { HAS_THREE_HOSTS, STEP_DOWN, ThreeHosts } from "./three-hosts.ts";
 
 const SWITCH_OVERS = repetitions(20, 2);
 

@@ -8,13 +8,13 @@ import { join } from "node:path";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { Redis } from "ioredis";
 
-import { type Child, startProcess } from "../../../kit/process/child.js";
-import { compiledEntry, compileTree } from "../../../kit/process/compile.js";
-import { freePort } from "../../../kit/process/free-port.js";
-import { REDIS_PROGRAM } from "../../../kit/redis/program.js";
-import { setupTls } from "../../../kit/redis/setup-tls.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { FAILOVER } from "../guide-shell.js";
+import { type Child, startProcess } from "../../../kit/process/child.ts";
+import { compiledEntry, compileTree } from "../../../kit/process/compile.ts";
+import { freePort } from "../../../kit/process/free-port.ts";
+import { REDIS_PROGRAM } from "../../../kit/redis/program.ts";
+import { setupTls } from "../../../kit/redis/setup-tls.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { FAILOVER } from "../guide-shell.ts";
 
 export interface Host {
   readonly address: string;

@@ -2,15 +2,15 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { inspectVoters } from "#server/store/redis/doctor/voters.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { inspectVoters } from "#server/store/redis/doctor/voters.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { describe, expect, it } from "vitest";
 
-import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
-import { rewriteCommands } from "../../../kit/network/resp.js";
-import { print } from "../../../kit/process/print.js";
-import { CollectedLog } from "../../../kit/telemetry/collected-log.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import { productionDeployment as deployment } from "../../../kit/deployment/vitest.ts";
+import { rewriteCommands } from "../../../kit/network/resp.ts";
+import { print } from "../../../kit/process/print.ts";
+import { CollectedLog } from "../../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 import {
   BOUND_MS,
   ONLY_SUCCESSES,
@@ -21,7 +21,7 @@ import {
   type Variables,
   voting,
   WINDOW_MS,
-} from "./voter-processes.js";
+} from "./voter-processes.ts";
 
 type Fleet = Awaited<ReturnType<typeof startVoters>>;
 

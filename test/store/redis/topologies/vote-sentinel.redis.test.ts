@@ -4,12 +4,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, it } from "vitest";
 
-import { validationOutcome } from "../../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
-import { print } from "../../../kit/process/print.js";
-import { withLeastPrivilege } from "../../../kit/redis/acl.js";
-import { withLogin } from "../../../kit/redis/start-redis.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import { validationOutcome } from "../../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../../kit/deployment/vitest.ts";
+import { print } from "../../../kit/process/print.ts";
+import { withLeastPrivilege } from "../../../kit/redis/acl.ts";
+import { withLogin } from "../../../kit/redis/start-redis.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 import {
   BOUND_MS,
   connectToAll,
@@ -19,7 +19,7 @@ import {
   statedBoundMs,
   voting,
   WINDOW_MS,
-} from "./voter-processes.js";
+} from "./voter-processes.ts";
 
 it("serves again after a failover that leaves no replica, and keeps earlier revocations", async () => {
   // Only the first Sentinel starts a failover, so their election cannot split.

@@ -3,16 +3,16 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.ts";
 import type { SessionClient } from "@coatcheck/client";
 import { coatcheck } from "@coatcheck/client/express";
 import express, { type ErrorRequestHandler } from "express";
 
-import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
-import { freePort, listeningPort } from "../../../kit/process/free-port.js";
-import { print } from "../../../kit/process/print.js";
-import { withLeastPrivilege } from "../../../kit/redis/acl.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import { productionDeployment as deployment } from "../../../kit/deployment/vitest.ts";
+import { freePort, listeningPort } from "../../../kit/process/free-port.ts";
+import { print } from "../../../kit/process/print.ts";
+import { withLeastPrivilege } from "../../../kit/redis/acl.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 export const WINDOW_MS = 5_000;
 export const BOUND_MS = 3_003 + WINDOW_MS;

@@ -4,10 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, it } from "vitest";
 
-import { msUntilDropped, validationOutcome, warmCache } from "../../../kit/clients/sdk.js";
-import { productionDeployment as deployment } from "../../../kit/deployment/vitest.js";
-import { print } from "../../../kit/process/print.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../../kit/clients/sdk.ts";
+import { productionDeployment as deployment } from "../../../kit/deployment/vitest.ts";
+import { print } from "../../../kit/process/print.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 import {
   BOUND_MS,
   ONLY_SUCCESSES,
@@ -15,7 +15,7 @@ import {
   startVoters,
   statedBoundMs,
   WINDOW_MS,
-} from "./voter-processes.js";
+} from "./voter-processes.ts";
 
 it("fails no request while the replica is dead for two minutes", { timeout: 300_000 }, async () => {
   const fleet = await startVoters();

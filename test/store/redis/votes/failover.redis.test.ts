@@ -4,16 +4,16 @@ import { copyFileSync } from "node:fs";
 import { join as joinPath } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { partitionOf } from "#server/session/partition.js";
-import { formatToken, randomSecret } from "#server/session/token.js";
-import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
+import { partitionOf } from "#server/session/partition.ts";
+import { formatToken, randomSecret } from "#server/session/token.ts";
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { withLeastPrivilege } from "../../../kit/redis/acl.js";
-import { connectionsTo } from "../../../kit/redis/clients.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { L_MS, Member, startFleet } from "./fleet.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { withLeastPrivilege } from "../../../kit/redis/acl.ts";
+import { connectionsTo } from "../../../kit/redis/clients.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { L_MS, Member, startFleet } from "./fleet.ts";
 
 describe("instances that rely on votes", () => {
   it("serve without the replica and through a rolling restart", async () => {

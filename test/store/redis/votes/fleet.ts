@@ -1,18 +1,18 @@
-import { systemClock } from "#server/base/clock.js";
-import type { Finding } from "#server/store/redis/doctor/finding.js";
-import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { applyJournals, revokeEverything } from "#server/store/redis/restore.js";
+import { systemClock } from "#server/base/clock.ts";
+import type { Finding } from "#server/store/redis/doctor/finding.ts";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.ts";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.ts";
+import { applyJournals, revokeEverything } from "#server/store/redis/restore.ts";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
-import type { Instance } from "../../../kit/deployment/deployment.js";
-import { deployment } from "../../../kit/deployment/vitest.js";
-import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
-import { withLeastPrivilege } from "../../../kit/redis/acl.js";
-import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import { CollectedLog } from "../../../kit/telemetry/collected-log.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import type { Instance } from "../../../kit/deployment/deployment.ts";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.ts";
+import { withLeastPrivilege } from "../../../kit/redis/acl.ts";
+import type { RedisServer } from "../../../kit/redis/start-redis.ts";
+import { CollectedLog } from "../../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 export const L_MS = 3_000;
 

@@ -3,28 +3,28 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 
-import { systemClock } from "#server/base/clock.js";
-import { silentLog } from "#server/base/log.js";
-import { connectOnce } from "#server/store/redis/connection/connect-once.js";
-import { createScriptClient } from "#server/store/redis/connection/create-client.js";
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
+import { systemClock } from "#server/base/clock.ts";
+import { silentLog } from "#server/base/log.ts";
+import { connectOnce } from "#server/store/redis/connection/connect-once.ts";
+import { createScriptClient } from "#server/store/redis/connection/create-client.ts";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.ts";
 import {
   sendVote,
   VOTE_WINDOW_MS,
   voteProofs,
   type VoteRunner,
-} from "#server/store/redis/connection/vote-proofs.js";
-import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import type { Reply } from "#server/store/redis/scripts/reply.js";
-import { callScript } from "#server/store/redis/scripts/script-loader.js";
-import { overrideElections } from "#server/store/redis/votes/elections.js";
-import { Voter } from "#server/store/redis/votes/voter.js";
+} from "#server/store/redis/connection/vote-proofs.ts";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
+import type { Reply } from "#server/store/redis/scripts/reply.ts";
+import { callScript } from "#server/store/redis/scripts/script-loader.ts";
+import { overrideElections } from "#server/store/redis/votes/elections.ts";
+import { Voter } from "#server/store/redis/votes/voter.ts";
 import { expect, inject, it, onTestFinished, vi } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { eventually } from "../../../kit/time/eventually.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 /** Opens a generation in partition 0. */
 async function open(url = inject("redisUrl"), generation = 10) {

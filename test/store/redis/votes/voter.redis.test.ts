@@ -4,15 +4,15 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join as joinPath } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { PARTITION_COUNT, partitionOf } from "#server/session/partition.js";
-import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { PARTITION_COUNT, partitionOf } from "#server/session/partition.ts";
+import { VOTE_WINDOW_MS } from "#server/store/redis/connection/vote-proofs.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { describe, expect, it } from "vitest";
 
-import { deployment } from "../../../kit/deployment/vitest.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { createStore } from "../fixtures.js";
-import { Member, startFleet } from "./fleet.js";
+import { deployment } from "../../../kit/deployment/vitest.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { createStore } from "../fixtures.ts";
+import { Member, startFleet } from "./fleet.ts";
 
 function voteFile({ journalPath }: Member, namespace: string, voter: number): string {
   return joinPath(journalPath, `${namespace.slice(0, -1)}.voter-${voter}.json`);

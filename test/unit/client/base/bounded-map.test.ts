@@ -1,4 +1,4 @@
-import { BoundedMap } from "#client/base/bounded-map.js";
+import { BoundedMap } from "#client/base/bounded-map.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 

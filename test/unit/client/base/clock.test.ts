@@ -1,11 +1,11 @@
-import { type Clock, realClock, systemClock } from "#client/base/clock.js";
-import { resolveOptions } from "#client/options/client-options.js";
+import { type Clock, realClock, systemClock } from "#client/base/clock.ts";
+import { resolveOptions } from "#client/options/client-options.ts";
 import { describe, expect, it, vi } from "vitest";
 
 import {
   bytesPerCancelledTimer,
   isReferencedAfterFakeClear,
-} from "../../../kit/time/cancelled-timers.js";
+} from "../../../kit/time/cancelled-timers.ts";
 
 describe("the clock option", () => {
   it("never receives a delay that is negative or NaN", () => {

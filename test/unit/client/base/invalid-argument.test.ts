@@ -1,7 +1,7 @@
 import { createSessionClient, InvalidArgumentError } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { createHarness, TOKEN } from "../support/client-harness.js";
+import { createHarness, TOKEN } from "../support/client-harness.ts";
 
 function errorFor(options: object): unknown {
   try {

@@ -1,10 +1,10 @@
 import { inspect } from "node:util";
 
-import { isSessionId, sessionIdOf, Token, tokenDigest } from "#client/base/token.js";
+import { isSessionId, sessionIdOf, Token, tokenDigest } from "#client/base/token.ts";
 import { describe, expect, it } from "vitest";
 
-import { TOKEN_VECTORS } from "../../token-vectors.js";
-import { withChecksum } from "../support/fake-token.js";
+import { TOKEN_VECTORS } from "../../token-vectors.ts";
+import { withChecksum } from "../support/fake-token.ts";
 
 describe("a token", () => {
   it.each(TOKEN_VECTORS.tokens)(

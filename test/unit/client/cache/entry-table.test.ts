@@ -1,7 +1,7 @@
-import { type CacheEntry, EntryTable } from "#client/cache/entry-table.js";
+import { type CacheEntry, EntryTable } from "#client/cache/entry-table.ts";
 import { describe, expect, it } from "vitest";
 
-import { at, L_MS, reply, rev, session } from "../support/fixtures.js";
+import { at, L_MS, reply, rev, session } from "../support/fixtures.ts";
 
 function entry(name: string, { digest = name, tenantId = "acme", value = "" } = {}): CacheEntry {
   const snapshot = {

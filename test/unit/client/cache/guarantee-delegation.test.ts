@@ -1,5 +1,5 @@
-import type { ValidationReply } from "#client/base/session.js";
-import type { ValidationCache } from "#client/cache/validation-cache.js";
+import type { ValidationReply } from "#client/base/session.ts";
+import type { ValidationCache } from "#client/cache/validation-cache.ts";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -16,7 +16,7 @@ import {
   sync,
   syncReply,
   warm,
-} from "../support/fixtures.js";
+} from "../support/fixtures.ts";
 
 const DELEGATED = "delegated";
 const FAMILY = { tokenFamily: rev(0) };

@@ -17,7 +17,7 @@ import {
   sync,
   warm,
   warmedCache,
-} from "../support/fixtures.js";
+} from "../support/fixtures.ts";
 
 // Tests how the cache follows the revocation log, and which sessions an event ends.
 // `guarantee.test.ts` lists the related files.

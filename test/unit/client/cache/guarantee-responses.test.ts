@@ -19,7 +19,7 @@ import {
   sync,
   warm,
   warmedCache,
-} from "../support/fixtures.js";
+} from "../support/fixtures.ts";
 
 // Tests when the cache uses and stores a validation response, and which events supersede it.
 // `guarantee.test.ts` lists the related files.

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 
-import { runBatch } from "../../../guarantee/schedules/batch.js";
-import { repetitions } from "../../../kit/random/scale.js";
-import { SEED } from "../../../kit/random/seed.js";
+import { runBatch } from "../../../guarantee/schedules/batch.ts";
+import { repetitions } from "../../../kit/random/scale.ts";
+import { SEED } from "../../../kit/random/seed.ts";
 
 const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? repetitions(40_000));
 /** The minimum share of schedules in which each feature must occur. The rarest has 4 %. */

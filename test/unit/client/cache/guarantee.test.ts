@@ -19,7 +19,7 @@ import {
   syncReply,
   warm,
   warmedCache,
-} from "../support/fixtures.js";
+} from "../support/fixtures.ts";
 
 // Tests each rule in docs/protocol that decides when the cache may serve a session.
 // `guarantee-responses.test.ts` covers which responses are cached, and `guarantee-log.test.ts`

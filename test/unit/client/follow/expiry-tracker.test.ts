@@ -1,10 +1,10 @@
-import { ExpiryTracker } from "#client/follow/expiry-tracker.js";
+import { ExpiryTracker } from "#client/follow/expiry-tracker.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { createHarness, validReply } from "../support/client-harness.js";
-import { authorityError } from "../support/fake-transport.js";
-import { createCache, reply, session } from "../support/fixtures.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { createHarness, validReply } from "../support/client-harness.ts";
+import { authorityError } from "../support/fake-transport.ts";
+import { createCache, reply, session } from "../support/fixtures.ts";
 
 describe("expiry tracking", () => {
   it("tracks no session before the first listener or after the last", async () => {

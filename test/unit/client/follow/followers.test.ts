@@ -9,9 +9,9 @@ import {
   SESSION_ID,
   TOKEN,
   validReply,
-} from "../support/client-harness.js";
-import { authorityError } from "../support/fake-transport.js";
-import { L_MS, rev, session } from "../support/fixtures.js";
+} from "../support/client-harness.ts";
+import { authorityError } from "../support/fake-transport.ts";
+import { L_MS, rev, session } from "../support/fixtures.ts";
 
 /** The token family that the authority reports. */
 const FAMILY = rev(0, 1, PARTITION);

@@ -8,9 +8,9 @@ import {
   RECOVERY_TOKEN,
   SESSION_ID,
   TOKEN,
-} from "../support/client-harness.js";
-import { authorityError } from "../support/fake-transport.js";
-import { L_MS, rev, session } from "../support/fixtures.js";
+} from "../support/client-harness.ts";
+import { authorityError } from "../support/fake-transport.ts";
+import { L_MS, rev, session } from "../support/fixtures.ts";
 
 const RECOVERED_ID = "07aaaaaaaaaaaaaaaaaaaaaa";
 const REVOKED = {

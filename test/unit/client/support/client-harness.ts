@@ -1,16 +1,16 @@
-import type { RevocationEvent, WatchMessage } from "#client/base/event.js";
-import type { ValidationReply } from "#client/base/session.js";
-import type { SessionClientOptions } from "#client/options/client-options.js";
-import type { SessionClient } from "#client/session-client.js";
-import type { ValidateOptions } from "#client/validation/validate-options.js";
-import type { Validation } from "#client/validation/validation.js";
+import type { RevocationEvent, WatchMessage } from "#client/base/event.ts";
+import type { ValidationReply } from "#client/base/session.ts";
+import type { SessionClientOptions } from "#client/options/client-options.ts";
+import type { SessionClient } from "#client/session-client.ts";
+import type { ValidateOptions } from "#client/validation/validate-options.ts";
+import type { Validation } from "#client/validation/validation.ts";
 import { onTestFinished } from "vitest";
 
-import { createClientOn } from "../../../kit/clients/on-transport.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { TOKEN_VECTORS } from "../../token-vectors.js";
-import { FakeTransport } from "./fake-transport.js";
-import { reply, rev, revoked, session } from "./fixtures.js";
+import { createClientOn } from "../../../kit/clients/on-transport.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { TOKEN_VECTORS } from "../../token-vectors.ts";
+import { FakeTransport } from "./fake-transport.ts";
+import { reply, rev, revoked, session } from "./fixtures.ts";
 
 const [, VECTOR] = TOKEN_VECTORS.tokens;
 /** A published test vector, which the client tests use as their token. */

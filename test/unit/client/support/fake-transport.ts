@@ -1,7 +1,7 @@
-import { type FailureReason, SessionAuthorityError } from "#client/base/errors.js";
-import type { SyncReply, WatchMessage } from "#client/base/event.js";
-import type { Revision } from "#client/base/revision.js";
-import type { Session, ValidationOutcome, ValidationReply } from "#client/base/session.js";
+import { type FailureReason, SessionAuthorityError } from "#client/base/errors.ts";
+import type { SyncReply, WatchMessage } from "#client/base/event.ts";
+import type { Revision } from "#client/base/revision.ts";
+import type { Session, ValidationOutcome, ValidationReply } from "#client/base/session.ts";
 import type {
   CallOptions,
   CreateCall,
@@ -25,9 +25,9 @@ import type {
   WatchCall,
   WatchListener,
   WatchStream,
-} from "#client/transport/transport.js";
+} from "#client/transport/transport.ts";
 
-import { L_MS, rev, session } from "./fixtures.js";
+import { L_MS, rev, session } from "./fixtures.ts";
 
 interface FakeStream {
   readonly call: WatchCall;

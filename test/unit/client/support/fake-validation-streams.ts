@@ -1,9 +1,9 @@
 import { EventEmitter } from "node:events";
 
-import type { Clock } from "#client/base/clock.js";
-import { AuthorityClocks } from "#client/transport/authority-clocks.js";
-import { RetryBudget } from "#client/transport/retry.js";
-import { type CallContext, OpenCalls } from "#client/transport/unary-call.js";
+import type { Clock } from "#client/base/clock.ts";
+import { AuthorityClocks } from "#client/transport/authority-clocks.ts";
+import { RetryBudget } from "#client/transport/retry.ts";
+import { type CallContext, OpenCalls } from "#client/transport/unary-call.ts";
 import {
   type SessionServiceClient,
   StreamValidationsRequest,

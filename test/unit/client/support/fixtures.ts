@@ -1,9 +1,9 @@
-import type { RevocationEvent, SyncReply } from "#client/base/event.js";
-import type { Instant } from "#client/base/instant.js";
-import type { Revision, RevisionRange } from "#client/base/revision.js";
-import type { Session, ValidationReply } from "#client/base/session.js";
-import { type CacheLimits, ValidationCache } from "#client/cache/validation-cache.js";
-import type { PendingValidation } from "#client/cache/verdict.js";
+import type { RevocationEvent, SyncReply } from "#client/base/event.ts";
+import type { Instant } from "#client/base/instant.ts";
+import type { Revision, RevisionRange } from "#client/base/revision.ts";
+import type { Session, ValidationReply } from "#client/base/session.ts";
+import { type CacheLimits, ValidationCache } from "#client/cache/validation-cache.ts";
+import type { PendingValidation } from "#client/cache/verdict.ts";
 
 export const L_MS = 3_000;
 

@@ -1,9 +1,9 @@
-import type { ValidationReply } from "#client/base/session.js";
-import { sessionIdOf } from "#client/base/token.js";
-import type { ValidateCall } from "#client/transport/transport.js";
+import type { ValidationReply } from "#client/base/session.ts";
+import { sessionIdOf } from "#client/base/token.ts";
+import type { ValidateCall } from "#client/transport/transport.ts";
 
-import { fakeToken } from "./fake-token.js";
-import { reply, rev, session } from "./fixtures.js";
+import { fakeToken } from "./fake-token.ts";
+import { reply, rev, session } from "./fixtures.ts";
 
 /** Returns a different token in the partition for each index. */
 export function tokenInPartition(partition: number, index: number): string {

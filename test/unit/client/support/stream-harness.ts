@@ -1,9 +1,9 @@
-import type { ValidationReply } from "#client/base/session.js";
-import { sessionIdOf } from "#client/base/token.js";
-import type { SessionClientOptions } from "#client/options/client-options.js";
-import { validationStream } from "#client/transport/streamed-calls.js";
-import type { OutgoingValidation } from "#client/transport/transport.js";
-import { toDuration, toRevision } from "#client/transport/wire-values.js";
+import type { ValidationReply } from "#client/base/session.ts";
+import { sessionIdOf } from "#client/base/token.ts";
+import type { SessionClientOptions } from "#client/options/client-options.ts";
+import { validationStream } from "#client/transport/streamed-calls.ts";
+import type { OutgoingValidation } from "#client/transport/transport.ts";
+import { toDuration, toRevision } from "#client/transport/wire-values.ts";
 import {
   SessionState,
   type StreamValidationsResponse,
@@ -11,10 +11,10 @@ import {
   ValidationOutcome,
 } from "@coatcheck/proto";
 
-import { createHarness } from "./client-harness.js";
-import { FakeTransport } from "./fake-transport.js";
-import { FakeValidationChannel, type WrittenItem } from "./fake-validation-streams.js";
-import { L_MS, rev } from "./fixtures.js";
+import { createHarness } from "./client-harness.ts";
+import { FakeTransport } from "./fake-transport.ts";
+import { FakeValidationChannel, type WrittenItem } from "./fake-validation-streams.ts";
+import { L_MS, rev } from "./fixtures.ts";
 
 export type ItemResult = StreamValidationsResponse["items"][number];
 

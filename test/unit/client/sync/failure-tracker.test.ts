@@ -1,10 +1,10 @@
-import { SessionAuthorityError } from "#client/base/errors.js";
-import { FailureTracker } from "#client/sync/failure-tracker.js";
+import { SessionAuthorityError } from "#client/base/errors.ts";
+import { FailureTracker } from "#client/sync/failure-tracker.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { createColdClient } from "../support/client-harness.js";
-import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { createColdClient } from "../support/client-harness.ts";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.ts";
 
 const FAILING =
   "cannot receive revocations from the authority; retrying. Cached sessions are " +

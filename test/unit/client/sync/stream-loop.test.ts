@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { batch, createHarness, ended, PARTITION } from "../support/client-harness.js";
-import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
-import { rev } from "../support/fixtures.js";
+import { batch, createHarness, ended, PARTITION } from "../support/client-harness.ts";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.ts";
+import { rev } from "../support/fixtures.ts";
 
 describe("the stream", () => {
   it("reopens from the last position, whatever error ended it", async () => {

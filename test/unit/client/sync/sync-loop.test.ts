@@ -1,5 +1,5 @@
-import { RETRY_AFTER_MAX_MS } from "#client/base/errors.js";
-import { SDK_VERSION } from "#client/options/client-options.js";
+import { RETRY_AFTER_MAX_MS } from "#client/base/errors.ts";
+import { SDK_VERSION } from "#client/options/client-options.ts";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -9,9 +9,9 @@ import {
   PARTITION,
   TOKEN,
   validReply,
-} from "../support/client-harness.js";
-import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
-import { L_MS } from "../support/fixtures.js";
+} from "../support/client-harness.ts";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.ts";
+import { L_MS } from "../support/fixtures.ts";
 
 describe("the Sync loop", () => {
   it("sends one Sync at a time, every third of the staleness bound, with its own deadline", async () => {

@@ -1,9 +1,9 @@
-import { AuthorityClocks } from "#client/transport/authority-clocks.js";
+import { AuthorityClocks } from "#client/transport/authority-clocks.ts";
 import { CLOCK_METADATA_KEY } from "@coatcheck/proto/internal/write-deadlines";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { createClock } from "../../../guarantee/schedules/time.js";
+import { createClock } from "../../../guarantee/schedules/time.ts";
 
 function start() {
   let nowMs = 0;

@@ -2,15 +2,15 @@ import { generateKeyPairSync } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { openIdentity, openRoots, openServiceKey } from "#client/transport/credential-files.js";
-import type { ReloadableFiles } from "#client/transport/reloadable-files.js";
+import { openIdentity, openRoots, openServiceKey } from "#client/transport/credential-files.ts";
+import type { ReloadableFiles } from "#client/transport/reloadable-files.ts";
 import { createSessionClient, type SessionClientOptions } from "@coatcheck/client";
 import { afterAll, describe, expect, it } from "vitest";
 
-import { newServiceKey } from "../../../kit/deployment/callers.js";
-import { startChild } from "../../../kit/process/child.js";
-import { ShiftedClock } from "../../../kit/time/shifted-clock.js";
-import { type Renewal, RenewedFiles, TestCa } from "../../../kit/tls/certificates.js";
+import { newServiceKey } from "../../../kit/deployment/callers.ts";
+import { startChild } from "../../../kit/process/child.ts";
+import { ShiftedClock } from "../../../kit/time/shifted-clock.ts";
+import { type Renewal, RenewedFiles, TestCa } from "../../../kit/tls/certificates.ts";
 
 const ca = new TestCa();
 const [first, second] = [ca.issue({ names: "DNS:a" }), ca.issue({ names: "DNS:a" })];

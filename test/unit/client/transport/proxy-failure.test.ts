@@ -1,9 +1,9 @@
-import type { SessionAuthorityError } from "#client/base/errors.js";
-import { reportFullProxy } from "#client/transport/proxy-failure.js";
-import { withRetries } from "#client/transport/retry.js";
-import { fromServiceError, neverConnected } from "#client/transport/service-error.js";
-import { SyncStreams } from "#client/transport/sync-stream.js";
-import { type CallContext, toCallError } from "#client/transport/unary-call.js";
+import type { SessionAuthorityError } from "#client/base/errors.ts";
+import { reportFullProxy } from "#client/transport/proxy-failure.ts";
+import { withRetries } from "#client/transport/retry.ts";
+import { fromServiceError, neverConnected } from "#client/transport/service-error.ts";
+import { SyncStreams } from "#client/transport/sync-stream.ts";
+import { type CallContext, toCallError } from "#client/transport/unary-call.ts";
 import type { RevocationServiceClient } from "@coatcheck/proto";
 import {
   type InterceptingListener,
@@ -14,9 +14,9 @@ import {
 } from "@grpc/grpc-js";
 import { describe, expect, it, vi } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { createHarness } from "../support/client-harness.js";
-import { FakeValidationChannel } from "../support/fake-validation-streams.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { createHarness } from "../support/client-harness.ts";
+import { FakeValidationChannel } from "../support/fake-validation-streams.ts";
 
 const ENVOY = "upstream connect error or disconnect/reset before headers. reset reason:";
 const OVERFLOW = `${ENVOY} overflow`;

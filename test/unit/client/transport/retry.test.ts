@@ -1,8 +1,8 @@
-import { SessionAuthorityError } from "#client/base/errors.js";
-import { type Ejection, RetryBudget, withRetries } from "#client/transport/retry.js";
+import { SessionAuthorityError } from "#client/base/errors.ts";
+import { type Ejection, RetryBudget, withRetries } from "#client/transport/retry.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
 
 function createContext(clock = new ManualClock()) {
   const randomness = { fraction: () => 1, requestId: () => "", secret: () => Buffer.alloc(32) };

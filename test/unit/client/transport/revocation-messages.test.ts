@@ -1,4 +1,4 @@
-import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.js";
+import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.ts";
 import {
   Reset,
   ResetReason,

@@ -1,6 +1,6 @@
 import { setImmediate } from "node:timers/promises";
 
-import { ScheduledChannel } from "#client/transport/scheduled-channel.js";
+import { ScheduledChannel } from "#client/transport/scheduled-channel.ts";
 import { Channel, credentials, experimental } from "@grpc/grpc-js";
 import { expect, it, onTestFinished, vi } from "vitest";
 

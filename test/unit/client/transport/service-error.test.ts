@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 
-import { fromServiceError, fromUnsentCall } from "#client/transport/service-error.js";
+import { fromServiceError, fromUnsentCall } from "#client/transport/service-error.ts";
 import { Any, ErrorInfo, ErrorReason, RetryInfo, Status } from "@coatcheck/proto";
 import { Metadata, status as Code } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";

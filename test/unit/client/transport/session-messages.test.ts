@@ -2,7 +2,7 @@ import {
   toRevokeRequest,
   fromValidateResponse,
   toUpdateRequest,
-} from "#client/transport/session-messages.js";
+} from "#client/transport/session-messages.ts";
 import {
   Session,
   SessionState,
@@ -11,7 +11,7 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { rev } from "../support/fixtures.js";
+import { rev } from "../support/fixtures.ts";
 
 const ACTIVE = Session.create({
   sessionId: "00aaaaaaaaaaaaaaaaaaaaaa",

@@ -1,11 +1,11 @@
-import type { SessionClientOptions } from "#client/options/client-options.js";
+import type { SessionClientOptions } from "#client/options/client-options.ts";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { allPartitionsAt, emptySync } from "../support/fake-transport.js";
-import { range } from "../support/fixtures.js";
-import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
-import { createStreamHarness, failureOf, resultOf } from "../support/stream-harness.js";
+import { allPartitionsAt, emptySync } from "../support/fake-transport.ts";
+import { range } from "../support/fixtures.ts";
+import { tokenInPartition, validReplyTo } from "../support/partition-tokens.ts";
+import { createStreamHarness, failureOf, resultOf } from "../support/stream-harness.ts";
 
 const VALID = { kind: "valid" };
 

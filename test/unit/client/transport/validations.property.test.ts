@@ -1,28 +1,28 @@
 // The schedules of `test/guarantee/schedules` drive the cache alone. These drive a whole client through
 // responses that are late, reordered, lost or overtaken by revocations.
 
-import type { ValidationReply } from "#client/base/session.js";
-import { sessionIdOf } from "#client/base/token.js";
-import type { ValidateCall } from "#client/transport/transport.js";
-import type { Validation } from "#client/validation/validation.js";
+import type { ValidationReply } from "#client/base/session.ts";
+import { sessionIdOf } from "#client/base/token.ts";
+import type { ValidateCall } from "#client/transport/transport.ts";
+import type { Validation } from "#client/validation/validation.ts";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { SEED } from "../../../kit/random/seed.js";
-import { pick, seededRandom } from "../../../kit/random/seeded-random.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { createHarness } from "../support/client-harness.js";
-import { authorityError, FakeTransport } from "../support/fake-transport.js";
-import type { FakeValidationCall, WrittenItem } from "../support/fake-validation-streams.js";
-import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
-import { tokenInPartition, validReplyTo } from "../support/partition-tokens.js";
+import { SEED } from "../../../kit/random/seed.ts";
+import { pick, seededRandom } from "../../../kit/random/seeded-random.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { createHarness } from "../support/client-harness.ts";
+import { authorityError, FakeTransport } from "../support/fake-transport.ts";
+import type { FakeValidationCall, WrittenItem } from "../support/fake-validation-streams.ts";
+import { L_MS, range, reply, rev, revoked } from "../support/fixtures.ts";
+import { tokenInPartition, validReplyTo } from "../support/partition-tokens.ts";
 import {
   createStreamHarness,
   failureOf,
   resultOf,
   type ItemResult,
-} from "../support/stream-harness.js";
+} from "../support/stream-harness.ts";
 
 const SCHEDULES = 60;
 const STEPS = 60;

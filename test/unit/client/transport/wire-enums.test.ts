@@ -10,7 +10,7 @@ import {
   PROPAGATIONS,
   REASONS,
   TRIGGERS,
-} from "#client/transport/wire-enums.js";
+} from "#client/transport/wire-enums.ts";
 import {
   BindingMode,
   InitiatingEntity,
@@ -22,7 +22,7 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { enumMembers, internalName } from "../../../kit/clients/wire-enums.js";
+import { enumMembers, internalName } from "../../../kit/clients/wire-enums.ts";
 
 // Compares the SDK's enum tables with the protobuf enums.
 

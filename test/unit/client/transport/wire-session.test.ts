@@ -1,4 +1,4 @@
-import { fromSession } from "#client/transport/wire-session.js";
+import { fromSession } from "#client/transport/wire-session.ts";
 import { Session, SessionState } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 

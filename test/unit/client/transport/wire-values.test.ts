@@ -1,8 +1,8 @@
 import { Buffer } from "node:buffer";
 
-import { fromSyncResponse } from "#client/transport/revocation-messages.js";
-import { toTouchRequest } from "#client/transport/session-messages.js";
-import { toDuration, toTimestamp } from "#client/transport/wire-values.js";
+import { fromSyncResponse } from "#client/transport/revocation-messages.ts";
+import { toTouchRequest } from "#client/transport/session-messages.ts";
+import { toDuration, toTimestamp } from "#client/transport/wire-values.ts";
 import { SyncRevocationsResponse } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 

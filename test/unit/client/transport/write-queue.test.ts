@@ -1,6 +1,6 @@
 // What the item queue does for writes. validation-queue.test.ts covers the rules that all items share.
 
-import { METHODS, writeStream } from "#client/transport/streamed-calls.js";
+import { METHODS, writeStream } from "#client/transport/streamed-calls.ts";
 import {
   RevokeSessionRequest,
   RevokeSessionResponse,
@@ -11,11 +11,11 @@ import { status } from "@grpc/grpc-js";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
 import {
   type FakeValidationCall,
   FakeValidationChannel,
-} from "../support/fake-validation-streams.js";
+} from "../support/fake-validation-streams.ts";
 
 const RESPONSE = RevokeSessionResponse.create({ found: true, achieved: 1 });
 

@@ -1,9 +1,9 @@
-import type { BindingMode } from "#client/base/session.js";
-import type { SessionSnapshot } from "#client/cache/entry-table.js";
-import { checkConditions, type ResolvedConditions } from "#client/validation/conditions.js";
+import type { BindingMode } from "#client/base/session.ts";
+import type { SessionSnapshot } from "#client/cache/entry-table.ts";
+import { checkConditions, type ResolvedConditions } from "#client/validation/conditions.ts";
 import { describe, expect, it } from "vitest";
 
-import { rev, session } from "../support/fixtures.js";
+import { rev, session } from "../support/fixtures.ts";
 
 const NOTHING: ResolvedConditions = {
   audienceClientIds: [],

@@ -1,11 +1,11 @@
 // The stale results of the web adapters, beside those of a direct call.
 
-import { type AdapterValidateOptions, OUTAGE_MAX_MS } from "#client/validation/validate-options.js";
+import { type AdapterValidateOptions, OUTAGE_MAX_MS } from "#client/validation/validate-options.ts";
 import { describe, expect, it } from "vitest";
 
-import { createHarness, SESSION_ID, TOKEN, validReply } from "../support/client-harness.js";
-import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
-import { L_MS } from "../support/fixtures.js";
+import { createHarness, SESSION_ID, TOKEN, validReply } from "../support/client-harness.ts";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.ts";
+import { L_MS } from "../support/fixtures.ts";
 
 type Harness = Awaited<ReturnType<typeof createHarness>>;
 

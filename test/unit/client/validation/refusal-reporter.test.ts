@@ -1,9 +1,9 @@
-import { RefusalReporter } from "#client/validation/refusal-reporter.js";
-import { createValidationCounters } from "#client/validation/validation-counters.js";
+import { RefusalReporter } from "#client/validation/refusal-reporter.ts";
+import { createValidationCounters } from "#client/validation/validation-counters.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { authorityError, FakeTransport } from "../support/fake-transport.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { authorityError, FakeTransport } from "../support/fake-transport.ts";
 
 const FLUSH_MS = 5_000;
 

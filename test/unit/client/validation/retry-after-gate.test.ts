@@ -1,10 +1,10 @@
-import { RETRY_AFTER_MAX_MS } from "#client/base/errors.js";
+import { RETRY_AFTER_MAX_MS } from "#client/base/errors.ts";
 import { describe, expect, it } from "vitest";
 
-import { batch, createHarness, ended, validReply } from "../support/client-harness.js";
-import { fakeToken } from "../support/fake-token.js";
-import { authorityError } from "../support/fake-transport.js";
-import { L_MS } from "../support/fixtures.js";
+import { batch, createHarness, ended, validReply } from "../support/client-harness.ts";
+import { fakeToken } from "../support/fake-token.ts";
+import { authorityError } from "../support/fake-transport.ts";
+import { L_MS } from "../support/fixtures.ts";
 
 const OTHER = fakeToken(0).token;
 

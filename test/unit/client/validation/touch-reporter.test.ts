@@ -8,10 +8,10 @@ import {
   SESSION_ID,
   TOKEN,
   validReply,
-} from "../support/client-harness.js";
-import { fakeToken } from "../support/fake-token.js";
-import { authorityError } from "../support/fake-transport.js";
-import { rev, session } from "../support/fixtures.js";
+} from "../support/client-harness.ts";
+import { fakeToken } from "../support/fake-token.ts";
+import { authorityError } from "../support/fake-transport.ts";
+import { rev, session } from "../support/fixtures.ts";
 
 const MANY = Array.from({ length: 1_500 }, (_, index) => fakeToken(index));
 /** Sends its request with `touch: false`, so the activity is reported separately. */

@@ -9,9 +9,9 @@ import {
   SESSION_ID,
   TOKEN,
   validReply,
-} from "../support/client-harness.js";
-import { allPartitionsAt, authorityError } from "../support/fake-transport.js";
-import { L_MS, rev, session } from "../support/fixtures.js";
+} from "../support/client-harness.ts";
+import { allPartitionsAt, authorityError } from "../support/fake-transport.ts";
+import { L_MS, rev, session } from "../support/fixtures.ts";
 
 describe("validate", () => {
   it("sends no request for a missing or malformed token", async () => {

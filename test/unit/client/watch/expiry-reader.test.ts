@@ -1,11 +1,11 @@
 // Tests the timing and the failures of the polls of `watch({ expiries: true })`.
 
-import type { CallOptions, ExpiriesCall, ExpiryPage } from "#client/transport/transport.js";
-import type { ExpiredEvent, WatchEvent } from "#client/watch/watch-event.js";
+import type { CallOptions, ExpiriesCall, ExpiryPage } from "#client/transport/transport.ts";
+import type { ExpiredEvent, WatchEvent } from "#client/watch/watch-event.ts";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 
-import { batch, createHarness, ended, SESSION_ID } from "../support/client-harness.js";
-import { allPartitionsAt, authorityError, FakeTransport } from "../support/fake-transport.js";
+import { batch, createHarness, ended, SESSION_ID } from "../support/client-harness.ts";
+import { allPartitionsAt, authorityError, FakeTransport } from "../support/fake-transport.ts";
 
 const listExpiries = vi.fn<(call: ExpiriesCall, options: CallOptions) => Promise<ExpiryPage[]>>();
 

@@ -1,9 +1,9 @@
-import type { Revision } from "#client/base/revision.js";
-import { effectOnSession, recordValid } from "#client/watch/session-effect.js";
-import type { LogEvent } from "#client/watch/watch-event.js";
+import type { Revision } from "#client/base/revision.ts";
+import { effectOnSession, recordValid } from "#client/watch/session-effect.ts";
+import type { LogEvent } from "#client/watch/watch-event.ts";
 import { expect, it } from "vitest";
 
-import { rev, revoked, session, SESSION_ID } from "../support/fixtures.js";
+import { rev, revoked, session, SESSION_ID } from "../support/fixtures.ts";
 
 const own = { kind: "session", sessionId: SESSION_ID } as const;
 const alice = { kind: "subject", subject: "alice", except: [] } as const;

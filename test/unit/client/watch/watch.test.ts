@@ -1,14 +1,14 @@
 // Tests `watch` and the gaps of `onRevoked` with messages that a real authority sends only rarely.
 
-import type { RevocationGap, WatchMessage } from "#client/base/event.js";
-import { InvalidArgumentError } from "#client/base/invalid-argument.js";
-import { checkpointRevision } from "#client/watch/checkpoint.js";
-import type { WatchEvent } from "#client/watch/watch-event.js";
+import type { RevocationGap, WatchMessage } from "#client/base/event.ts";
+import { InvalidArgumentError } from "#client/base/invalid-argument.ts";
+import { checkpointRevision } from "#client/watch/checkpoint.ts";
+import type { WatchEvent } from "#client/watch/watch-event.ts";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { batch, createHarness, ended, PARTITION, SESSION_ID } from "../support/client-harness.js";
-import { allPartitionsAt, authorityError } from "../support/fake-transport.js";
-import { rev } from "../support/fixtures.js";
+import { batch, createHarness, ended, PARTITION, SESSION_ID } from "../support/client-harness.ts";
+import { allPartitionsAt, authorityError } from "../support/fake-transport.ts";
+import { rev } from "../support/fixtures.ts";
 
 let harness: Awaited<ReturnType<typeof createHarness>>;
 const warn = vi.fn();

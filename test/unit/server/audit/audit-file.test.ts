@@ -10,16 +10,16 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { createAuditFile } from "#server/audit/audit-file.js";
-import type { FileSink } from "#server/audit/file-sink.js";
-import type { AuditTrail } from "#server/store/audit-trail.js";
-import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import type { Store } from "#server/store/store.js";
+import { createAuditFile } from "#server/audit/audit-file.ts";
+import type { FileSink } from "#server/audit/file-sink.ts";
+import type { AuditTrail } from "#server/store/audit-trail.ts";
+import { createMemoryStore } from "#server/store/memory/memory-store.ts";
+import type { Store } from "#server/store/store.ts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { CollectedLog } from "../../../kit/telemetry/collected-log.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { CollectedLog } from "../../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
 
 const CALL = { method: "coatcheck.v1.SessionService/GetSession", caller: "shop" };
 

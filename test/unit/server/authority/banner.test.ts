@@ -1,6 +1,6 @@
-import { formatBanner, logStartWarnings } from "#server/authority/banner.js";
-import { silentLog } from "#server/base/log.js";
-import { readEnvironment } from "#server/configuration/environment/read-environment.js";
+import { formatBanner, logStartWarnings } from "#server/authority/banner.ts";
+import { silentLog } from "#server/base/log.ts";
+import { readEnvironment } from "#server/configuration/environment/read-environment.ts";
 import { describe, expect, it } from "vitest";
 
 type Started = Parameters<typeof formatBanner>[0];

@@ -1,8 +1,8 @@
-import { expiryWarning, fileChains } from "#server/base/certificate-expiry.js";
+import { expiryWarning, fileChains } from "#server/base/certificate-expiry.ts";
 import { expect, it } from "vitest";
 
-import { DatedCa, dateOf, DAY_MS, type Days, TODAY_MS } from "../../../kit/tls/dated-ca.js";
-import { rawNames } from "../../../kit/tls/x509.js";
+import { DatedCa, dateOf, DAY_MS, type Days, TODAY_MS } from "../../../kit/tls/dated-ca.ts";
+import { rawNames } from "../../../kit/tls/x509.ts";
 
 const ca = new DatedCa();
 const other = new DatedCa("other");

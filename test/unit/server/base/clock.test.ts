@@ -1,10 +1,10 @@
-import { setRealTimer, systemClock } from "#server/base/clock.js";
+import { setRealTimer, systemClock } from "#server/base/clock.ts";
 import { describe, expect, it, vi } from "vitest";
 
 import {
   bytesPerCancelledTimer,
   isReferencedAfterFakeClear,
-} from "../../../kit/time/cancelled-timers.js";
+} from "../../../kit/time/cancelled-timers.ts";
 
 describe.each([
   ["systemClock", systemClock],

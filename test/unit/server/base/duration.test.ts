@@ -1,4 +1,4 @@
-import { formatDuration, parseDuration } from "#server/base/duration.js";
+import { formatDuration, parseDuration } from "#server/base/duration.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 

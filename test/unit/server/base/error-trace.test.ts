@@ -1,4 +1,4 @@
-import { safeStackTrace } from "#server/base/error-trace.js";
+import { safeStackTrace } from "#server/base/error-trace.ts";
 import { describe, expect, it } from "vitest";
 
 const CANARY = "canary-10.0.0.7:6379";

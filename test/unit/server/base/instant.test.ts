@@ -1,4 +1,4 @@
-import { parseInstant } from "#server/base/instant.js";
+import { parseInstant } from "#server/base/instant.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 

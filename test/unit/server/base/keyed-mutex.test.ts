@@ -1,4 +1,4 @@
-import { KeyedMutex } from "#server/base/keyed-mutex.js";
+import { KeyedMutex } from "#server/base/keyed-mutex.ts";
 import { describe, expect, it } from "vitest";
 
 describe("KeyedMutex", () => {

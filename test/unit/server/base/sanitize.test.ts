@@ -1,4 +1,4 @@
-import { printableJson, sanitizeLine } from "#server/base/sanitize.js";
+import { printableJson, sanitizeLine } from "#server/base/sanitize.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 

@@ -1,7 +1,7 @@
-import { type ReportedState, StateReporter } from "#server/base/state-reporter.js";
+import { type ReportedState, StateReporter } from "#server/base/state-reporter.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
 
 describe("StateReporter", () => {
   let clock: ManualClock;

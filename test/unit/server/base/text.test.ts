@@ -1,4 +1,4 @@
-import { decodeText } from "#server/base/text.js";
+import { decodeText } from "#server/base/text.ts";
 import { expect, it } from "vitest";
 
 const TEXT = "id: zoë\nkey: 😀\n";

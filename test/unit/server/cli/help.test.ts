@@ -1,5 +1,5 @@
-import { createProgram } from "#server/cli/program.js";
-import { type VariableDefinition, VARIABLES } from "#server/configuration/environment/variables.js";
+import { createProgram } from "#server/cli/program.ts";
+import { type VariableDefinition, VARIABLES } from "#server/configuration/environment/variables.ts";
 import { describe, expect, it } from "vitest";
 
 type Command = Awaited<ReturnType<typeof createProgram>>;

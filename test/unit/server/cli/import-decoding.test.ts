@@ -1,7 +1,7 @@
-import { Fields } from "#server/cli/import/fields.js";
+import { Fields } from "#server/cli/import/fields.ts";
 import { describe, expect, it } from "vitest";
 
-import { SPRING_RECORDS } from "../../../kit/spring/records.js";
+import { SPRING_RECORDS } from "../../../kit/spring/records.ts";
 
 const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";
 

@@ -1,8 +1,8 @@
-import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
-import { floorMillis } from "#server/session/codec/convert.js";
+import { type Mapping, mapRecord } from "#server/cli/import/mapping.ts";
+import { floorMillis } from "#server/session/codec/convert.ts";
 import { describe, expect, it } from "vitest";
 
-import { SPRING_RECORDS } from "../../../kit/spring/records.js";
+import { SPRING_RECORDS } from "../../../kit/spring/records.ts";
 
 type SpringRecord = (typeof SPRING_RECORDS)[number];
 

@@ -1,14 +1,14 @@
 import { Readable } from "node:stream";
 
-import { Importer } from "#server/cli/import/importer.js";
-import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
-import { findUnusedMarkers } from "#server/cli/import/marker-paths.js";
-import { millisToTimestamp } from "#server/session/codec/convert.js";
+import { Importer } from "#server/cli/import/importer.ts";
+import { type Mapping, mapRecord } from "#server/cli/import/mapping.ts";
+import { findUnusedMarkers } from "#server/cli/import/marker-paths.ts";
+import { millisToTimestamp } from "#server/session/codec/convert.ts";
 import { type ForeignSession, ImportOutcome, ImportResult } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { JAVA } from "./java-values.js";
+import { JAVA } from "./java-values.ts";
 
 const LAST_ACCESS_MS = 1_800_000_000_000;
 const TTL_ENDS_MS = LAST_ACCESS_MS + 2_100_000;

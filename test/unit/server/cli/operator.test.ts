@@ -1,16 +1,16 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { toCommandError } from "#server/cli/common/call-error.js";
-import { exitCodeOf } from "#server/cli/common/exit.js";
-import { createPrinter } from "#server/cli/common/print.js";
-import { runCommandLine } from "#server/cli/program.js";
+import { toCommandError } from "#server/cli/common/call-error.ts";
+import { exitCodeOf } from "#server/cli/common/exit.ts";
+import { createPrinter } from "#server/cli/common/print.ts";
+import { runCommandLine } from "#server/cli/program.ts";
 import { CONNECTION_FAILURES } from "@coatcheck/proto/internal/connection-failure";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { testFolder } from "../../../kit/process/test-folder.js";
-import { TestCa } from "../../../kit/tls/certificates.js";
+import { testFolder } from "../../../kit/process/test-folder.ts";
+import { TestCa } from "../../../kit/tls/certificates.ts";
 
 let stdout = "";
 let stderr = "";

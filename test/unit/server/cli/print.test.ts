@@ -1,4 +1,4 @@
-import { createPrinter } from "#server/cli/common/print.js";
+import { createPrinter } from "#server/cli/common/print.ts";
 import { expect, it, onTestFinished, vi } from "vitest";
 
 const ROW = { id: "1", one: "a".repeat(10), two: "b", three: "c", none: "", four: "d".repeat(30) };

@@ -1,6 +1,6 @@
-import { subjectPerPartition } from "#server/cli/probe/issuer.js";
-import { evaluateRound, GrantedBound, measure } from "#server/cli/probe/round.js";
-import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
+import { subjectPerPartition } from "#server/cli/probe/issuer.ts";
+import { evaluateRound, GrantedBound, measure } from "#server/cli/probe/round.ts";
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.ts";
 import { describe, expect, it } from "vitest";
 
 const REVOKED = { sentAtMs: 1_000, respondedAtMs: 1_010 };

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { readSessionIds } from "#server/cli/common/session-list.js";
-import { formatToken } from "#server/session/token.js";
+import { readSessionIds } from "#server/cli/common/session-list.ts";
+import { formatToken } from "#server/session/token.ts";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 const [A, B] = ["00aaaaaaaaaaaaaaaaaaaaaA", "0fbbbbbbbbbbbbbbbbbbbbbB"];

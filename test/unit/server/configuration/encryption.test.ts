@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { readKeyring } from "#server/configuration/encryption.js";
+import { readKeyring } from "#server/configuration/encryption.ts";
 import { afterAll, describe, expect, it } from "vitest";
 
 const folder = mkdtempSync(join(tmpdir(), "coatcheck-keys-"));

@@ -1,11 +1,11 @@
-import { limitsSchema } from "#server/configuration/limits-schema.js";
+import { limitsSchema } from "#server/configuration/limits-schema.ts";
 import {
   fileKeyOf,
   formatLimit,
   LIMIT_NAMES,
   LIMITS,
   resolveLimits,
-} from "#server/configuration/limits.js";
+} from "#server/configuration/limits.ts";
 import { describe, expect, it } from "vitest";
 
 const WITHOUT_CALLERS = { hasCallers: false };

@@ -14,12 +14,12 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import type { Reloadable } from "#server/base/reloadable.js";
-import { openLiveFile } from "#server/configuration/live-file.js";
-import { FILE_BYTES_MAX, parseConfigurationFile } from "#server/configuration/read-file.js";
+import type { Reloadable } from "#server/base/reloadable.ts";
+import { openLiveFile } from "#server/configuration/live-file.ts";
+import { FILE_BYTES_MAX, parseConfigurationFile } from "#server/configuration/read-file.ts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../kit/time/eventually.js";
+import { eventually } from "../../../kit/time/eventually.ts";
 
 const GOOD = "tenants: [{ id: first }]\n";
 const NEXT = "tenants: [{ id: second }]\n";

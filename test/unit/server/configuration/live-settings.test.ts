@@ -1,11 +1,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Log } from "#server/base/log.js";
-import { openSettings } from "#server/configuration/live-settings.js";
+import type { Log } from "#server/base/log.ts";
+import { openSettings } from "#server/configuration/live-settings.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { testFolder } from "../../../kit/process/test-folder.js";
+import { testFolder } from "../../../kit/process/test-folder.ts";
 
 let folder = "";
 let warnings: unknown[] = [];

@@ -11,18 +11,18 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-import { systemClock } from "#server/base/clock.js";
-import { Reloadable } from "#server/base/reloadable.js";
-import { openSettings } from "#server/configuration/live-settings.js";
-import { redisCredentials } from "#server/configuration/redis-credentials.js";
-import type { Settings } from "#server/configuration/settings.js";
-import { readSettings } from "#server/edge/settings.js";
+import { systemClock } from "#server/base/clock.ts";
+import { Reloadable } from "#server/base/reloadable.ts";
+import { openSettings } from "#server/configuration/live-settings.ts";
+import { redisCredentials } from "#server/configuration/redis-credentials.ts";
+import type { Settings } from "#server/configuration/settings.ts";
+import { readSettings } from "#server/edge/settings.ts";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { testFolder } from "../../../kit/process/test-folder.js";
-import { CollectedLog } from "../../../kit/telemetry/collected-log.js";
-import { eventually } from "../../../kit/time/eventually.js";
-import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { testFolder } from "../../../kit/process/test-folder.ts";
+import { CollectedLog } from "../../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
 
 const RELOADED = "the configuration was reloaded";
 const NOBODY = 65_534;

@@ -1,9 +1,9 @@
-import { formatDuration } from "#server/base/duration.js";
-import type { DurationBounds } from "#server/configuration/fields.js";
-import { POLICY_DURATIONS, resolvePolicies } from "#server/configuration/policies.js";
-import { policySchema } from "#server/configuration/policy-schema.js";
-import { DEFAULT_POLICY, DEFAULT_POLICY_NAME } from "#server/session/policy.js";
-import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";
+import { formatDuration } from "#server/base/duration.ts";
+import type { DurationBounds } from "#server/configuration/fields.ts";
+import { POLICY_DURATIONS, resolvePolicies } from "#server/configuration/policies.ts";
+import { policySchema } from "#server/configuration/policy-schema.ts";
+import { DEFAULT_POLICY, DEFAULT_POLICY_NAME } from "#server/session/policy.ts";
+import { SHIPPED_POLICIES } from "#server/session/shipped-policies.ts";
 import { describe, expect, it } from "vitest";
 
 const DURATIONS = Object.entries<DurationBounds>(POLICY_DURATIONS);

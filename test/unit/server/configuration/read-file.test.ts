@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 
-import { toPolicyOverride } from "#server/configuration/policy-schema.js";
-import { FILE_BYTES_MAX, parseConfigurationFile } from "#server/configuration/read-file.js";
-import { buildSettings } from "#server/configuration/settings.js";
+import { toPolicyOverride } from "#server/configuration/policy-schema.ts";
+import { FILE_BYTES_MAX, parseConfigurationFile } from "#server/configuration/read-file.ts";
+import { buildSettings } from "#server/configuration/settings.ts";
 import { describe, expect, it } from "vitest";
 
 const HASH = `sha256:${"a".repeat(64)}`;

@@ -1,12 +1,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { type Log, silentLog } from "#server/base/log.js";
-import { PasswordFileError, redisCredentials } from "#server/configuration/redis-credentials.js";
-import { CertificateError } from "#server/transport/certificate-files.js";
+import { type Log, silentLog } from "#server/base/log.ts";
+import { PasswordFileError, redisCredentials } from "#server/configuration/redis-credentials.ts";
+import { CertificateError } from "#server/transport/certificate-files.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { testFolder } from "../../../kit/process/test-folder.js";
+import { testFolder } from "../../../kit/process/test-folder.ts";
 
 let folder = "";
 let passwordPath = "";

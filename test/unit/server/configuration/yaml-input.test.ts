@@ -1,5 +1,5 @@
-import { parseConfigurationFile, parseYaml } from "#server/configuration/read-file.js";
-import { edgeSchema } from "#server/edge/schema.js";
+import { parseConfigurationFile, parseYaml } from "#server/configuration/read-file.ts";
+import { edgeSchema } from "#server/edge/schema.ts";
 import { describe, expect, it } from "vitest";
 
 function parseEdge(text: string): unknown {

@@ -1,13 +1,13 @@
-import type { RevocationEvent } from "#server/session/event.js";
-import { PARTITION_COUNT } from "#server/session/partition.js";
-import type { Revision } from "#server/session/revision.js";
-import { MemoryLog } from "#server/store/memory/partition/memory-log.js";
+import type { RevocationEvent } from "#server/session/event.ts";
+import { PARTITION_COUNT } from "#server/session/partition.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { MemoryLog } from "#server/store/memory/partition/memory-log.ts";
 import type {
   NotificationListener,
   PullResult,
   RevocationLog,
-} from "#server/store/revocation-log.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+} from "#server/store/revocation-log.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 
 export const FIRST_GENERATION = 1_700_000_000_000_000;
 

@@ -1,16 +1,16 @@
-import { RevocationHub } from "#server/revocations/log/revocation-hub.js";
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
-import { resolveWatchOptions, type WatchOptions } from "#server/revocations/log/watch-options.js";
-import { WatcherRegistry } from "#server/revocations/stream/watcher-registry.js";
-import type { CloseCause, WatchSink } from "#server/revocations/stream/watcher-types.js";
-import { buildSyncResult, type SyncResult } from "#server/revocations/sync/sync-result.js";
-import { eventCodec } from "#server/rpc/wire/event-codec.js";
-import type { Revision } from "#server/session/revision.js";
+import { RevocationHub } from "#server/revocations/log/revocation-hub.ts";
+import { createTenantFilter } from "#server/revocations/log/tenant-filter.ts";
+import { resolveWatchOptions, type WatchOptions } from "#server/revocations/log/watch-options.ts";
+import { WatcherRegistry } from "#server/revocations/stream/watcher-registry.ts";
+import type { CloseCause, WatchSink } from "#server/revocations/stream/watcher-types.ts";
+import { buildSyncResult, type SyncResult } from "#server/revocations/sync/sync-result.ts";
+import { eventCodec } from "#server/rpc/wire/event-codec.ts";
+import type { Revision } from "#server/session/revision.ts";
 import { type RevocationEvent, WatchRevocationsResponse } from "@coatcheck/proto";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { byPartition, ScriptedLog } from "./scripted-log.js";
-import { StrictReader } from "./strict-reader.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
+import { byPartition, ScriptedLog } from "./scripted-log.ts";
+import { StrictReader } from "./strict-reader.ts";
 
 export const MAX_STALENESS_MS = 3000;
 

@@ -1,4 +1,4 @@
-import { compileDeniedNames, findDeniedName } from "#server/session/denied-names.js";
+import { compileDeniedNames, findDeniedName } from "#server/session/denied-names.ts";
 import { describe, expect, it } from "vitest";
 
 const denied = compileDeniedNames();

@@ -1,6 +1,6 @@
 import { createHash, createHmac } from "node:crypto";
 
-import { hashParts, keyDigest, subjectPartition } from "#server/session/partition.js";
+import { hashParts, keyDigest, subjectPartition } from "#server/session/partition.ts";
 import {
   deriveRecoverySecret,
   deriveSecret,
@@ -13,11 +13,11 @@ import {
   randomNonce,
   randomSecret,
   tokenDigest,
-} from "#server/session/token.js";
+} from "#server/session/token.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { TOKEN_VECTORS } from "../../token-vectors.js";
+import { TOKEN_VECTORS } from "../../token-vectors.ts";
 
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 

@@ -1,8 +1,8 @@
-import type { SweepResult } from "#server/store/commands/cleanup.js";
-import { RevocationSweeper } from "#server/store/revocation-sweeper.js";
+import type { SweepResult } from "#server/store/commands/cleanup.ts";
+import { RevocationSweeper } from "#server/store/revocation-sweeper.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.ts";
 
 const INTERVAL_MS = 1_000;
 const STEP_MS = 2;

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 
-import type { Log } from "#server/base/log.js";
-import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.js";
-import { createLog } from "#server/telemetry/logging.js";
+import type { Log } from "#server/base/log.ts";
+import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.ts";
+import { createLog } from "#server/telemetry/logging.ts";
 import { describe, expect, it } from "vitest";
 
 function captureLog(): { log: Log; written: () => string } {

@@ -2,11 +2,11 @@ import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync } from "node:fs";
 import { join } from "node:path";
 
-import { stdout } from "#server/telemetry/output.js";
+import { stdout } from "#server/telemetry/output.ts";
 import { expect, it, onTestFinished, vi } from "vitest";
 
-import { bufferBytes, useUpSlab } from "../../../kit/process/heap-bytes.js";
-import { testFolder } from "../../../kit/process/test-folder.js";
+import { bufferBytes, useUpSlab } from "../../../kit/process/heap-bytes.ts";
+import { testFolder } from "../../../kit/process/test-folder.ts";
 
 const LINES = 200;
 const LINE = `${"a".repeat(999)}\n`;

@@ -2,16 +2,16 @@ import { createPrivateKey, X509Certificate, generateKeyPairSync } from "node:cry
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { silentLog } from "#server/base/log.js";
+import { silentLog } from "#server/base/log.ts";
 import {
   CertificateFiles,
   readCertificates,
   readIdentity,
-} from "#server/transport/certificate-files.js";
-import { startMonitoringListener } from "#server/transport/monitoring-listener.js";
+} from "#server/transport/certificate-files.ts";
+import { startMonitoringListener } from "#server/transport/monitoring-listener.ts";
 import { afterAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../../../kit/tls/certificates.js";
+import { TestCa } from "../../../kit/tls/certificates.ts";
 
 const ca = new TestCa();
 const { cert, key, certPath, keyPath } = ca.issue({ names: "DNS:localhost" });

@@ -1,4 +1,4 @@
-import { isMetricsTls, refuseExposure } from "#server/transport/exposure.js";
+import { isMetricsTls, refuseExposure } from "#server/transport/exposure.ts";
 import { describe, expect, it } from "vitest";
 
 const BOTH = [false, true];

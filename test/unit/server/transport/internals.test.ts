@@ -5,10 +5,10 @@ import { connect, createServer, type ServerHttp2Session } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { nativeHandleOf } from "#server/transport/internals/node-streams.js";
+import { nativeHandleOf } from "#server/transport/internals/node-streams.ts";
 import { expect, it, onTestFinished } from "vitest";
 
-import { startProcess } from "../../../kit/process/child.js";
+import { startProcess } from "../../../kit/process/child.ts";
 
 it("the native handle pauses and resumes the reading of an HTTP/2 session", async () => {
   const server = createServer((_request, response) => response.end()).listen(0, "127.0.0.1");
@@ -31,12 +31,12 @@ it("the native handle pauses and resumes the reading of an HTTP/2 session", asyn
 });
 
 it("a redirected console also redirects earlier copies of its methods", async () => {
-  const program = `import { redirectConsole } from "#server/transport/internals/node-streams.js";
+  const program = `import { redirectConsole } from "#server/transport/internals/node-streams.ts";
     const { log, error } = console;
     redirectConsole(process.stderr, process.stdout);
     log("logged");
     error("failed");`;
-  const flags = ["--import=tsx", "--input-type=module"];
+  const flags = ["--input-type=module"];
   const child = startProcess(process.execPath, [...flags, "--eval", program]);
   await child.exited;
 

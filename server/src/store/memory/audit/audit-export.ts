@@ -3,7 +3,7 @@ import {
   type ExportBatch,
   type ExportStep,
   encodeOffset,
-} from "../../audit-trail.js";
+} from "../../audit-trail.ts";
 
 /**
  * The export state of one audit stream: the exported offset, the number of missed entries, and the

@@ -1,4 +1,4 @@
-import { type AuditEntry, callerDigest, ownerOf } from "../../audit-trail.js";
+import { type AuditEntry, callerDigest, ownerOf } from "../../audit-trail.ts";
 
 type OwnerFields = Pick<AuditEntry, "caller" | "tenantId">;
 

@@ -1,6 +1,6 @@
-import type { ArchiveBatch, ArchiveStep } from "../../archive.js";
-import type { SessionRecord } from "../../commands/session-record.js";
-import { routineShare } from "../../memory-order.js";
+import type { ArchiveBatch, ArchiveStep } from "../../archive.ts";
+import type { SessionRecord } from "../../commands/session-record.ts";
+import { routineShare } from "../../memory-order.ts";
 
 /**
  * The ended sessions of one partition that are waiting to be written to the archive.

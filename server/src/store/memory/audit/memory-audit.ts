@@ -1,4 +1,4 @@
-import { countLeading } from "../../../base/binary-search.js";
+import { countLeading } from "../../../base/binary-search.ts";
 import {
   AUDIT_READ_MAX,
   AUDIT_SCAN_MAX,
@@ -20,11 +20,11 @@ import {
   isRoutine,
   ownerOf,
   ROUTINE_STREAMS,
-} from "../../audit-trail.js";
-import type { AuditOrigin } from "../../commands/common.js";
-import type { AuditSize } from "../../store-metrics.js";
-import { AuditExport } from "./audit-export.js";
-import { AuditShares } from "./audit-shares.js";
+} from "../../audit-trail.ts";
+import type { AuditOrigin } from "../../commands/common.ts";
+import type { AuditSize } from "../../store-metrics.ts";
+import { AuditExport } from "./audit-export.ts";
+import { AuditShares } from "./audit-shares.ts";
 
 /** An audit entry that has no offset yet. Omitted fields get empty values. */
 export type NewAuditEntry = Partial<Omit<AuditEntry, "offset">> & AuditOrigin;

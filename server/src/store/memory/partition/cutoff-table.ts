@@ -3,7 +3,7 @@ import {
   firstCutoff,
   type IssuedSession,
   strongerCutoff,
-} from "../../../session/rules/cutoff.js";
+} from "../../../session/rules/cutoff.ts";
 
 /** The maximum number of active cutoffs by client id that one tenant may have. */
 export const CLIENT_CUTOFFS_MAX = 1_000;

@@ -1,4 +1,4 @@
-import { ReapQueue } from "./reap-queue.js";
+import { ReapQueue } from "./reap-queue.ts";
 
 /** A map whose entries expire, as Redis keys with a TTL do. */
 export class ExpiringMap<Value> {

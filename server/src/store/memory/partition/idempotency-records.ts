@@ -1,10 +1,10 @@
-import type { Revision } from "../../../session/revision.js";
+import type { Revision } from "../../../session/revision.ts";
 import {
   type IdempotentRequest,
   REQUEST_ID_REUSED,
   type RequestIdReused,
-} from "../../commands/common.js";
-import type { DeviceProgress } from "../../commands/revoke-sessions.js";
+} from "../../commands/common.ts";
+import type { DeviceProgress } from "../../commands/revoke-sessions.ts";
 
 /** How long a retry of a mutation returns the original result, in ms. */
 const REQUEST_TTL_MS = 600_000;

@@ -1,5 +1,5 @@
-import { StoreFullError } from "../../store-error.js";
-import { ExpiringMap } from "./expiring-map.js";
+import { StoreFullError } from "../../store-error.ts";
+import { ExpiringMap } from "./expiring-map.ts";
 
 /**
  * The maximum number of mappings per partition. Across all partitions, it allows two for each of a

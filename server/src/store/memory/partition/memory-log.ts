@@ -1,13 +1,13 @@
-import { countLeading } from "../../../base/binary-search.js";
-import type { RevocationEvent } from "../../../session/event.js";
-import { compareRevisions, type Revision } from "../../../session/revision.js";
-import { decideResume, type Fork } from "../../../session/rules/resume.js";
+import { countLeading } from "../../../base/binary-search.ts";
+import type { RevocationEvent } from "../../../session/event.ts";
+import { compareRevisions, type Revision } from "../../../session/revision.ts";
+import { decideResume, type Fork } from "../../../session/rules/resume.ts";
 import {
   TRIM_DELAY_MS,
   TRIM_RETAINED_EVENTS_MAX,
   PULL_MAX,
   type PullResult,
-} from "../../revocation-log.js";
+} from "../../revocation-log.ts";
 
 /**
  * The maximum number of remembered forks (changes of generation). Positions in older generations

@@ -1,32 +1,32 @@
-import type { Clock } from "../../../base/clock.js";
-import type { SessionEnd } from "../../../session/outcome.js";
-import type { Revision } from "../../../session/revision.js";
-import { findExpiry, nextDeadlineMs } from "../../../session/rules/liveness.js";
-import { findToken } from "../../../session/rules/token-slots.js";
-import type { AuditLimits } from "../../audit-trail.js";
-import type { AuditOrigin } from "../../commands/common.js";
-import type { SessionRecord } from "../../commands/session-record.js";
-import type { AnnounceCommand } from "../../commands/update-session.js";
-import type { IncidentMode } from "../../incident.js";
-import { TimeFloor } from "../../time-floor.js";
-import { MemoryArchive } from "../audit/memory-archive.js";
-import { MemoryAudit, type NewAuditEntry } from "../audit/memory-audit.js";
-import { CutoffTable } from "./cutoff-table.js";
-import { ExpiringMap } from "./expiring-map.js";
-import { IdempotencyRecords } from "./idempotency-records.js";
-import { ImportMappings } from "./import-mappings.js";
-import { MemoryLog, type NewEvent } from "./memory-log.js";
+import type { Clock } from "../../../base/clock.ts";
+import type { SessionEnd } from "../../../session/outcome.ts";
+import type { Revision } from "../../../session/revision.ts";
+import { findExpiry, nextDeadlineMs } from "../../../session/rules/liveness.ts";
+import { findToken } from "../../../session/rules/token-slots.ts";
+import type { AuditLimits } from "../../audit-trail.ts";
+import type { AuditOrigin } from "../../commands/common.ts";
+import type { SessionRecord } from "../../commands/session-record.ts";
+import type { AnnounceCommand } from "../../commands/update-session.ts";
+import type { IncidentMode } from "../../incident.ts";
+import { TimeFloor } from "../../time-floor.ts";
+import { MemoryArchive } from "../audit/memory-archive.ts";
+import { MemoryAudit, type NewAuditEntry } from "../audit/memory-audit.ts";
+import { CutoffTable } from "./cutoff-table.ts";
+import { ExpiringMap } from "./expiring-map.ts";
+import { IdempotencyRecords } from "./idempotency-records.ts";
+import { ImportMappings } from "./import-mappings.ts";
+import { MemoryLog, type NewEvent } from "./memory-log.ts";
 import {
   type MemoryRecord,
   type RecordedEnd,
   retainedUntilMs,
   toSessionRecord,
   type Verdict,
-} from "./memory-record.js";
-import { MemoryStatistics } from "./memory-statistics.js";
-import { ReapQueue } from "./reap-queue.js";
-import { LabelIndex, SubjectIndex } from "./session-index.js";
-import { TenantCounts } from "./tenant-counts.js";
+} from "./memory-record.ts";
+import { MemoryStatistics } from "./memory-statistics.ts";
+import { ReapQueue } from "./reap-queue.ts";
+import { LabelIndex, SubjectIndex } from "./session-index.ts";
+import { TenantCounts } from "./tenant-counts.ts";
 
 interface PartitionOptions {
   readonly partition: number;

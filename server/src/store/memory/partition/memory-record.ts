@@ -1,12 +1,12 @@
-import type { SessionEnd, ValidationOutcome } from "../../../session/outcome.js";
-import type { SessionPolicy } from "../../../session/policy.js";
-import type { Revision } from "../../../session/revision.js";
-import type { StoredAuthentication } from "../../../session/rules/checks.js";
-import { idleDeadlineMs, isTouchDue, touchIntervalOf } from "../../../session/rules/liveness.js";
-import type { TokenSlots } from "../../../session/rules/token-slots.js";
-import type { Precondition } from "../../commands/common.js";
-import type { CreateCommand } from "../../commands/create-session.js";
-import type { EarlierVersion, SessionRecord } from "../../commands/session-record.js";
+import type { SessionEnd, ValidationOutcome } from "../../../session/outcome.ts";
+import type { SessionPolicy } from "../../../session/policy.ts";
+import type { Revision } from "../../../session/revision.ts";
+import type { StoredAuthentication } from "../../../session/rules/checks.ts";
+import { idleDeadlineMs, isTouchDue, touchIntervalOf } from "../../../session/rules/liveness.ts";
+import type { TokenSlots } from "../../../session/rules/token-slots.ts";
+import type { Precondition } from "../../commands/common.ts";
+import type { CreateCommand } from "../../commands/create-session.ts";
+import type { EarlierVersion, SessionRecord } from "../../commands/session-record.ts";
 
 /** A session as the memory store keeps it. Fields that never change are readonly. */
 export interface MemoryRecord {

@@ -9,9 +9,9 @@ import {
   STATISTICS_DAYS_MAX,
   STATISTICS_TENANTS_MAX,
   type StatisticsQuery,
-} from "../../statistics.js";
-import type { MemoryRecord, RecordedEnd } from "./memory-record.js";
-import type { TenantCounts } from "./tenant-counts.js";
+} from "../../statistics.ts";
+import type { MemoryRecord, RecordedEnd } from "./memory-record.ts";
+import type { TenantCounts } from "./tenant-counts.ts";
 
 /**
  * The maximum number of distinct subjects counted per partition and day. The limit is needed

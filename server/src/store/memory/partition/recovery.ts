@@ -1,15 +1,15 @@
-import type { SessionEnd, ValidationOutcome } from "../../../session/outcome.js";
-import { idleLimitMs, nextDeadlineMs } from "../../../session/rules/liveness.js";
-import { isReuse } from "../../../session/rules/token-reuse.js";
-import type { CreateCommand, CreateResult } from "../../commands/create-session.js";
-import type { MemoryPartition } from "./memory-partition.js";
+import type { SessionEnd, ValidationOutcome } from "../../../session/outcome.ts";
+import { idleLimitMs, nextDeadlineMs } from "../../../session/rules/liveness.ts";
+import { isReuse } from "../../../session/rules/token-reuse.ts";
+import type { CreateCommand, CreateResult } from "../../commands/create-session.ts";
+import type { MemoryPartition } from "./memory-partition.ts";
 import {
   failsPrecondition,
   isRecoverable,
   type MemoryRecord,
   retainedUntilMs,
-} from "./memory-record.js";
-import { RECOVERED_FROM } from "./session-index.js";
+} from "./memory-record.ts";
+import { RECOVERED_FROM } from "./session-index.ts";
 
 /*
  * Recovery continues a session that expired through inactivity as a new session.

@@ -1,6 +1,6 @@
-import { countLeading } from "../../../base/binary-search.js";
-import type { ListCursor } from "../../commands/read-sessions.js";
-import type { MemoryRecord } from "./memory-record.js";
+import { countLeading } from "../../../base/binary-search.ts";
+import type { ListCursor } from "../../commands/read-sessions.ts";
+import type { MemoryRecord } from "./memory-record.ts";
 
 /** A partition's stored sessions by label digest. `lua/lib/label.lua` is the Redis equivalent. */
 export class LabelIndex {

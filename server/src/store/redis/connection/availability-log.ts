@@ -1,9 +1,9 @@
-import type { Clock } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { type ReportedState, StateReporter } from "../../../base/state-reporter.js";
-import type { ScriptName } from "../scripts/script-loader.js";
-import { explainReason } from "./failure-reason.js";
-import { isRefusal } from "./redis-error.js";
+import type { Clock } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { type ReportedState, StateReporter } from "../../../base/state-reporter.ts";
+import type { ScriptName } from "../scripts/script-loader.ts";
+import { explainReason } from "./failure-reason.ts";
+import { isRefusal } from "./redis-error.ts";
 
 /*
  * Logs one line, with the reason, whenever Redis becomes unavailable or available again.

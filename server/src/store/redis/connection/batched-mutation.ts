@@ -1,8 +1,8 @@
-import { partitionOf } from "../../../session/partition.js";
-import { ReplyList } from "../scripts/reply.js";
-import type { ScriptName } from "../scripts/script-loader.js";
-import type { ScriptRunner } from "./script-runner.js";
-import { batchPerTurn } from "./turn-batches.js";
+import { partitionOf } from "../../../session/partition.ts";
+import { ReplyList } from "../scripts/reply.ts";
+import type { ScriptName } from "../scripts/script-loader.ts";
+import type { ScriptRunner } from "./script-runner.ts";
+import { batchPerTurn } from "./turn-batches.ts";
 
 /*
  * Sends the mutations of one event loop turn to a script that uses `lib/batch.lua`.

@@ -1,11 +1,11 @@
 import { Cluster, type ClusterOptions, Command, type Redis, type RedisOptions } from "ioredis";
 
-import { partitionAt } from "../../../session/partition.js";
-import { HASH_TAGS } from "../scripts/keys.js";
-import { primaryOfSlot } from "../scripts/script-loader.js";
-import { parsePrimaries, slotEpoch } from "./cluster-epoch.js";
-import { gather, shareNext } from "./epochs.js";
-import type { Address } from "./redis-url.js";
+import { partitionAt } from "../../../session/partition.ts";
+import { HASH_TAGS } from "../scripts/keys.ts";
+import { primaryOfSlot } from "../scripts/script-loader.ts";
+import { parsePrimaries, slotEpoch } from "./cluster-epoch.ts";
+import { gather, shareNext } from "./epochs.ts";
+import type { Address } from "./redis-url.ts";
 
 /** The slot of each partition. */
 const SLOTS = HASH_TAGS.map((tag) => new Command("get", [tag]).getSlot());

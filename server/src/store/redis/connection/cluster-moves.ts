@@ -1,7 +1,7 @@
 import { Cluster } from "ioredis";
 
-import type { Clock } from "../../../base/clock.js";
-import type { ScriptClient } from "../scripts/script-loader.js";
+import type { Clock } from "../../../base/clock.ts";
+import type { ScriptClient } from "../scripts/script-loader.ts";
 
 /*
  * Retries scripts while a Redis Cluster slot moves between nodes.

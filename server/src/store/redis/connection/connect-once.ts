@@ -1,8 +1,8 @@
 import { Cluster, type Redis } from "ioredis";
 
-import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
-import { failureReason } from "./failure-reason.js";
-import { replyCode } from "./redis-error.js";
+import { primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
+import { failureReason } from "./failure-reason.ts";
+import { replyCode } from "./redis-error.ts";
 
 /** Reason codes that only say that a connection has ended, and not why. */
 const UNSPECIFIC_CODES = new Set(["CLOSED", "UNKNOWN"]);

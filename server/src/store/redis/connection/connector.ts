@@ -2,8 +2,8 @@ import { Socket } from "node:net";
 
 import { AbstractConnector, type RedisOptions } from "ioredis";
 
-import type { Address } from "./redis-url.js";
-import type { OpenSocket } from "./socket.js";
+import type { Address } from "./redis-url.ts";
+import type { OpenSocket } from "./socket.ts";
 
 /*
  * Supplies the driver with sockets.

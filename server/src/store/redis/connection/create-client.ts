@@ -2,16 +2,16 @@ import { randomInt } from "node:crypto";
 
 import { Redis, type RedisOptions } from "ioredis";
 
-import { defineScripts, type ScriptClient } from "../scripts/script-loader.js";
-import { ClusterClient } from "./cluster-client.js";
-import { connectOnce } from "./connect-once.js";
-import { connectorTo } from "./connector.js";
-import { requireDatabase } from "./database.js";
-import { Login, type RedisCredentials } from "./login.js";
-import { replyCode } from "./redis-error.js";
-import type { RedisTarget } from "./redis-url.js";
-import { Sentinels, type SentinelsOptions } from "./sentinels.js";
-import { CONNECT_TIMEOUT_MS, socketOpener } from "./socket.js";
+import { defineScripts, type ScriptClient } from "../scripts/script-loader.ts";
+import { ClusterClient } from "./cluster-client.ts";
+import { connectOnce } from "./connect-once.ts";
+import { connectorTo } from "./connector.ts";
+import { requireDatabase } from "./database.ts";
+import { Login, type RedisCredentials } from "./login.ts";
+import { replyCode } from "./redis-error.ts";
+import type { RedisTarget } from "./redis-url.ts";
+import { Sentinels, type SentinelsOptions } from "./sentinels.ts";
+import { CONNECT_TIMEOUT_MS, socketOpener } from "./socket.ts";
 
 export interface ConnectionOptions {
   /** The name of the connection in Redis's CLIENT LIST. */

@@ -1,6 +1,6 @@
 import type { Redis } from "ioredis";
 
-import { DATABASE_ADVICE, failureReason } from "./failure-reason.js";
+import { DATABASE_ADVICE, failureReason } from "./failure-reason.ts";
 
 /** Redis cannot serve the database that the URL names: a configuration error, so a `RangeError`. */
 export class DatabaseError extends RangeError {

@@ -1,17 +1,17 @@
-import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.js";
-import { PARTITION_COUNT, partitionAt } from "../../../session/partition.js";
-import { compareRevisions, type Revision } from "../../../session/revision.js";
-import { StoreUnavailableError } from "../../store-error.js";
-import type { KeySpace } from "../scripts/keys.js";
-import type { Reply } from "../scripts/reply.js";
+import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.ts";
+import { PARTITION_COUNT, partitionAt } from "../../../session/partition.ts";
+import { compareRevisions, type Revision } from "../../../session/revision.ts";
+import { StoreUnavailableError } from "../../store-error.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import type { Reply } from "../scripts/reply.ts";
 import {
   callScript,
   primariesOf,
   type ScriptCall,
   type ScriptClient,
   type ScriptName,
-} from "../scripts/script-loader.js";
-import { shareNext } from "./epochs.js";
+} from "../scripts/script-loader.ts";
+import { shareNext } from "./epochs.ts";
 
 /** A longer time between two pulls of a partition is a gap, in ms. */
 export const GAP_MS = 1_000;

@@ -1,4 +1,4 @@
-import { systemClock, waitWithDeadline } from "../../../base/clock.js";
+import { systemClock, waitWithDeadline } from "../../../base/clock.ts";
 
 /*
  * Reads configuration epochs. Sentinels and clusters raise the epoch with each promotion, so it

@@ -1,4 +1,4 @@
-import { driverMessage, refusedCommand, replyCode } from "./redis-error.js";
+import { driverMessage, refusedCommand, replyCode } from "./redis-error.ts";
 
 /*
  * Reduces a Redis failure to a one-word reason code, and explains each code for the log.

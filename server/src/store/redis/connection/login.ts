@@ -1,8 +1,8 @@
 import type { Redis, RedisOptions } from "ioredis";
 
-import { systemClock, type Timer } from "../../../base/clock.js";
-import type { Handshake } from "../../../base/expiry-monitor.js";
-import type { RedisTarget } from "./redis-url.js";
+import { systemClock, type Timer } from "../../../base/clock.ts";
+import type { Handshake } from "../../../base/expiry-monitor.ts";
+import type { RedisTarget } from "./redis-url.ts";
 
 /** The passwords and TLS settings for Redis and its Sentinels. */
 export interface RedisCredentials {

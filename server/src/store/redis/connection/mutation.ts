@@ -1,11 +1,11 @@
-import { keyDigest, partitionOf } from "../../../session/partition.js";
-import type { StatedAuthentication } from "../../../session/rules/checks.js";
-import type { IdempotentRequest, Precondition } from "../../commands/common.js";
-import type { RevocationCause, RevocationScope } from "../../commands/revoke-sessions.js";
-import { tenantDigest } from "../scripts/keys.js";
-import { ReplyList } from "../scripts/reply.js";
-import type { ScriptName } from "../scripts/script-loader.js";
-import type { ScriptRunner } from "./script-runner.js";
+import { keyDigest, partitionOf } from "../../../session/partition.ts";
+import type { StatedAuthentication } from "../../../session/rules/checks.ts";
+import type { IdempotentRequest, Precondition } from "../../commands/common.ts";
+import type { RevocationCause, RevocationScope } from "../../commands/revoke-sessions.ts";
+import { tenantDigest } from "../scripts/keys.ts";
+import { ReplyList } from "../scripts/reply.ts";
+import type { ScriptName } from "../scripts/script-loader.ts";
+import type { ScriptRunner } from "./script-runner.ts";
 
 /** A script that appends to the log, with its arguments. */
 interface Mutation {

@@ -1,6 +1,6 @@
 import { Node, Yallist } from "yallist";
 
-import type { Clock, Timer } from "../../../base/clock.js";
+import type { Clock, Timer } from "../../../base/clock.ts";
 
 /*
  * Tracks the calls on one connection to which Redis has not replied yet.

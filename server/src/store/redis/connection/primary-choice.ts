@@ -1,4 +1,4 @@
-import type { Address } from "./redis-url.js";
+import type { Address } from "./redis-url.ts";
 
 /*
  * Decides from the Sentinels' replies which Redis node is the primary.

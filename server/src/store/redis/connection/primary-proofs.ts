@@ -1,5 +1,5 @@
-import { sleep, systemClock, type Timer, waitWithDeadline } from "../../../base/clock.js";
-import { type MissingProof, UnverifiedPrimaryError } from "./redis-error.js";
+import { sleep, systemClock, type Timer, waitWithDeadline } from "../../../base/clock.ts";
+import { type MissingProof, UnverifiedPrimaryError } from "./redis-error.ts";
 
 /*
  * A primary that was cut off and replaced does not know it. Its replies are therefore trusted only

@@ -1,16 +1,16 @@
-import { systemClock, waitWithDeadline } from "../../../base/clock.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { StoreHealth } from "../../store-metrics.js";
-import { preloadScripts, type ScriptClient } from "../scripts/script-loader.js";
-import type { ConnectionState, AvailabilityLog } from "./availability-log.js";
-import { ClusterClient } from "./cluster-client.js";
-import { type ConnectionOptions, createScriptClient } from "./create-client.js";
-import { DatabaseError } from "./database.js";
-import { failureReason } from "./failure-reason.js";
-import { DISAGREEMENT_WAIT_MS } from "./primary-choice.js";
-import type { RedisTarget } from "./redis-url.js";
-import { type ScriptRunnerOptions, ScriptRunner } from "./script-runner.js";
-import { CONNECT_TIMEOUT_MS } from "./socket.js";
+import { systemClock, waitWithDeadline } from "../../../base/clock.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import type { StoreHealth } from "../../store-metrics.ts";
+import { preloadScripts, type ScriptClient } from "../scripts/script-loader.ts";
+import type { ConnectionState, AvailabilityLog } from "./availability-log.ts";
+import { ClusterClient } from "./cluster-client.ts";
+import { type ConnectionOptions, createScriptClient } from "./create-client.ts";
+import { DatabaseError } from "./database.ts";
+import { failureReason } from "./failure-reason.ts";
+import { DISAGREEMENT_WAIT_MS } from "./primary-choice.ts";
+import type { RedisTarget } from "./redis-url.ts";
+import { type ScriptRunnerOptions, ScriptRunner } from "./script-runner.ts";
+import { CONNECT_TIMEOUT_MS } from "./socket.ts";
 
 /*
  * Manages the two connections on which scripts run.

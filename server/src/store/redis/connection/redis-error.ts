@@ -1,4 +1,4 @@
-import { StoreFullError, StoreUnavailableError } from "../../store-error.js";
+import { StoreFullError, StoreUnavailableError } from "../../store-error.ts";
 
 /*
  * Converts errors of the Redis driver into store errors. No driver error may escape from the store.

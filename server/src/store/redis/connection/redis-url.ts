@@ -1,4 +1,4 @@
-import { DatabaseError } from "./database.js";
+import { DatabaseError } from "./database.ts";
 
 /** A host name or IP address, and a port. */
 export interface Address {

@@ -1,9 +1,9 @@
-import { systemClock } from "../../../base/clock.js";
-import type { KeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/script-loader.js";
-import { type Prober, type ProofMethod, USABLE_WINDOW } from "./primary-proofs.js";
-import { type MissingProof, replyCode } from "./redis-error.js";
-import { countReplicas, type ReplicaDeclaration } from "./replica-declaration.js";
+import { systemClock } from "../../../base/clock.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import type { ScriptClient } from "../scripts/script-loader.ts";
+import { type Prober, type ProofMethod, USABLE_WINDOW } from "./primary-proofs.ts";
+import { type MissingProof, replyCode } from "./redis-error.ts";
+import { countReplicas, type ReplicaDeclaration } from "./replica-declaration.ts";
 
 /*
  * Verifies that enough Redis replicas still follow the primary behind a connection.

@@ -1,20 +1,20 @@
-import { type Clock, systemClock } from "../../../base/clock.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import { activeTraces, traceScript } from "../../../tracing/active-traces.js";
-import type { AuditOrigin } from "../../commands/common.js";
-import type { NotificationListener } from "../../revocation-log.js";
-import { StoreUnavailableError } from "../../store-error.js";
-import type { CommandMeter, CommandResult } from "../../store-metrics.js";
-import type { PartitionState } from "../failover/state/partition-state.js";
-import type { KeySpace } from "../scripts/keys.js";
-import type { Reply } from "../scripts/reply.js";
-import type { ScriptCall, ScriptClient, ScriptName } from "../scripts/script-loader.js";
-import { type ConnectionState, PULL } from "./availability-log.js";
-import { ClusterClient } from "./cluster-client.js";
-import { ClusterMoves } from "./cluster-moves.js";
-import { failureReason } from "./failure-reason.js";
-import { PendingCalls } from "./pending-calls.js";
-import { PrimaryProofs } from "./primary-proofs.js";
+import { type Clock, systemClock } from "../../../base/clock.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import { activeTraces, traceScript } from "../../../tracing/active-traces.ts";
+import type { AuditOrigin } from "../../commands/common.ts";
+import type { NotificationListener } from "../../revocation-log.ts";
+import { StoreUnavailableError } from "../../store-error.ts";
+import type { CommandMeter, CommandResult } from "../../store-metrics.ts";
+import type { PartitionState } from "../failover/state/partition-state.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import type { Reply } from "../scripts/reply.ts";
+import type { ScriptCall, ScriptClient, ScriptName } from "../scripts/script-loader.ts";
+import { type ConnectionState, PULL } from "./availability-log.ts";
+import { ClusterClient } from "./cluster-client.ts";
+import { ClusterMoves } from "./cluster-moves.ts";
+import { failureReason } from "./failure-reason.ts";
+import { PendingCalls } from "./pending-calls.ts";
+import { PrimaryProofs } from "./primary-proofs.ts";
 import {
   HistoryChangedError,
   isChangeOfPrimary,
@@ -25,8 +25,8 @@ import {
   replyOverdueError,
   toStoreError,
   withNothingApplied,
-} from "./redis-error.js";
-import type { TrustMode } from "./trust-mode.js";
+} from "./redis-error.ts";
+import type { TrustMode } from "./trust-mode.ts";
 
 /*
  * Runs all script calls on one Redis connection.

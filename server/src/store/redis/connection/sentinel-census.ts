@@ -1,5 +1,5 @@
-import { isSameNode } from "./primary-choice.js";
-import type { SentinelConnection } from "./sentinel-connection.js";
+import { isSameNode } from "./primary-choice.ts";
+import type { SentinelConnection } from "./sentinel-connection.ts";
 
 /** The smallest number of Sentinels that can fail over without one of them. */
 const REDUNDANT_SENTINELS = 3;

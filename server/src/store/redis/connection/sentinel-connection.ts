@@ -1,12 +1,12 @@
 import { Redis } from "ioredis";
 
-import { systemClock } from "../../../base/clock.js";
-import { connectorTo } from "./connector.js";
-import { failureReason, isTlsFailure } from "./failure-reason.js";
-import type { ReportedPrimary } from "./primary-choice.js";
-import { replyCode } from "./redis-error.js";
-import type { Address } from "./redis-url.js";
-import { CONNECT_TIMEOUT_MS, type OpenSocket } from "./socket.js";
+import { systemClock } from "../../../base/clock.ts";
+import { connectorTo } from "./connector.ts";
+import { failureReason, isTlsFailure } from "./failure-reason.ts";
+import type { ReportedPrimary } from "./primary-choice.ts";
+import { replyCode } from "./redis-error.ts";
+import type { Address } from "./redis-url.ts";
+import { CONNECT_TIMEOUT_MS, type OpenSocket } from "./socket.ts";
 
 /** The time that a Sentinel may take to reply, in ms. */
 const SENTINEL_TIMEOUT_MS = CONNECT_TIMEOUT_MS;

@@ -1,6 +1,6 @@
-import { isSameNode, type Membership } from "./primary-choice.js";
-import type { Address } from "./redis-url.js";
-import type { Peer, SentinelConnection } from "./sentinel-connection.js";
+import { isSameNode, type Membership } from "./primary-choice.ts";
+import type { Address } from "./redis-url.ts";
+import type { Peer, SentinelConnection } from "./sentinel-connection.ts";
 
 /** The most Sentinels to learn. */
 const LEARNED_MAX = 16;

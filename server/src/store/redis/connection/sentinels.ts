@@ -1,14 +1,14 @@
-import { systemClock, waitWithDeadline } from "../../../base/clock.js";
-import type { Attempt } from "./connector.js";
-import { gather, shareNext } from "./epochs.js";
-import { explainReason } from "./failure-reason.js";
-import type { RedisCredentials } from "./login.js";
-import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.js";
-import type { Address, RedisTarget } from "./redis-url.js";
-import { type SentinelCensus, takeCensus } from "./sentinel-census.js";
-import { SentinelConnection, SentinelError, type SentinelOptions } from "./sentinel-connection.js";
-import { SentinelMembers } from "./sentinel-members.js";
-import { socketOpener } from "./socket.js";
+import { systemClock, waitWithDeadline } from "../../../base/clock.ts";
+import type { Attempt } from "./connector.ts";
+import { gather, shareNext } from "./epochs.ts";
+import { explainReason } from "./failure-reason.ts";
+import type { RedisCredentials } from "./login.ts";
+import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.ts";
+import type { Address, RedisTarget } from "./redis-url.ts";
+import { type SentinelCensus, takeCensus } from "./sentinel-census.ts";
+import { SentinelConnection, SentinelError, type SentinelOptions } from "./sentinel-connection.ts";
+import { SentinelMembers } from "./sentinel-members.ts";
+import { socketOpener } from "./socket.ts";
 
 /*
  * Finds the primary through the Sentinels, and moves the connections after a failover.

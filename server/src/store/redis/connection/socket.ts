@@ -1,10 +1,10 @@
 import { connect, isIP, type Socket } from "node:net";
 import tls from "node:tls";
 
-import { formatAddress } from "../../../base/address.js";
-import { peerCertificates } from "../../../base/certificate-expiry.js";
-import type { RedisCredentials } from "./login.js";
-import type { Address, RedisTarget } from "./redis-url.js";
+import { formatAddress } from "../../../base/address.ts";
+import { peerCertificates } from "../../../base/certificate-expiry.ts";
+import type { RedisCredentials } from "./login.ts";
+import type { Address, RedisTarget } from "./redis-url.ts";
 
 /** The time that one attempt to connect may take, in ms, unless a command may take longer. */
 export const CONNECT_TIMEOUT_MS = 2_000;

@@ -1,5 +1,5 @@
-import type { ReplicaDeclaration } from "./replica-declaration.js";
-import { declaredRequirement, readRequirement } from "./replica-proofs.js";
+import type { ReplicaDeclaration } from "./replica-declaration.ts";
+import { declaredRequirement, readRequirement } from "./replica-proofs.ts";
 
 /** A primary's replication, as INFO and CONFIG GET report it. */
 export interface PrimaryState {

@@ -1,20 +1,20 @@
-import { type Clock, systemClock } from "../../../base/clock.js";
-import type { Replication } from "../../store.js";
-import { createKeySpace } from "../scripts/keys.js";
-import type { Reply } from "../scripts/reply.js";
-import { callScript, type ScriptClient, type ScriptName } from "../scripts/script-loader.js";
-import { EnterpriseScripts, GAP_MS, type Observation, type RoutedCall } from "./enterprise.js";
-import type { ProofMethod } from "./primary-proofs.js";
-import type { RedisTarget } from "./redis-url.js";
+import { type Clock, systemClock } from "../../../base/clock.ts";
+import type { Replication } from "../../store.ts";
+import { createKeySpace } from "../scripts/keys.ts";
+import type { Reply } from "../scripts/reply.ts";
+import { callScript, type ScriptClient, type ScriptName } from "../scripts/script-loader.ts";
+import { EnterpriseScripts, GAP_MS, type Observation, type RoutedCall } from "./enterprise.ts";
+import type { ProofMethod } from "./primary-proofs.ts";
+import type { RedisTarget } from "./redis-url.ts";
 import {
   countOnline,
   countReplicas,
   type DeclaredReplicas,
   ReplicaDeclaration,
-} from "./replica-declaration.js";
-import { type ProofOptions, readRequirement, replicaProofs } from "./replica-proofs.js";
-import { declaredWindowOf, type PrimaryState, stalePrimaryWindowOf } from "./stale-primary.js";
-import { VOTE_WINDOW_MS, voteProofs, type VoteRunner } from "./vote-proofs.js";
+} from "./replica-declaration.ts";
+import { type ProofOptions, readRequirement, replicaProofs } from "./replica-proofs.ts";
+import { declaredWindowOf, type PrimaryState, stalePrimaryWindowOf } from "./stale-primary.ts";
+import { VOTE_WINDOW_MS, voteProofs, type VoteRunner } from "./vote-proofs.ts";
 
 export interface TrustSettings {
   /** The Redis replicas of each primary. @default read from Redis's settings */

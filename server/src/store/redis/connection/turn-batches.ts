@@ -1,6 +1,6 @@
-import { activeTraces, type CallTrace, withTraces } from "../../../tracing/active-traces.js";
-import { SESSIONS_PER_STEP } from "../../steps.js";
-import type { ScriptRunner } from "./script-runner.js";
+import { activeTraces, type CallTrace, withTraces } from "../../../tracing/active-traces.ts";
+import { SESSIONS_PER_STEP } from "../../steps.ts";
+import type { ScriptRunner } from "./script-runner.ts";
 
 /*
  * Collects the calls of one event loop turn into batches, one script call for each partition. A

@@ -1,8 +1,8 @@
-import { systemClock } from "../../../base/clock.js";
-import type { KeySpace } from "../scripts/keys.js";
-import { type Reply, ReplyList } from "../scripts/reply.js";
-import type { ScriptCall } from "../scripts/script-loader.js";
-import { type Prober, type ProofMethod, USABLE_WINDOW } from "./primary-proofs.js";
+import { systemClock } from "../../../base/clock.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import { type Reply, ReplyList } from "../scripts/reply.ts";
+import type { ScriptCall } from "../scripts/script-loader.ts";
+import { type Prober, type ProofMethod, USABLE_WINDOW } from "./primary-proofs.ts";
 
 /*
  * Trusts a primary for a window from the time of a probe that two of the three voters have read and

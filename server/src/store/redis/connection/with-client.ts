@@ -1,11 +1,11 @@
-import type { ScriptClient } from "../scripts/script-loader.js";
-import { connectOnce, UnreachablePrimaryError } from "./connect-once.js";
-import { createPlainClient } from "./create-client.js";
-import { DatabaseError } from "./database.js";
-import { explainFailure, explainReason, failureReason } from "./failure-reason.js";
-import type { RedisCredentials } from "./login.js";
-import { refusedCommand, replyCode } from "./redis-error.js";
-import type { RedisTarget } from "./redis-url.js";
+import type { ScriptClient } from "../scripts/script-loader.ts";
+import { connectOnce, UnreachablePrimaryError } from "./connect-once.ts";
+import { createPlainClient } from "./create-client.ts";
+import { DatabaseError } from "./database.ts";
+import { explainFailure, explainReason, failureReason } from "./failure-reason.ts";
+import type { RedisCredentials } from "./login.ts";
+import { refusedCommand, replyCode } from "./redis-error.ts";
+import type { RedisTarget } from "./redis-url.ts";
 
 /** Redis is unreachable or replied with an error. The message contains no part of the URL. */
 export class InspectionError extends Error {

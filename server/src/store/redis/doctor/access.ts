@@ -1,6 +1,6 @@
-import { type Finding, ok, refuse, unreadable, warn } from "./finding.js";
-import type { NodeState } from "./node-state.js";
-import { type Denials, findDenials, type PermissionQuery } from "./permissions.js";
+import { type Finding, ok, refuse, unreadable, warn } from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
+import { type Denials, findDenials, type PermissionQuery } from "./permissions.ts";
 
 /** Warns if Coatcheck connects to Redis as the default user. */
 export function checkUser({ user }: NodeState): Finding {

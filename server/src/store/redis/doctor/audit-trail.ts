@@ -1,12 +1,12 @@
 import type { Cluster, Redis } from "ioredis";
 
-import type { Clock } from "../../../base/clock.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import { AUDIT_STREAMS } from "../../audit-trail.js";
-import type { KeySpace } from "../scripts/keys.js";
-import { type ChainedEntry, findChainBreak } from "./audit-chain.js";
-import { type Finding, ok, refuse } from "./finding.js";
-import { inspectLegacyChain } from "./legacy-audit-chain.js";
+import type { Clock } from "../../../base/clock.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import { AUDIT_STREAMS } from "../../audit-trail.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import { type ChainedEntry, findChainBreak } from "./audit-chain.ts";
+import { type Finding, ok, refuse } from "./finding.ts";
+import { inspectLegacyChain } from "./legacy-audit-chain.ts";
 
 /**
  * The shortest `audit_retention` of the releases that do not record `aged:<trail>` when they delete

@@ -1,13 +1,13 @@
 import { Redis } from "ioredis";
 
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import { AUDIT_STREAMS, type AuditLimits } from "../../audit-trail.js";
-import { ROOM_FOR_ANONYMOUS, ROOM_FOR_LOGINS, SECURITY_RESERVE } from "../../memory-order.js";
-import { StoreUnavailableError } from "../../store-error.js";
-import { replyCode } from "../connection/redis-error.js";
-import type { TrustMode } from "../connection/trust-mode.js";
-import { evictableBytes, SECURITY_PARTS, TIERS } from "../history/eviction-plan.js";
-import { explainShortfall, forecastShortfall } from "../history/forecast.js";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import { AUDIT_STREAMS, type AuditLimits } from "../../audit-trail.ts";
+import { ROOM_FOR_ANONYMOUS, ROOM_FOR_LOGINS, SECURITY_RESERVE } from "../../memory-order.ts";
+import { StoreUnavailableError } from "../../store-error.ts";
+import { replyCode } from "../connection/redis-error.ts";
+import type { TrustMode } from "../connection/trust-mode.ts";
+import { evictableBytes, SECURITY_PARTS, TIERS } from "../history/eviction-plan.ts";
+import { explainShortfall, forecastShortfall } from "../history/forecast.ts";
 import {
   dataBytes,
   decodeMemory,
@@ -16,10 +16,10 @@ import {
   type PartitionMemory,
   sumOf,
   totalsOf,
-} from "../history/memory-usage.js";
-import type { KeySpace } from "../scripts/keys.js";
-import { loadScript, primariesOf, type ScriptClient } from "../scripts/script-loader.js";
-import { at, type Finding, ok, warn } from "./finding.js";
+} from "../history/memory-usage.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import { loadScript, primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
+import { at, type Finding, ok, warn } from "./finding.ts";
 
 /** The number of session records per partition whose size is measured. */
 const SESSION_SAMPLES = 16;

@@ -1,10 +1,10 @@
 import type { Redis } from "ioredis";
 
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { KeySpace } from "../scripts/keys.js";
-import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
-import { type Finding, ok, refuse, warn } from "./finding.js";
-import type { NodeState } from "./node-state.js";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import { primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
+import { type Finding, ok, refuse, warn } from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
 
 /** Smaller differences can come from the delay between the doctor's own requests. */
 const AHEAD_WARN_MS = 500;

@@ -1,7 +1,7 @@
-import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
-import { declaredWindowOf, replicasNeeded } from "../connection/stale-primary.js";
-import { type Finding, ok, refuse, tooFewReplicas, warn } from "./finding.js";
-import type { NodeState } from "./node-state.js";
+import type { ReplicaDeclaration } from "../connection/replica-declaration.ts";
+import { declaredWindowOf, replicasNeeded } from "../connection/stale-primary.ts";
+import { type Finding, ok, refuse, tooFewReplicas, warn } from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
 
 const NO_BOUND = "so revocations report no time limit";
 

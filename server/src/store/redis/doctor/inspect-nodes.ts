@@ -1,17 +1,17 @@
-import type { Clock } from "../../../base/clock.js";
-import type { RedisTarget } from "../connection/redis-url.js";
-import type { TrustMode } from "../connection/trust-mode.js";
-import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
-import { checkDebugCommand, checkUser } from "./access.js";
-import { checkClock } from "./clock.js";
-import { checkDeclaration, checkDurability } from "./declared-replicas.js";
-import { at, type Finding, OVERRIDDEN, warn } from "./finding.js";
-import { checkEviction, checkListpack, checkMemory } from "./memory.js";
-import { type NodeState, readNodeState } from "./node-state.js";
-import { checkPersistence } from "./persistence.js";
-import { findReplicaShortage, checkReplicas, checkRole } from "./replication.js";
-import { checkVersion } from "./version.js";
-import { checkReplicasWithVotes } from "./voters.js";
+import type { Clock } from "../../../base/clock.ts";
+import type { RedisTarget } from "../connection/redis-url.ts";
+import type { TrustMode } from "../connection/trust-mode.ts";
+import { primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
+import { checkDebugCommand, checkUser } from "./access.ts";
+import { checkClock } from "./clock.ts";
+import { checkDeclaration, checkDurability } from "./declared-replicas.ts";
+import { at, type Finding, OVERRIDDEN, warn } from "./finding.ts";
+import { checkEviction, checkListpack, checkMemory } from "./memory.ts";
+import { type NodeState, readNodeState } from "./node-state.ts";
+import { checkPersistence } from "./persistence.ts";
+import { findReplicaShortage, checkReplicas, checkRole } from "./replication.ts";
+import { checkVersion } from "./version.ts";
+import { checkReplicasWithVotes } from "./voters.ts";
 
 /** The result of inspecting all primaries of a Redis deployment. */
 interface Inspection {

@@ -1,8 +1,8 @@
-import { ROOM_FOR_ANONYMOUS } from "../../memory-order.js";
-import { isForbidden, USE_ENTERPRISE } from "../connection/redis-error.js";
-import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
-import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.js";
-import type { NodeState } from "./node-state.js";
+import { ROOM_FOR_ANONYMOUS } from "../../memory-order.ts";
+import { isForbidden, USE_ENTERPRISE } from "../connection/redis-error.ts";
+import { primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
+import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
 
 /**
  * The smallest `hash-max-listpack-value` at which a typical session keeps Redis's compact encoding.

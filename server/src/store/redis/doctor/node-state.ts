@@ -1,9 +1,9 @@
 import type { Redis } from "ioredis";
 
-import type { Clock } from "../../../base/clock.js";
-import { replyCode } from "../connection/redis-error.js";
-import { countReplicas } from "../connection/replica-declaration.js";
-import type { PrimaryState } from "../connection/stale-primary.js";
+import type { Clock } from "../../../base/clock.ts";
+import { replyCode } from "../connection/redis-error.ts";
+import { countReplicas } from "../connection/replica-declaration.ts";
+import type { PrimaryState } from "../connection/stale-primary.ts";
 
 /** INFO fields or CONFIG settings, by name. */
 type Settings = ReadonlyMap<string, string>;

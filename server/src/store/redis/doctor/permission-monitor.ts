@@ -1,7 +1,7 @@
-import type { Clock } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { StateReporter } from "../../../base/state-reporter.js";
-import { type Denial, findDenials, type PermissionQuery } from "./permissions.js";
+import type { Clock } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { StateReporter } from "../../../base/state-reporter.ts";
+import { type Denial, findDenials, type PermissionQuery } from "./permissions.ts";
 
 /** The deployment to check, and where to log the result. */
 interface PermissionMonitorOptions extends PermissionQuery {

@@ -2,22 +2,22 @@ import { createHash } from "node:crypto";
 
 import type { Redis } from "ioredis";
 
-import { replyCode, USE_ENTERPRISE } from "../connection/redis-error.js";
-import type { TrustMode } from "../connection/trust-mode.js";
-import type { KeySpace } from "../scripts/keys.js";
+import { replyCode, USE_ENTERPRISE } from "../connection/redis-error.ts";
+import type { TrustMode } from "../connection/trust-mode.ts";
+import type { KeySpace } from "../scripts/keys.ts";
 import {
   loadScript,
   primariesOf,
   SCRIPT_NAMES,
   type ScriptClient,
-} from "../scripts/script-loader.js";
+} from "../scripts/script-loader.ts";
 import {
   explainRejection,
   featureProbes,
   inScripts,
   requireScriptError,
   SCRIPT_FLAGS,
-} from "./script-support.js";
+} from "./script-support.ts";
 
 /*
  * Finds the permissions that the Redis user lacks. Redis does not say which command it denied

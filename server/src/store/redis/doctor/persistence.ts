@@ -1,5 +1,5 @@
-import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.js";
-import type { NodeState } from "./node-state.js";
+import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
 
 /** Checks how much data a Redis restart would lose, and whether the last write to disk failed. */
 export function checkPersistence(state: NodeState, isDurable: boolean): readonly Finding[] {

@@ -1,14 +1,14 @@
-import type { Log } from "../../../base/log.js";
-import { StateReporter } from "../../../base/state-reporter.js";
-import { explainFailure, failureReason } from "../connection/failure-reason.js";
+import type { Log } from "../../../base/log.ts";
+import { StateReporter } from "../../../base/state-reporter.ts";
+import { explainFailure, failureReason } from "../connection/failure-reason.ts";
 import {
   CONFIG_UNREADABLE,
   type Finding,
   GRANT_CONFIG,
   OVERRIDDEN,
   unreadable,
-} from "./finding.js";
-import { type InspectedNodes, inspectNodes } from "./inspect-nodes.js";
+} from "./finding.ts";
+import { type InspectedNodes, inspectNodes } from "./inspect-nodes.ts";
 
 /*
  * Runs the doctor's node checks for a running store. They run at startup, after each reconnect and

@@ -1,16 +1,16 @@
-import type { Clock, Timer } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { StateReporter } from "../../../base/state-reporter.js";
-import type { Redundancy } from "../../store-metrics.js";
-import { replyCode } from "../connection/redis-error.js";
-import type { SentinelCensus } from "../connection/sentinel-census.js";
+import type { Clock, Timer } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { StateReporter } from "../../../base/state-reporter.ts";
+import type { Redundancy } from "../../store-metrics.ts";
+import { replyCode } from "../connection/redis-error.ts";
+import type { SentinelCensus } from "../connection/sentinel-census.ts";
 import {
   type CountedNodes,
   countReplicasInSync,
   describeShortage,
   type ReplicaCount,
-} from "./redundancy.js";
-import { describeMissingSentinels } from "./sentinels.js";
+} from "./redundancy.ts";
+import { describeMissingSentinels } from "./sentinels.ts";
 
 /** The interval between checks, in ms. */
 const CHECK_MS = 5_000;

@@ -1,10 +1,10 @@
 import type { Redis } from "ioredis";
 
-import { parsePrimaries } from "../connection/cluster-epoch.js";
-import { primariesOf } from "../scripts/script-loader.js";
-import { advise, type Finding } from "./finding.js";
-import type { InspectedNodes } from "./inspect-nodes.js";
-import { addressOf, ifRefused, parseInfo } from "./node-state.js";
+import { parsePrimaries } from "../connection/cluster-epoch.ts";
+import { primariesOf } from "../scripts/script-loader.ts";
+import { advise, type Finding } from "./finding.ts";
+import type { InspectedNodes } from "./inspect-nodes.ts";
+import { addressOf, ifRefused, parseInfo } from "./node-state.ts";
 
 /*
  * Counts the Redis replicas that a primary lacks. The expected number comes from the declaration,

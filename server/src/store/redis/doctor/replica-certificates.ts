@@ -1,7 +1,7 @@
-import type { RedisCredentials } from "../connection/login.js";
-import type { RedisTarget } from "../connection/redis-url.js";
-import { shakeHands } from "../connection/socket.js";
-import type { NodeState } from "./node-state.js";
+import type { RedisCredentials } from "../connection/login.ts";
+import type { RedisTarget } from "../connection/redis-url.ts";
+import { shakeHands } from "../connection/socket.ts";
+import type { NodeState } from "./node-state.ts";
 
 /**
  * Shows the certificates of the Redis replicas to `onHandshake`. Behind a single endpoint, their

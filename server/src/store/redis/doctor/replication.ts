@@ -1,5 +1,5 @@
-import { readRequirement } from "../connection/replica-proofs.js";
-import { replicasNeeded } from "../connection/stale-primary.js";
+import { readRequirement } from "../connection/replica-proofs.ts";
+import { replicasNeeded } from "../connection/stale-primary.ts";
 import {
   CONFIG_UNREADABLE,
   configSet,
@@ -10,8 +10,8 @@ import {
   unreported,
   USE_VOTES,
   warn,
-} from "./finding.js";
-import type { NodeState } from "./node-state.js";
+} from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
 
 /** Requires the node to be a primary, because a Redis replica cannot store revocations. */
 export function checkRole({ info }: NodeState): Finding {

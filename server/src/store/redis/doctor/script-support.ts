@@ -1,6 +1,6 @@
-import { driverMessage, replyCode } from "../connection/redis-error.js";
-import type { KeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/script-loader.js";
+import { driverMessage, replyCode } from "../connection/redis-error.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import type { ScriptClient } from "../scripts/script-loader.ts";
 
 /*
  * The features that Coatcheck's scripts need from Redis, apart from permissions. A server can allow

@@ -1,10 +1,10 @@
-import { explainReason } from "../connection/failure-reason.js";
-import type { RedisCredentials } from "../connection/login.js";
-import type { RedisTarget } from "../connection/redis-url.js";
-import { type SentinelCensus, takeCensus } from "../connection/sentinel-census.js";
-import { fieldOf, SentinelConnection } from "../connection/sentinel-connection.js";
-import { sentinelOptionsOf } from "../connection/sentinels.js";
-import { advise, type Finding, ok } from "./finding.js";
+import { explainReason } from "../connection/failure-reason.ts";
+import type { RedisCredentials } from "../connection/login.ts";
+import type { RedisTarget } from "../connection/redis-url.ts";
+import { type SentinelCensus, takeCensus } from "../connection/sentinel-census.ts";
+import { fieldOf, SentinelConnection } from "../connection/sentinel-connection.ts";
+import { sentinelOptionsOf } from "../connection/sentinels.ts";
+import { advise, type Finding, ok } from "./finding.ts";
 
 /** Whether a failover would work. */
 export interface Promotion {

@@ -1,7 +1,7 @@
-import { advise, type Finding, ok, USE_VOTES } from "./finding.js";
-import type { InspectedNodes } from "./inspect-nodes.js";
-import type { NodeState } from "./node-state.js";
-import type { Promotion } from "./sentinels.js";
+import { advise, type Finding, ok, USE_VOTES } from "./finding.ts";
+import type { InspectedNodes } from "./inspect-nodes.ts";
+import type { NodeState } from "./node-state.ts";
+import type { Promotion } from "./sentinels.ts";
 
 interface Survey extends Pick<InspectedNodes, "target" | "mode"> {
   readonly states: readonly NodeState[];

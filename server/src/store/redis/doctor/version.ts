@@ -1,9 +1,9 @@
 import type { Cluster, Redis } from "ioredis";
 
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import { type KeySpace, SCHEMA } from "../scripts/keys.js";
-import { type Finding, ok, refuse, unreported, warn } from "./finding.js";
-import type { NodeState } from "./node-state.js";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import { type KeySpace, SCHEMA } from "../scripts/keys.ts";
+import { type Finding, ok, refuse, unreported, warn } from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
 
 /**
  * For each release line, the first patch release without the known vulnerabilities that let a Lua

@@ -1,10 +1,10 @@
-import type { TrustSettings } from "../connection/trust-mode.js";
-import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
-import type { KeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/script-loader.js";
-import { readVoters, VOTERS } from "../votes/elections.js";
-import { configSet, type Finding, ok, refuse, warn } from "./finding.js";
-import type { NodeState } from "./node-state.js";
+import type { TrustSettings } from "../connection/trust-mode.ts";
+import { VOTE_WINDOW_MS } from "../connection/vote-proofs.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import type { ScriptClient } from "../scripts/script-loader.ts";
+import { readVoters, VOTERS } from "../votes/elections.ts";
+import { configSet, type Finding, ok, refuse, warn } from "./finding.ts";
+import type { NodeState } from "./node-state.ts";
 
 /** An instance's part in the vote. */
 export interface VoteSettings extends TrustSettings {

@@ -1,19 +1,19 @@
-import type { Clock } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { Revision } from "../../../session/revision.js";
-import type { ScriptRunner } from "../connection/script-runner.js";
-import type { TrustMode } from "../connection/trust-mode.js";
+import type { Clock } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import type { Revision } from "../../../session/revision.ts";
+import type { ScriptRunner } from "../connection/script-runner.ts";
+import type { TrustMode } from "../connection/trust-mode.ts";
 import {
   codeOf,
   type JournalDirectory,
   type JournalScan,
   type Segment,
-} from "../journal/journal-directory.js";
-import { importLane, type JournalEvent } from "../journal/segment.js";
-import { reassertBatch, REPLAY_BATCH } from "./replay-events.js";
-import { reassertImports } from "./replay-imports.js";
-import { findLost, type ReplayTarget, trackJournal } from "./track-journal.js";
+} from "../journal/journal-directory.ts";
+import { importLane, type JournalEvent } from "../journal/segment.ts";
+import { reassertBatch, REPLAY_BATCH } from "./replay-events.ts";
+import { reassertImports } from "./replay-imports.ts";
+import { findLost, type ReplayTarget, trackJournal } from "./track-journal.ts";
 
 /** The time until a replay is repeated if part of a journal could not be read, in ms. */
 const RETRY_MS = 60_000;

@@ -1,8 +1,8 @@
-import { Alarm } from "../../../base/alarm.js";
-import type { Clock } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import type { Revision } from "../../../session/revision.js";
-import { ROLLBACK_EVIDENCE, type RollbackEvidence } from "../../store-metrics.js";
+import { Alarm } from "../../../base/alarm.ts";
+import type { Clock } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import type { Revision } from "../../../session/revision.ts";
+import { ROLLBACK_EVIDENCE, type RollbackEvidence } from "../../store-metrics.ts";
 
 /** Findings within this time are combined into one log line, in ms. */
 const BATCH_DELAY_MS = 200;

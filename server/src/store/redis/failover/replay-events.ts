@@ -1,14 +1,14 @@
-import type { RevocationEvent } from "../../../session/event.js";
-import type { Revision } from "../../../session/revision.js";
-import type { RevocationScope } from "../../commands/revoke-sessions.js";
-import { encodeCause, encodeScope } from "../connection/mutation.js";
-import type { ScriptRunner } from "../connection/script-runner.js";
-import { decodeEvents } from "../scripts/decode-event.js";
-import { encodeRevision, ReplyList } from "../scripts/reply.js";
-import type { ReplayCounts } from "./loss-report.js";
-import { reassertUpdate } from "./replay-update.js";
-import type { RememberedEvent } from "./state/recent-events.js";
-import type { ReplayTarget } from "./track-journal.js";
+import type { RevocationEvent } from "../../../session/event.ts";
+import type { Revision } from "../../../session/revision.ts";
+import type { RevocationScope } from "../../commands/revoke-sessions.ts";
+import { encodeCause, encodeScope } from "../connection/mutation.ts";
+import type { ScriptRunner } from "../connection/script-runner.ts";
+import { decodeEvents } from "../scripts/decode-event.ts";
+import { encodeRevision, ReplyList } from "../scripts/reply.ts";
+import type { ReplayCounts } from "./loss-report.ts";
+import { reassertUpdate } from "./replay-update.ts";
+import type { RememberedEvent } from "./state/recent-events.ts";
+import type { ReplayTarget } from "./track-journal.ts";
 
 /** The number of events that one script call reads. */
 const PRELOAD_BATCH = 200;

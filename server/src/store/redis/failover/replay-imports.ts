@@ -1,8 +1,8 @@
-import { randomBase62 } from "../../../base/random.js";
-import type { Revision } from "../../../session/revision.js";
-import { encodeRevision, toBytes } from "../scripts/reply.js";
-import { effectOf, REPLAY_ORIGIN } from "./replay-events.js";
-import { findLost, type ReplayTarget } from "./track-journal.js";
+import { randomBase62 } from "../../../base/random.ts";
+import type { Revision } from "../../../session/revision.ts";
+import { encodeRevision, toBytes } from "../scripts/reply.ts";
+import { effectOf, REPLAY_ORIGIN } from "./replay-events.ts";
+import { findLost, type ReplayTarget } from "./track-journal.ts";
 
 /*
  * A session that Redis has lost can come back, because its old store still has it. Replaying its

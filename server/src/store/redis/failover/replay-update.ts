@@ -1,9 +1,9 @@
-import { NO_KEYS } from "../../../session/cipher.js";
-import type { RevocationEvent } from "../../../session/event.js";
-import { decryptSessionData } from "../../codec/encrypted-data.js";
-import { encodeUpdateVersion, valuesDigest } from "../../codec/values-digest.js";
-import { ReplyList } from "../scripts/reply.js";
-import type { ReplayTarget } from "./track-journal.js";
+import { NO_KEYS } from "../../../session/cipher.ts";
+import type { RevocationEvent } from "../../../session/event.ts";
+import { decryptSessionData } from "../../codec/encrypted-data.ts";
+import { encodeUpdateVersion, valuesDigest } from "../../codec/values-digest.ts";
+import { ReplyList } from "../scripts/reply.ts";
+import type { ReplayTarget } from "./track-journal.ts";
 
 /** Each concurrent replay for the same session costs an attempt. The session is revoked after these. */
 const ATTEMPTS_MAX = 50;

@@ -1,10 +1,10 @@
-import { sleep, systemClock } from "../../../base/clock.js";
-import { compareRevisions, type Revision } from "../../../session/revision.js";
-import type { Replication } from "../../store.js";
-import { countReplicas } from "../connection/replica-declaration.js";
-import type { TrustMode } from "../connection/trust-mode.js";
-import type { KeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/script-loader.js";
+import { sleep, systemClock } from "../../../base/clock.ts";
+import { compareRevisions, type Revision } from "../../../session/revision.ts";
+import type { Replication } from "../../store.ts";
+import { countReplicas } from "../connection/replica-declaration.ts";
+import type { TrustMode } from "../connection/trust-mode.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import type { ScriptClient } from "../scripts/script-loader.ts";
 
 /*
  * Waits until the Redis replicas have received a revocation.

@@ -1,6 +1,6 @@
-import type { Revision } from "../../../session/revision.js";
-import type { ScriptRunner } from "../connection/script-runner.js";
-import { ReplyList } from "../scripts/reply.js";
+import type { Revision } from "../../../session/revision.ts";
+import type { ScriptRunner } from "../connection/script-runner.ts";
+import { ReplyList } from "../scripts/reply.ts";
 
 /** The partition and generation in which a replay runs, and the connection that it uses. */
 export interface ReplayTarget {

@@ -1,5 +1,5 @@
-import { formatDuration } from "../../../base/duration.js";
-import type { Log } from "../../../base/log.js";
+import { formatDuration } from "../../../base/duration.ts";
+import type { Log } from "../../../base/log.ts";
 
 /** A smaller difference is not reported. */
 const JUMP_MIN_MS = 5_000;

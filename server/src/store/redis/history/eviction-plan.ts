@@ -4,7 +4,7 @@ import {
   ROOM_FOR_UNUSED,
   ROOM_FOR_UPDATES,
   SECURITY_RESERVE,
-} from "../../memory-order.js";
+} from "../../memory-order.ts";
 import {
   bytesOf,
   dataBytes,
@@ -14,7 +14,7 @@ import {
   sumOf,
   totalsOf,
   UPDATE_BYTES,
-} from "./memory-usage.js";
+} from "./memory-usage.ts";
 
 /** A kind of history that is evicted together. */
 interface Tier {

@@ -1,8 +1,8 @@
-import type { AuditLimits } from "../../audit-trail.js";
-import { ROOM_FOR_HISTORY, SECURITY_RESERVE } from "../../memory-order.js";
-import { DAY_MS } from "../../statistics.js";
-import type { HistoryShortfall } from "../../store-metrics.js";
-import { ROUTINE_PARTS, SECURITY_PARTS } from "./eviction-plan.js";
+import type { AuditLimits } from "../../audit-trail.ts";
+import { ROOM_FOR_HISTORY, SECURITY_RESERVE } from "../../memory-order.ts";
+import { DAY_MS } from "../../statistics.ts";
+import type { HistoryShortfall } from "../../store-metrics.ts";
+import { ROUTINE_PARTS, SECURITY_PARTS } from "./eviction-plan.ts";
 import {
   bytesOf,
   formatBytes,
@@ -10,7 +10,7 @@ import {
   type PartSize,
   sumOf,
   totalsOf,
-} from "./memory-usage.js";
+} from "./memory-usage.ts";
 
 /** A younger trail counts as this old, so that a short burst is not extrapolated to a month. */
 const AGE_MIN_MS = 3_600_000;

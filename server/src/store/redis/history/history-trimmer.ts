@@ -1,16 +1,16 @@
-import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
+import { type Clock, systemClock, waitWithDeadline } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
 import {
   ROOM_FOR_ANONYMOUS,
   ROOM_FOR_HISTORY,
   ROOM_FOR_UNUSED,
   ROOM_FOR_WAITING,
-} from "../../memory-order.js";
-import { StoreFullError } from "../../store-error.js";
-import type { HistoryShortfall } from "../../store-metrics.js";
-import type { ScriptRunner } from "../connection/script-runner.js";
-import { type ClockReading, reportClockJump } from "./clock-jumps.js";
+} from "../../memory-order.ts";
+import { StoreFullError } from "../../store-error.ts";
+import type { HistoryShortfall } from "../../store-metrics.ts";
+import type { ScriptRunner } from "../connection/script-runner.ts";
+import { type ClockReading, reportClockJump } from "./clock-jumps.ts";
 import {
   type Cut,
   hasCostlyUpdates,
@@ -19,11 +19,11 @@ import {
   sessionTarget,
   TIERS,
   tierTarget,
-} from "./eviction-plan.js";
-import { explainShortfall, forecastShortfall } from "./forecast.js";
-import { decodeMemory, type NodeMemory, type PartitionMemory, totalsOf } from "./memory-usage.js";
-import { NodePressure } from "./node-pressure.js";
-import { evictSessions, type SessionCut, type SessionEviction } from "./session-eviction.js";
+} from "./eviction-plan.ts";
+import { explainShortfall, forecastShortfall } from "./forecast.ts";
+import { decodeMemory, type NodeMemory, type PartitionMemory, totalsOf } from "./memory-usage.ts";
+import { NodePressure } from "./node-pressure.ts";
+import { evictSessions, type SessionCut, type SessionEviction } from "./session-eviction.ts";
 
 /** The most entries that one script evicts. It must match `STEP_MAX` in `lua/trim_history.lua`. */
 const STEP_MAX = 200;

@@ -1,4 +1,4 @@
-import type { AuditStream } from "../../audit-trail.js";
+import type { AuditStream } from "../../audit-trail.ts";
 
 /** The size of an update's log event and idempotency record. */
 export const UPDATE_BYTES = 400;

@@ -1,5 +1,5 @@
-import { ROOM_FOR_ANONYMOUS, ROOM_FOR_HISTORY, ROOM_FOR_UNUSED } from "../../memory-order.js";
-import { dataBytes, type NodeMemory, ownBytes, totalsOf } from "./memory-usage.js";
+import { ROOM_FOR_ANONYMOUS, ROOM_FOR_HISTORY, ROOM_FOR_UNUSED } from "../../memory-order.ts";
+import { dataBytes, type NodeMemory, ownBytes, totalsOf } from "./memory-usage.ts";
 
 const LASTING_MS = 60_000;
 

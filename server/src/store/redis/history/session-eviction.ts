@@ -1,9 +1,9 @@
 import { randomInt } from "node:crypto";
 
-import { randomBase62 } from "../../../base/random.js";
-import { mutate } from "../connection/mutation.js";
-import type { ScriptRunner } from "../connection/script-runner.js";
-import { bytesOf, type NodeMemory, UPDATE_BYTES } from "./memory-usage.js";
+import { randomBase62 } from "../../../base/random.ts";
+import { mutate } from "../connection/mutation.ts";
+import type { ScriptRunner } from "../connection/script-runner.ts";
+import { bytesOf, type NodeMemory, UPDATE_BYTES } from "./memory-usage.ts";
 
 /** The most scripts per node and round. The next round continues. */
 const STEPS_MAX = 200;

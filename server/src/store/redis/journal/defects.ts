@@ -1,6 +1,6 @@
-import type { JournalScan } from "./journal-directory.js";
-import { SEGMENT_AGE_MAX_MS } from "./segment-writer.js";
-import type { Receipt } from "./segment.js";
+import type { JournalScan } from "./journal-directory.ts";
+import { SEGMENT_AGE_MAX_MS } from "./segment-writer.ts";
+import type { Receipt } from "./segment.ts";
 
 /** Allows for an instance with a fast clock, which deletes an expired segment early, in ms. */
 const CLOCK_SKEW_MS = 60_000;

@@ -1,9 +1,9 @@
 import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join, resolve as resolvePath } from "node:path";
 
-import { systemClock } from "../../../base/clock.js";
-import { syncDirectory } from "../../../base/files.js";
-import { randomBase62 } from "../../../base/random.js";
+import { systemClock } from "../../../base/clock.ts";
+import { syncDirectory } from "../../../base/files.ts";
+import { randomBase62 } from "../../../base/random.ts";
 import {
   eventsOf,
   type JournalEvent,
@@ -13,7 +13,7 @@ import {
   SEGMENT_BYTES,
   type SegmentSummary,
   summarize,
-} from "./segment.js";
+} from "./segment.ts";
 
 /*
  * Reads and maintains the files of a revocation journal:

@@ -1,20 +1,20 @@
 import { constants } from "node:fs";
 import { access } from "node:fs/promises";
 
-import { Alarm } from "../../../base/alarm.js";
-import type { Clock } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { randomBase62 } from "../../../base/random.js";
-import { StateReporter } from "../../../base/state-reporter.js";
-import type { JournalHealth } from "../../store-metrics.js";
-import { CLOCK_ERROR_MS, dueReceipts, type Defect, defectsOf } from "./defects.js";
+import { Alarm } from "../../../base/alarm.ts";
+import type { Clock } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { randomBase62 } from "../../../base/random.ts";
+import { StateReporter } from "../../../base/state-reporter.ts";
+import type { JournalHealth } from "../../store-metrics.ts";
+import { CLOCK_ERROR_MS, dueReceipts, type Defect, defectsOf } from "./defects.ts";
 import {
   codeOf,
   type JournalDirectory,
   type JournalScan,
   type Segment,
-} from "./journal-directory.js";
-import { SEGMENT_AGE_MAX_MS, SegmentWriter } from "./segment-writer.js";
+} from "./journal-directory.ts";
+import { SEGMENT_AGE_MAX_MS, SegmentWriter } from "./segment-writer.ts";
 import {
   eventLine,
   type JournalEvent,
@@ -24,7 +24,7 @@ import {
   receiptLine,
   SEGMENT_BYTES,
   stateLine,
-} from "./segment.js";
+} from "./segment.ts";
 
 /*
  * The revocation journal: a copy, outside Redis, of the events that ended sessions or tokens.

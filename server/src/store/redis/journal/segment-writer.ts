@@ -2,10 +2,10 @@ import { constants } from "node:fs";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { join } from "node:path";
 
-import type { Clock } from "../../../base/clock.js";
-import { syncDirectory } from "../../../base/files.js";
-import { codeOf, type JournalDirectory } from "./journal-directory.js";
-import { SEGMENT_BYTES } from "./segment.js";
+import type { Clock } from "../../../base/clock.ts";
+import { syncDirectory } from "../../../base/files.ts";
+import { codeOf, type JournalDirectory } from "./journal-directory.ts";
+import { SEGMENT_BYTES } from "./segment.ts";
 
 /** A segment is not appended to after this time, in ms, so that it can expire. */
 export const SEGMENT_AGE_MAX_MS = 3_600_000;

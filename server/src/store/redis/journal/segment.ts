@@ -1,8 +1,8 @@
 import { crc32 } from "node:zlib";
 
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { Revision } from "../../../session/revision.js";
-import type { StoredIncident } from "../failover/state/latest-incidents.js";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import type { Revision } from "../../../session/revision.ts";
+import type { StoredIncident } from "../failover/state/latest-incidents.ts";
 
 /*
  * The format of a segment, which is one file of the revocation journal. Each line starts with the

@@ -1,7 +1,7 @@
-import type { EventTarget, RevocationEvent } from "../../../session/event.js";
-import type { RotationTrigger } from "../../../session/outcome.js";
-import { parseEntity, parseReason } from "./decode-session.js";
-import { decodeRevision, readFields, type ReplyList, toNumber } from "./reply.js";
+import type { EventTarget, RevocationEvent } from "../../../session/event.ts";
+import type { RotationTrigger } from "../../../session/outcome.ts";
+import { parseEntity, parseReason } from "./decode-session.ts";
+import { decodeRevision, readFields, type ReplyList, toNumber } from "./reply.ts";
 
 const TRIGGERS: readonly RotationTrigger[] = [
   "periodic",

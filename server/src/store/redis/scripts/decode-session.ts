@@ -3,10 +3,10 @@ import type {
   RevocationReason,
   SessionEnd,
   ValidationOutcome,
-} from "../../../session/outcome.js";
-import { partitionOf } from "../../../session/partition.js";
-import type { EarlierVersion, SessionRecord } from "../../commands/session-record.js";
-import { PackedReader } from "./reply.js";
+} from "../../../session/outcome.ts";
+import { partitionOf } from "../../../session/partition.ts";
+import type { EarlierVersion, SessionRecord } from "../../commands/session-record.ts";
+import { PackedReader } from "./reply.ts";
 
 /**
  * The size of an entry's header as `update_session.lua` packs it: the version, the timestamp and

@@ -1,4 +1,4 @@
-import { keyDigest, partitionAt } from "../../../session/partition.js";
+import { keyDigest, partitionAt } from "../../../session/partition.ts";
 
 /** The version of the data schema that this release writes. It must match `lua/lib/log.lua`. */
 export const SCHEMA = 1;

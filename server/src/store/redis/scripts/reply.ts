@@ -1,4 +1,4 @@
-import type { Revision } from "../../../session/revision.js";
+import type { Revision } from "../../../session/revision.ts";
 
 /**
  * Reads a reply that a script packed with Lua's `struct` library, in little-endian order. Numbers

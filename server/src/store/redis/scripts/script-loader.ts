@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 
 import { Cluster, Command, type Redis } from "ioredis";
 
-import type { Reply } from "./reply.js";
-import { upload, uploadCount } from "./script-uploads.js";
+import type { Reply } from "./reply.ts";
+import { upload, uploadCount } from "./script-uploads.ts";
 
 // This directory has the same depth in `src` and `dist`, so one path finds
 // `server/lua` from both and the build never copies a script.

@@ -1,9 +1,9 @@
-import { VOTER_COUNT } from "../../../base/voters.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { TrustMode } from "../connection/trust-mode.js";
-import { VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
-import type { KeySpace } from "../scripts/keys.js";
-import { loadScript, type ScriptClient } from "../scripts/script-loader.js";
+import { VOTER_COUNT } from "../../../base/voters.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import type { TrustMode } from "../connection/trust-mode.ts";
+import { VOTE_WINDOW_MS } from "../connection/vote-proofs.ts";
+import type { KeySpace } from "../scripts/keys.ts";
+import { loadScript, type ScriptClient } from "../scripts/script-loader.ts";
 
 /* Reads and overrides the votes that `vote_primary.lua` stores. */
 

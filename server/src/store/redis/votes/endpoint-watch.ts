@@ -1,11 +1,11 @@
-import { systemClock, type Timer } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import { readOnce } from "../connection/create-client.js";
-import type { RedisCredentials } from "../connection/login.js";
-import type { RedisConnections } from "../connection/redis-connections.js";
-import type { RedisTarget } from "../connection/redis-url.js";
-import type { ScriptClient } from "../scripts/script-loader.js";
+import { systemClock, type Timer } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import { readOnce } from "../connection/create-client.ts";
+import type { RedisCredentials } from "../connection/login.ts";
+import type { RedisConnections } from "../connection/redis-connections.ts";
+import type { RedisTarget } from "../connection/redis-url.ts";
+import type { ScriptClient } from "../scripts/script-loader.ts";
 
 /** The pause between two checks of the endpoint, in ms. Each opens a connection. */
 const INTERVAL_MS = 1_000;

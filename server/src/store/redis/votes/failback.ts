@@ -1,6 +1,6 @@
-import type { Clock } from "../../../base/clock.js";
-import type { Log } from "../../../base/log.js";
-import { type Tally, VOTE_INTERVAL_MS, VOTE_WINDOW_MS } from "../connection/vote-proofs.js";
+import type { Clock } from "../../../base/clock.ts";
+import type { Log } from "../../../base/log.ts";
+import { type Tally, VOTE_INTERVAL_MS, VOTE_WINDOW_MS } from "../connection/vote-proofs.ts";
 
 /** A failback waits this long, in ms, so that instances that do not vote can replay first. */
 const REPLAY_WAIT_MS = VOTE_WINDOW_MS + VOTE_INTERVAL_MS;

@@ -1,8 +1,8 @@
 import { z } from "zod";
 
-import { randomBase62 } from "../../../base/random.js";
-import { PARTITION_COUNT } from "../../../session/partition.js";
-import { codeOf, type JournalDirectory } from "../journal/journal-directory.js";
+import { randomBase62 } from "../../../base/random.ts";
+import { PARTITION_COUNT } from "../../../session/partition.ts";
+import { codeOf, type JournalDirectory } from "../journal/journal-directory.ts";
 
 const generations = z.array(z.int().min(0)).length(PARTITION_COUNT);
 

@@ -1,16 +1,16 @@
-import { systemClock } from "../../../base/clock.js";
-import { StateReporter } from "../../../base/state-reporter.js";
-import type { Revision } from "../../../session/revision.js";
+import { systemClock } from "../../../base/clock.ts";
+import { StateReporter } from "../../../base/state-reporter.ts";
+import type { Revision } from "../../../session/revision.ts";
 import {
   sendVote,
   type Tally,
   VOTE_INTERVAL_MS,
   VOTE_WINDOW_MS,
   type VoteRunner,
-} from "../connection/vote-proofs.js";
-import { codeOf, type JournalDirectory } from "../journal/journal-directory.js";
-import { Failback, type FailbackOptions } from "./failback.js";
-import { readVoteRecord, VoteFile } from "./vote-file.js";
+} from "../connection/vote-proofs.ts";
+import { codeOf, type JournalDirectory } from "../journal/journal-directory.ts";
+import { Failback, type FailbackOptions } from "./failback.ts";
+import { readVoteRecord, VoteFile } from "./vote-file.ts";
 
 const SUPERSEDED =
   "this Redis was superseded as primary, or has data from before the last failover. If another " +

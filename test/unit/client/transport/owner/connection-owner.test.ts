@@ -1,17 +1,17 @@
 import { setImmediate } from "node:timers/promises";
 
-import { systemRandomness } from "#client/base/random.js";
+import { systemRandomness } from "#client/base/random.ts";
 import {
   ConnectionOwner,
   type InstanceSurvey,
   type Role,
-} from "#client/transport/owner/connection-owner.js";
-import { RedialingChannel } from "#client/transport/redialing-channel.js";
-import type { ScheduledChannel } from "#client/transport/scheduled-channel.js";
+} from "#client/transport/owner/connection-owner.ts";
+import { RedialingChannel } from "#client/transport/redialing-channel.ts";
+import type { ScheduledChannel } from "#client/transport/scheduled-channel.ts";
 import { connectivityState, Metadata, status as Code } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const { IDLE, CONNECTING, READY, TRANSIENT_FAILURE, SHUTDOWN } = connectivityState;
 const DEADLINE_MS = 750;

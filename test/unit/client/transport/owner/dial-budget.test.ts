@@ -1,7 +1,7 @@
-import { DialBudget } from "#client/transport/owner/dial-budget.js";
+import { DialBudget } from "#client/transport/owner/dial-budget.ts";
 import { expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 function takeAll(budget: DialBudget, failing: number, reserved = 0): number {
   return Array.from({ length: 100 }, () => budget.take(failing, reserved)).filter(Boolean).length;

@@ -1,8 +1,8 @@
-import { systemRandomness } from "#client/base/random.js";
-import { type AttemptListener, type Dial, Peer } from "#client/transport/owner/peer.js";
+import { systemRandomness } from "#client/base/random.ts";
+import { type AttemptListener, type Dial, Peer } from "#client/transport/owner/peer.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const [CALLS, WATCH, SYNCS] = [0, 1, 2];
 

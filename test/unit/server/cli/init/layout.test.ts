@@ -1,4 +1,4 @@
-import { type Member, targetOf, targetWarning } from "#server/cli/init/layout.js";
+import { type Member, targetOf, targetWarning } from "#server/cli/init/layout.ts";
 import { describe, expect, it } from "vitest";
 
 const NAMES = "auth-1,auth-2,auth-3";

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { type Invocation, nextCommands } from "#server/cli/init/next-commands.js";
+import { type Invocation, nextCommands } from "#server/cli/init/next-commands.ts";
 import { afterAll, expect, it } from "vitest";
 
 const folder = mkdtempSync(join(tmpdir(), "coatcheck-commands-"));

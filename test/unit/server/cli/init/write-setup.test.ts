@@ -8,10 +8,10 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-import { type Entry, writeSetup } from "#server/cli/init/write-setup.js";
+import { type Entry, writeSetup } from "#server/cli/init/write-setup.ts";
 import { beforeEach, expect, it } from "vitest";
 
-import { testFolder } from "../../../../kit/process/test-folder.js";
+import { testFolder } from "../../../../kit/process/test-folder.ts";
 
 const ENTRIES: readonly Entry[] = [
   { path: "secrets", isPrivate: true },

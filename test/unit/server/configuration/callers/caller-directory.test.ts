@@ -3,8 +3,8 @@ import { createHash, randomBytes } from "node:crypto";
 import {
   CallerDirectory,
   type CallerRecord,
-} from "#server/configuration/callers/caller-directory.js";
-import { Authentication, type IncomingCall } from "#server/rpc/auth/authentication.js";
+} from "#server/configuration/callers/caller-directory.ts";
+import { Authentication, type IncomingCall } from "#server/rpc/auth/authentication.ts";
 import { Metadata, type ServerUnaryCall } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 

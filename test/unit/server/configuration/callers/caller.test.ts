@@ -2,7 +2,7 @@ import {
   allowedTenantIds,
   type Caller,
   LOCAL_CALLER,
-} from "#server/configuration/callers/caller.js";
+} from "#server/configuration/callers/caller.ts";
 import { describe, expect, it } from "vitest";
 
 const ACME: Caller = { name: "orders", roles: new Set(["issuer"]), tenants: new Set(["acme"]) };

@@ -1,4 +1,4 @@
-import { parsePeerNames } from "#server/configuration/callers/peer-names.js";
+import { parsePeerNames } from "#server/configuration/callers/peer-names.ts";
 import { describe, expect, it } from "vitest";
 
 describe("parsePeerNames", () => {

@@ -1,4 +1,4 @@
-import { readOtelVariables } from "#server/configuration/environment/otel-variables.js";
+import { readOtelVariables } from "#server/configuration/environment/otel-variables.ts";
 import { describe, expect, it } from "vitest";
 
 describe("an OTEL_ variable", () => {

@@ -1,10 +1,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { readEnvironment } from "#server/configuration/environment/read-environment.js";
+import { readEnvironment } from "#server/configuration/environment/read-environment.ts";
 import { describe, expect, it } from "vitest";
 
-import { testFolder } from "../../../../kit/process/test-folder.js";
+import { testFolder } from "../../../../kit/process/test-folder.ts";
 
 describe("readEnvironment", () => {
   it("has defaults that are safe on any machine", () => {

@@ -1,5 +1,5 @@
-import { readEnvironment } from "#server/configuration/environment/read-environment.js";
-import { readOtlp } from "#server/configuration/environment/read-otlp.js";
+import { readEnvironment } from "#server/configuration/environment/read-environment.ts";
+import { readOtlp } from "#server/configuration/environment/read-otlp.ts";
 import { describe, expect, it } from "vitest";
 
 const ENDPOINT = { OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector:4318" };

@@ -1,4 +1,4 @@
-import { readEnvironment } from "#server/configuration/environment/read-environment.js";
+import { readEnvironment } from "#server/configuration/environment/read-environment.ts";
 import { describe, expect, it } from "vitest";
 
 function read(variables: Readonly<Record<string, string>>) {

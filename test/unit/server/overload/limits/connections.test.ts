@@ -1,6 +1,6 @@
 import { Socket } from "node:net";
 
-import { Connections } from "#server/overload/limits/connections.js";
+import { Connections } from "#server/overload/limits/connections.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
 let connections: Connections;

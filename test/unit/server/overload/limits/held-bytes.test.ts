@@ -1,7 +1,7 @@
-import { HeldBytes } from "#server/overload/limits/held-bytes.js";
+import { HeldBytes } from "#server/overload/limits/held-bytes.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const LIMITS = {
   transferWaitMaxMs: 5000,

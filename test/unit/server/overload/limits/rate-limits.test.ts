@@ -1,13 +1,13 @@
-import { RpcError } from "#server/calls/status.js";
-import { type Caller, LOCAL_CALLER } from "#server/configuration/callers/caller.js";
-import { LIMITS } from "#server/configuration/limits.js";
-import { callerKey, streamKey } from "#server/overload/limits/caller-key.js";
-import { PeerStreamLimit } from "#server/overload/limits/peer-stream-limit.js";
-import { RateLimits, type RateLimitSettings } from "#server/overload/limits/rate-limits.js";
+import { RpcError } from "#server/calls/status.ts";
+import { type Caller, LOCAL_CALLER } from "#server/configuration/callers/caller.ts";
+import { LIMITS } from "#server/configuration/limits.ts";
+import { callerKey, streamKey } from "#server/overload/limits/caller-key.ts";
+import { PeerStreamLimit } from "#server/overload/limits/peer-stream-limit.ts";
+import { RateLimits, type RateLimitSettings } from "#server/overload/limits/rate-limits.ts";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { heapBytes } from "../../../../kit/process/heap-bytes.js";
-import { SEED } from "../../../../kit/random/seed.js";
+import { heapBytes } from "../../../../kit/process/heap-bytes.ts";
+import { SEED } from "../../../../kit/random/seed.ts";
 
 // The window is long enough that it never ends during a test.
 const WINDOW_MS = 3_600_000;

@@ -2,12 +2,12 @@ import { once } from "node:events";
 import { connect, constants, createServer, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo, Socket } from "node:net";
 
-import { Connections } from "#server/overload/limits/connections.js";
-import { resetStream } from "#server/overload/limits/reset-stream.js";
+import { Connections } from "#server/overload/limits/connections.ts";
+import { resetStream } from "#server/overload/limits/reset-stream.ts";
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../../../kit/time/eventually.js";
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { eventually } from "../../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 it("keeps the connection if only a stalled event loop has delayed the reset", async () => {
   const connections = new Connections({ connectionsMax: 1, connectionsPerCallerMax: 0 });

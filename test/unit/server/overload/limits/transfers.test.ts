@@ -9,12 +9,12 @@ import {
 } from "node:http2";
 import type { AddressInfo } from "node:net";
 
-import { HeldBytes } from "#server/overload/limits/held-bytes.js";
-import { Transfer, transferOf } from "#server/overload/limits/transfers.js";
+import { HeldBytes } from "#server/overload/limits/held-bytes.ts";
+import { Transfer, transferOf } from "#server/overload/limits/transfers.ts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../../kit/time/eventually.js";
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { eventually } from "../../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const MIB = 1024 * 1024;
 const CALL_BYTES = 16 * 1024;

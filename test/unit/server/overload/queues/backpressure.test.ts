@@ -9,13 +9,13 @@ import {
 } from "node:http2";
 import type { AddressInfo } from "node:net";
 
-import { resolveLimits } from "#server/configuration/limits.js";
-import { Backpressure } from "#server/overload/queues/backpressure.js";
+import { resolveLimits } from "#server/configuration/limits.ts";
+import { Backpressure } from "#server/overload/queues/backpressure.ts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { freePort } from "../../../../kit/process/free-port.js";
-import { eventually } from "../../../../kit/time/eventually.js";
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { freePort } from "../../../../kit/process/free-port.ts";
+import { eventually } from "../../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 let clock: ManualClock;
 let backpressure: Backpressure;

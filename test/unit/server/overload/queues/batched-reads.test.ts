@@ -8,12 +8,12 @@ import {
 } from "node:http2";
 import type { AddressInfo, Socket } from "node:net";
 
-import { BatchedReads } from "#server/overload/queues/batched-reads.js";
-import type { CallQueue } from "#server/overload/queues/call-queue.js";
+import { BatchedReads } from "#server/overload/queues/batched-reads.ts";
+import type { CallQueue } from "#server/overload/queues/call-queue.ts";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../../../kit/time/eventually.js";
-import { TestCa } from "../../../../kit/tls/certificates.js";
+import { eventually } from "../../../../kit/time/eventually.ts";
+import { TestCa } from "../../../../kit/tls/certificates.ts";
 
 const ca = new TestCa();
 const { cert, key } = ca.issue({ names: "IP:127.0.0.1" });

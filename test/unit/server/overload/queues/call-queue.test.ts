@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { CallQueue } from "#server/overload/queues/call-queue.js";
+import { CallQueue } from "#server/overload/queues/call-queue.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 let clock: ManualClock;
 let queue: CallQueue;

@@ -1,4 +1,4 @@
-import { ConcurrencyBudget, fairShare } from "#server/overload/queues/concurrency-budget.js";
+import { ConcurrencyBudget, fairShare } from "#server/overload/queues/concurrency-budget.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 

@@ -5,10 +5,10 @@ import {
   HandshakeQueue,
   SLICE,
   STALL_MS,
-} from "#server/overload/queues/handshake-queue.js";
+} from "#server/overload/queues/handshake-queue.ts";
 import { expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 function createQueue() {
   const clock = new ManualClock();

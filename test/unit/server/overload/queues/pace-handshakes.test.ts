@@ -2,17 +2,17 @@ import { once } from "node:events";
 import { type AddressInfo, connect as connectTcp, type Socket } from "node:net";
 import { connect as connectTls, createServer } from "node:tls";
 
-import { HANDSHAKE_WAIT_MAX_MS, HandshakeQueue } from "#server/overload/queues/handshake-queue.js";
+import { HANDSHAKE_WAIT_MAX_MS, HandshakeQueue } from "#server/overload/queues/handshake-queue.ts";
 import {
   HELLO_BYTES_MAX,
   paceHandshakes,
   SILENCE_MAX_MS,
-} from "#server/overload/queues/pace-handshakes.js";
+} from "#server/overload/queues/pace-handshakes.ts";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 
-import { eventually } from "../../../../kit/time/eventually.js";
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
-import { TestCa } from "../../../../kit/tls/certificates.js";
+import { eventually } from "../../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
+import { TestCa } from "../../../../kit/tls/certificates.ts";
 
 const host = "127.0.0.1";
 const ca = new TestCa("handshakes");

@@ -10,12 +10,12 @@ import {
 } from "node:http2";
 import type { AddressInfo } from "node:net";
 
-import { CallQueue } from "#server/overload/queues/call-queue.js";
-import { StreamLimit } from "#server/overload/queues/stream-limit.js";
+import { CallQueue } from "#server/overload/queues/call-queue.ts";
+import { StreamLimit } from "#server/overload/queues/stream-limit.ts";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../../../kit/time/eventually.js";
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { eventually } from "../../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 let client: ClientHttp2Session;
 let session: ServerHttp2Session;

@@ -1,10 +1,10 @@
-import type { Clock } from "#server/base/clock.js";
-import { type SheddingClass, SHEDDING_CLASS_OF } from "#server/calls/method-table.js";
-import { RpcError } from "#server/calls/status.js";
-import { resolveLimits } from "#server/configuration/limits.js";
-import { EventLoopDelay } from "#server/overload/shedding/event-loop-delay.js";
-import { LoadShedder, type SheddingLimits } from "#server/overload/shedding/load-shedder.js";
-import { SHEDDING_CLASSES } from "#server/overload/shedding/shedding-order.js";
+import type { Clock } from "#server/base/clock.ts";
+import { type SheddingClass, SHEDDING_CLASS_OF } from "#server/calls/method-table.ts";
+import { RpcError } from "#server/calls/status.ts";
+import { resolveLimits } from "#server/configuration/limits.ts";
+import { EventLoopDelay } from "#server/overload/shedding/event-loop-delay.ts";
+import { LoadShedder, type SheddingLimits } from "#server/overload/shedding/load-shedder.ts";
+import { SHEDDING_CLASSES } from "#server/overload/shedding/shedding-order.ts";
 import {
   AdminServiceService,
   RevocationServiceService,

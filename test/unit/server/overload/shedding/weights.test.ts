@@ -1,5 +1,5 @@
-import { callWeight } from "#server/overload/shedding/weights.js";
-import { catchDecodeErrors } from "#server/rpc/validation/decode-errors.js";
+import { callWeight } from "#server/overload/shedding/weights.ts";
+import { catchDecodeErrors } from "#server/rpc/validation/decode-errors.ts";
 import {
   AdminServiceService,
   BatchValidateSessionsRequest,

@@ -1,7 +1,7 @@
-import { assembleFrame } from "#server/revocations/log/event-frame.js";
-import type { RingEntry } from "#server/revocations/log/event-ring.js";
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
-import { eventCodec } from "#server/rpc/wire/event-codec.js";
+import { assembleFrame } from "#server/revocations/log/event-frame.ts";
+import type { RingEntry } from "#server/revocations/log/event-ring.ts";
+import { createTenantFilter } from "#server/revocations/log/tenant-filter.ts";
+import { eventCodec } from "#server/rpc/wire/event-codec.ts";
 import { describe, expect, it } from "vitest";
 
 function entries(count: number, bytes: number): RingEntry[] {

@@ -1,5 +1,5 @@
-import { EventRing, type RingEntry } from "#server/revocations/log/event-ring.js";
-import type { Revision } from "#server/session/revision.js";
+import { EventRing, type RingEntry } from "#server/revocations/log/event-ring.ts";
+import type { Revision } from "#server/session/revision.ts";
 import { describe, expect, it } from "vitest";
 
 function at(sequence: number, generation = 7): Revision {

@@ -1,7 +1,7 @@
-import { GroupEvents } from "#server/revocations/log/group-events.js";
-import type { RevocationEvent } from "#server/session/event.js";
-import type { Revision } from "#server/session/revision.js";
-import type { PullResult } from "#server/store/revocation-log.js";
+import { GroupEvents } from "#server/revocations/log/group-events.ts";
+import type { RevocationEvent } from "#server/session/event.ts";
+import type { Revision } from "#server/session/revision.ts";
+import type { PullResult } from "#server/store/revocation-log.ts";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 

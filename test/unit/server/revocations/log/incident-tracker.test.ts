@@ -1,9 +1,9 @@
-import { IncidentTracker } from "#server/revocations/log/incident-tracker.js";
-import type { IncidentMode } from "#server/store/incident.js";
-import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
+import { IncidentTracker } from "#server/revocations/log/incident-tracker.ts";
+import type { IncidentMode } from "#server/store/incident.ts";
+import type { PullResult, RevocationLog } from "#server/store/revocation-log.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const MODE: IncidentMode = {
   maxStalenessMs: 1_000,

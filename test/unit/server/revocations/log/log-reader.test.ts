@@ -1,12 +1,12 @@
-import { entriesAfter, type LogPage } from "#server/revocations/log/event-frame.js";
-import type { RingEntry } from "#server/revocations/log/event-ring.js";
-import { LogReader } from "#server/revocations/log/log-reader.js";
-import type { Revision } from "#server/session/revision.js";
-import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
-import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
+import { entriesAfter, type LogPage } from "#server/revocations/log/event-frame.ts";
+import type { RingEntry } from "#server/revocations/log/event-ring.ts";
+import { LogReader } from "#server/revocations/log/log-reader.ts";
+import type { Revision } from "#server/session/revision.ts";
+import type { PullResult, RevocationLog } from "#server/store/revocation-log.ts";
+import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.ts";
 import { describe, expect, it } from "vitest";
 
-import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
+import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.ts";
 
 function at(sequence: number, generation = FIRST_GENERATION): Revision {
   return { partition: 0, generation, sequence };

@@ -5,11 +5,11 @@ import {
   NO_PULLS,
   type PullQueueEvent,
   pullInFlight,
-} from "#server/revocations/log/pull-queue.js";
+} from "#server/revocations/log/pull-queue.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { repetitions } from "../../../../kit/random/scale.js";
+import { repetitions } from "../../../../kit/random/scale.ts";
 
 const SPACING_MS = 20;
 

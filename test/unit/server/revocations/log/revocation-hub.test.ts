@@ -1,8 +1,8 @@
-import { collectWithTimeout } from "#server/revocations/log/revocation-hub.js";
+import { collectWithTimeout } from "#server/revocations/log/revocation-hub.ts";
 import { describe, expect, it } from "vitest";
 
-import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
-import { WatchBench } from "../watch-bench.js";
+import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.ts";
+import { WatchBench } from "../watch-bench.ts";
 
 describe("RevocationHub", () => {
   it("pulls every partition at start and at every interval, even without notifications", async () => {

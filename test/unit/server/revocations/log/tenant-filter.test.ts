@@ -1,4 +1,4 @@
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
+import { createTenantFilter } from "#server/revocations/log/tenant-filter.ts";
 import { describe, expect, it } from "vitest";
 
 function entry(

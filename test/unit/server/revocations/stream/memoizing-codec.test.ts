@@ -1,9 +1,9 @@
-import type { EventRange } from "#server/revocations/log/watch-codec.js";
-import { memoizingCodec } from "#server/revocations/stream/memoizing-codec.js";
-import { eventCodec } from "#server/rpc/wire/event-codec.js";
+import type { EventRange } from "#server/revocations/log/watch-codec.ts";
+import { memoizingCodec } from "#server/revocations/stream/memoizing-codec.ts";
+import { eventCodec } from "#server/rpc/wire/event-codec.ts";
 import { describe, expect, it } from "vitest";
 
-import { WatchBench } from "../watch-bench.js";
+import { WatchBench } from "../watch-bench.ts";
 
 function range(partition: number, from: number, through: number): EventRange {
   return {

@@ -1,12 +1,12 @@
-import type { FrameResult } from "#server/revocations/log/event-frame.js";
-import { EventRing } from "#server/revocations/log/event-ring.js";
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
+import type { FrameResult } from "#server/revocations/log/event-frame.ts";
+import { EventRing } from "#server/revocations/log/event-ring.ts";
+import { createTenantFilter } from "#server/revocations/log/tenant-filter.ts";
 import {
   nextMessage,
   type NextStep,
   type TailView,
-} from "#server/revocations/stream/next-message.js";
-import { nextDeadlineMs, passedDeadline } from "#server/revocations/stream/stream-deadlines.js";
+} from "#server/revocations/stream/next-message.ts";
+import { nextDeadlineMs, passedDeadline } from "#server/revocations/stream/stream-deadlines.ts";
 import {
   requestReconnect,
   changeCursors,
@@ -17,8 +17,8 @@ import {
   joinAtStart,
   startWriting,
   type StreamState,
-} from "#server/revocations/stream/stream-state.js";
-import type { Revision } from "#server/session/revision.js";
+} from "#server/revocations/stream/stream-state.ts";
+import type { Revision } from "#server/session/revision.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
 const MAX_STALENESS_MS = 3000;

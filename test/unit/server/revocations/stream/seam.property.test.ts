@@ -1,10 +1,10 @@
-import { compareRevisions, type Revision } from "#server/session/revision.js";
+import { compareRevisions, type Revision } from "#server/session/revision.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { repetitions } from "../../../../kit/random/scale.js";
-import { byPartition, FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
-import { WatchBench } from "../watch-bench.js";
+import { repetitions } from "../../../../kit/random/scale.ts";
+import { byPartition, FIRST_GENERATION, ScriptedLog } from "../scripted-log.ts";
+import { WatchBench } from "../watch-bench.ts";
 
 type Command =
   | { readonly kind: "append"; readonly partition: number; readonly count: number }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { ScriptedLog } from "../scripted-log.js";
-import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.js";
+import { ScriptedLog } from "../scripted-log.ts";
+import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.ts";
 
 describe("a watcher that does not read", () => {
   it("has one pending write and nothing else buffered for it (I16)", async () => {

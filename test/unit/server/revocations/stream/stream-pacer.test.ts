@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { describe, expect, it } from "vitest";
 
-import { MAX_STALENESS_MS, ScriptedSink, WatchBench } from "../watch-bench.js";
+import { MAX_STALENESS_MS, ScriptedSink, WatchBench } from "../watch-bench.ts";
 
 const STREAMS = 64;
 

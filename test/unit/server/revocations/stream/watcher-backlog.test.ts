@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { at } from "../scripted-log.js";
-import { ScriptedSink, WatchBench } from "../watch-bench.js";
+import { at } from "../scripted-log.ts";
+import { ScriptedSink, WatchBench } from "../watch-bench.ts";
 
 describe("a watcher behind the ring", () => {
   it("waits indefinitely for the store, and serves the other partitions meanwhile", async () => {

@@ -1,10 +1,10 @@
 import {
   TooManyWatchersError,
   WatchDrainingError,
-} from "#server/revocations/stream/watcher-registry.js";
+} from "#server/revocations/stream/watcher-registry.ts";
 import { describe, expect, it } from "vitest";
 
-import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.js";
+import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.ts";
 
 describe("WatcherRegistry", () => {
   it("refuses a watcher above its limit, and admits one again when another has left", async () => {

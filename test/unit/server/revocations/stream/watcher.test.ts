@@ -1,9 +1,9 @@
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
+import { createTenantFilter } from "#server/revocations/log/tenant-filter.ts";
 import { ResetReason } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { at, FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
-import { MAX_STALENESS_MS, ScriptedSink, WatchBench } from "../watch-bench.js";
+import { at, FIRST_GENERATION, ScriptedLog } from "../scripted-log.ts";
+import { MAX_STALENESS_MS, ScriptedSink, WatchBench } from "../watch-bench.ts";
 
 describe("Watcher", () => {
   it("sends Opened first, with the head of every partition, and replays no events", async () => {

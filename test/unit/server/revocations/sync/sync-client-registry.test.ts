@@ -1,11 +1,11 @@
-import { clientKey } from "#server/revocations/stream/watcher-types.js";
+import { clientKey } from "#server/revocations/stream/watcher-types.ts";
 import {
   SyncClientRegistry,
   type SyncReport,
-} from "#server/revocations/sync/sync-client-registry.js";
+} from "#server/revocations/sync/sync-client-registry.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 let clock: ManualClock;
 let streaming: Set<string>;

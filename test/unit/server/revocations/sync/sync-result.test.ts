@@ -1,10 +1,10 @@
-import type { SyncResult } from "#server/revocations/sync/sync-result.js";
-import type { Revision } from "#server/session/revision.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import type { SyncResult } from "#server/revocations/sync/sync-result.ts";
+import type { Revision } from "#server/session/revision.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import { describe, expect, it } from "vitest";
 
-import { at, FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
-import { WatchBench } from "../watch-bench.js";
+import { at, FIRST_GENERATION, ScriptedLog } from "../scripted-log.ts";
+import { WatchBench } from "../watch-bench.ts";
 
 function rangeOf(result: SyncResult, partition: number): SyncResult["ranges"][number] | undefined {
   return result.ranges.find(({ through }) => through.partition === partition);

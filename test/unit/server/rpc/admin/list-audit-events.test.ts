@@ -1,7 +1,7 @@
-import { listAuditEvents } from "#server/rpc/admin/list-audit-events.js";
-import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
-import type { AuditPage, AuditQuery, AuditTrail } from "#server/store/audit-trail.js";
-import { MemoryAudit } from "#server/store/memory/audit/memory-audit.js";
+import { listAuditEvents } from "#server/rpc/admin/list-audit-events.ts";
+import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.ts";
+import type { AuditPage, AuditQuery, AuditTrail } from "#server/store/audit-trail.ts";
+import { MemoryAudit } from "#server/store/memory/audit/memory-audit.ts";
 import { ListAuditEventsRequest, type ListAuditEventsResponse } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 

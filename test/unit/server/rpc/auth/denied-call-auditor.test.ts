@@ -1,13 +1,13 @@
-import { silentLog } from "#server/base/log.js";
-import { RpcError } from "#server/calls/status.js";
-import { LOCAL_CALLER } from "#server/configuration/callers/caller.js";
-import { DeniedCallAuditor } from "#server/rpc/auth/denied-call-auditor.js";
-import type { AuditTrail, DeniedCall } from "#server/store/audit-trail.js";
-import { StoreUnavailableError } from "#server/store/store-error.js";
+import { silentLog } from "#server/base/log.ts";
+import { RpcError } from "#server/calls/status.ts";
+import { LOCAL_CALLER } from "#server/configuration/callers/caller.ts";
+import { DeniedCallAuditor } from "#server/rpc/auth/denied-call-auditor.ts";
+import type { AuditTrail, DeniedCall } from "#server/store/audit-trail.ts";
+import { StoreUnavailableError } from "#server/store/store-error.ts";
 import { Metadata } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const REFUSAL = new RpcError("CALLER_NOT_ALLOWED", "no");
 const CALL = {

@@ -1,8 +1,8 @@
-import { HealthService } from "#server/rpc/health/health-service.js";
+import { HealthService } from "#server/rpc/health/health-service.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { CollectedLog } from "../../../../kit/telemetry/collected-log.js";
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { CollectedLog } from "../../../../kit/telemetry/collected-log.ts";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const READY = "info ready: health checks now return SERVING";
 

@@ -1,15 +1,15 @@
-import { toRpcError } from "#server/calls/status.js";
-import { CallerDirectory } from "#server/configuration/callers/caller-directory.js";
-import type { Role } from "#server/configuration/callers/caller.js";
-import { LoadShedder } from "#server/overload/shedding/load-shedder.js";
-import { Authentication } from "#server/rpc/auth/authentication.js";
-import { AdmissionControl } from "#server/rpc/pipeline/admission-control.js";
-import { UndecodableRequest } from "#server/rpc/validation/decode-errors.js";
+import { toRpcError } from "#server/calls/status.ts";
+import { CallerDirectory } from "#server/configuration/callers/caller-directory.ts";
+import type { Role } from "#server/configuration/callers/caller.ts";
+import { LoadShedder } from "#server/overload/shedding/load-shedder.ts";
+import { Authentication } from "#server/rpc/auth/authentication.ts";
+import { AdmissionControl } from "#server/rpc/pipeline/admission-control.ts";
+import { UndecodableRequest } from "#server/rpc/validation/decode-errors.ts";
 import { SessionServiceService, UpdateSessionRequest } from "@coatcheck/proto";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { hashOfKey, newServiceKey } from "../../../../kit/deployment/callers.js";
+import { hashOfKey, newServiceKey } from "../../../../kit/deployment/callers.ts";
 
 const { path } = SessionServiceService.createSession;
 const KEY = newServiceKey();

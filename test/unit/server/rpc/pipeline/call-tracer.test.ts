@@ -1,13 +1,13 @@
-import { CallTracer } from "#server/rpc/pipeline/call-tracer.js";
-import { inSteps, SESSIONS_PER_STEP } from "#server/store/steps.js";
-import { StoreFullError } from "#server/store/store-error.js";
-import { activeTraces, traceScript, withTraces } from "#server/tracing/active-traces.js";
+import { CallTracer } from "#server/rpc/pipeline/call-tracer.ts";
+import { inSteps, SESSIONS_PER_STEP } from "#server/store/steps.ts";
+import { StoreFullError } from "#server/store/store-error.ts";
+import { activeTraces, traceScript, withTraces } from "#server/tracing/active-traces.ts";
 import { Metadata } from "@grpc/grpc-js";
 import { SpanStatusCode } from "@opentelemetry/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { traceService } from "../../../../kit/telemetry/service-traces.js";
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { traceService } from "../../../../kit/telemetry/service-traces.ts";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const TRACE_ID = "ab".repeat(16);
 const PARENT = `00-${TRACE_ID}-${"cd".repeat(8)}`;

@@ -1,10 +1,10 @@
-import { RpcError } from "#server/calls/status.js";
-import { LOCAL_CALLER } from "#server/configuration/callers/caller.js";
-import { parseSubscription } from "#server/rpc/revocation/subscription.js";
-import type { PositionedRequest } from "#server/rpc/validation/watch-rules.js";
+import { RpcError } from "#server/calls/status.ts";
+import { LOCAL_CALLER } from "#server/configuration/callers/caller.ts";
+import { parseSubscription } from "#server/rpc/revocation/subscription.ts";
+import type { PositionedRequest } from "#server/rpc/validation/watch-rules.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const NOW_MS = 1_763_000_000_000;
 const HOUR_US = 3_600_000_000n;

@@ -1,8 +1,8 @@
-import { estimateSessions } from "#server/rpc/session/estimate-sessions.js";
-import type { FindQuery, FindStep } from "#server/store/commands/read-sessions.js";
+import { estimateSessions } from "#server/rpc/session/estimate-sessions.ts";
+import type { FindQuery, FindStep } from "#server/store/commands/read-sessions.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 const FILTER = { tenantId: "acme", createdBeforeMs: undefined, dataContains: [] };
 

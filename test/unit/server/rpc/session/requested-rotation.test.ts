@@ -1,9 +1,9 @@
-import { deriveSuccessor } from "#server/rpc/session/requested-rotation.js";
-import { parseToken, tokenDigest } from "#server/session/token.js";
+import { deriveSuccessor } from "#server/rpc/session/requested-rotation.ts";
+import { parseToken, tokenDigest } from "#server/session/token.ts";
 import { RotateSessionRequest } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { TOKEN_VECTORS } from "../../../token-vectors.js";
+import { TOKEN_VECTORS } from "../../../token-vectors.ts";
 
 describe("the successor token of a rotation", () => {
   it.each(TOKEN_VECTORS.successors)(

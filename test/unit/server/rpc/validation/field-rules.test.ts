@@ -1,15 +1,15 @@
-import { FIND_RULES } from "#server/rpc/validation/admin-rules.js";
+import { FIND_RULES } from "#server/rpc/validation/admin-rules.ts";
 import {
   findViolation,
   CLOCK_SKEW_MS,
   enforceRules,
   type RuleTable,
-} from "#server/rpc/validation/field-rules.js";
+} from "#server/rpc/validation/field-rules.ts";
 import {
   REVOKE_RULES,
   REVOKE_SUBJECT_RULES,
   revokeTenantRules,
-} from "#server/rpc/validation/revoke-rules.js";
+} from "#server/rpc/validation/revoke-rules.ts";
 import {
   BATCH_RULES,
   BEGIN_LOGIN_RULES,
@@ -23,7 +23,7 @@ import {
   UPDATE_RULES,
   UPDATE_SUBJECT_RULES,
   VALIDATE_RULES,
-} from "#server/rpc/validation/session-rules.js";
+} from "#server/rpc/validation/session-rules.ts";
 import {
   type InitiatingEntity,
   TouchSessionsRequest_Item,

@@ -2,8 +2,8 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { SnippetPackage } from "../../../../kit/docs/snippets.js";
-import { ROOT } from "../../../../kit/process/child.js";
+import { SnippetPackage } from "../../../../kit/docs/snippets.ts";
+import { ROOT } from "../../../../kit/process/child.ts";
 
 /*
  * Without a rule, a new field would be accepted at any size and silently dropped. The compiler must
@@ -22,7 +22,7 @@ interface Message {
 `;
 
 function program(fields: string): string {
-  const rules = join(ROOT, "server/src/rpc/validation/field-rules.js");
+  const rules = join(ROOT, "server/src/rpc/validation/field-rules.ts");
   return `import { rulesOf } from "${rules}";\n${MESSAGE}\nexport const RULES = rulesOf<Message>({ ${fields} });`;
 }
 

@@ -1,5 +1,5 @@
-import { encodeSyncResponse, eventCodec, toWireEvent } from "#server/rpc/wire/event-codec.js";
-import type { RevocationEvent } from "#server/session/event.js";
+import { encodeSyncResponse, eventCodec, toWireEvent } from "#server/rpc/wire/event-codec.ts";
+import type { RevocationEvent } from "#server/session/event.ts";
 import {
   ResetReason,
   RevocationEventKind,

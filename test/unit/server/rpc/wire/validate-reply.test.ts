@@ -2,11 +2,11 @@ import {
   encodeRejection,
   encodeValidateReply,
   validForMs,
-} from "#server/rpc/wire/validate-reply.js";
-import { millisToDuration, toWireRevision } from "#server/session/codec/convert.js";
-import { encodeSessionData, sessionOf } from "#server/store/codec/session-codec.js";
-import type { SessionRecord } from "#server/store/commands/session-record.js";
-import type { ValidateReply } from "#server/store/commands/validate-session.js";
+} from "#server/rpc/wire/validate-reply.ts";
+import { millisToDuration, toWireRevision } from "#server/session/codec/convert.ts";
+import { encodeSessionData, sessionOf } from "#server/store/codec/session-codec.ts";
+import type { SessionRecord } from "#server/store/commands/session-record.ts";
+import type { ValidateReply } from "#server/store/commands/validate-session.ts";
 import {
   Session,
   SessionState,
@@ -16,7 +16,7 @@ import {
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { repetitions } from "../../../../kit/random/scale.js";
+import { repetitions } from "../../../../kit/random/scale.ts";
 
 const NOW_MS = 1_800_000_000_123;
 const instant = fc.integer({ min: 0, max: 4_000_000_000_000 });

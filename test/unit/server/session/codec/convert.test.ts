@@ -7,8 +7,8 @@ import {
   toWireOutcome,
   toWireReason,
   toWireTrigger,
-} from "#server/session/codec/convert.js";
-import type { ValidationOutcome } from "#server/session/outcome.js";
+} from "#server/session/codec/convert.ts";
+import type { ValidationOutcome } from "#server/session/outcome.ts";
 import {
   BindingMode,
   InitiatingEntity,
@@ -18,7 +18,7 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { enumMembers, internalName } from "../../../../kit/clients/wire-enums.js";
+import { enumMembers, internalName } from "../../../../kit/clients/wire-enums.ts";
 
 // A table with two names swapped still compiles and still round-trips, so each number is compared
 // with its name in the contract.

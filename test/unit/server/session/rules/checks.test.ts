@@ -1,4 +1,4 @@
-import { evaluateBinding, evaluateRequirements } from "#server/session/rules/checks.js";
+import { evaluateBinding, evaluateRequirements } from "#server/session/rules/checks.ts";
 import { describe, expect, it } from "vitest";
 
 // test/store/contract/rules covers the comparisons. These two cases exist only in TypeScript,

@@ -1,4 +1,4 @@
-import { findExpiry, idleDeadlineMs } from "#server/session/rules/liveness.js";
+import { findExpiry, idleDeadlineMs } from "#server/session/rules/liveness.ts";
 import { describe, expect, it } from "vitest";
 
 // test/store/contract/rules covers deadlines and touches.

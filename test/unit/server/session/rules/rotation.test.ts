@@ -1,5 +1,5 @@
-import { rotateImmediately, rotateWithGrace } from "#server/session/rules/rotation.js";
-import { findToken, type TokenSlots } from "#server/session/rules/token-slots.js";
+import { rotateImmediately, rotateWithGrace } from "#server/session/rules/rotation.ts";
+import { findToken, type TokenSlots } from "#server/session/rules/token-slots.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 

@@ -1,4 +1,4 @@
-import { applySessionLimit } from "#server/session/rules/session-limit.js";
+import { applySessionLimit } from "#server/session/rules/session-limit.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 

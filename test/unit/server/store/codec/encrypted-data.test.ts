@@ -1,7 +1,7 @@
 import { createSecretKey } from "node:crypto";
 
-import { decryptSessionData, encryptSessionData } from "#server/store/codec/encrypted-data.js";
-import { encodeSessionData } from "#server/store/codec/session-codec.js";
+import { decryptSessionData, encryptSessionData } from "#server/store/codec/encrypted-data.ts";
+import { encodeSessionData } from "#server/store/codec/session-codec.ts";
 import { Session } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 

@@ -1,6 +1,6 @@
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-import { mintSessionId } from "#server/session/token.js";
-import type { CreateCommand } from "#server/store/commands/create-session.js";
+import { DEFAULT_POLICY } from "#server/session/policy.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import type { CreateCommand } from "#server/store/commands/create-session.ts";
 
 export const PARTITION = 5;
 

@@ -1,16 +1,16 @@
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-import { mintSessionId } from "#server/session/token.js";
-import type { IdempotentRequest } from "#server/store/commands/common.js";
+import { DEFAULT_POLICY } from "#server/session/policy.ts";
+import { mintSessionId } from "#server/session/token.ts";
+import type { IdempotentRequest } from "#server/store/commands/common.ts";
 import {
   createMemoryStore,
   type MemoryStore,
   type MemoryStoreOptions,
-} from "#server/store/memory/memory-store.js";
-import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.js";
+} from "#server/store/memory/memory-store.ts";
+import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.ts";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
-import { CAUSE, createCommand, PARTITION } from "./commands.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
+import { CAUSE, createCommand, PARTITION } from "./commands.ts";
 
 const stores: MemoryStore[] = [];
 

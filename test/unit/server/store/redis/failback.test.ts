@@ -1,8 +1,8 @@
 // When a voter consents to electing a superseded primary (P-145).
 
-import { silentLog } from "#server/base/log.js";
-import { Failback } from "#server/store/redis/votes/failback.js";
-import { ManualClock } from "#server/testing/manual-clock.js";
+import { silentLog } from "#server/base/log.ts";
+import { Failback } from "#server/store/redis/votes/failback.ts";
+import { ManualClock } from "#server/testing/manual-clock.ts";
 import { expect, it, vi } from "vitest";
 
 const KNOWN_EPOCH = 4;

@@ -1,7 +1,7 @@
-import { HeldRecords } from "#server/store/redis/held-records.js";
+import { HeldRecords } from "#server/store/redis/held-records.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.ts";
 
 /** Holds `count` records of one size, and returns how many of them remain. */
 function remainingOf(count: number, bytes: number): number {

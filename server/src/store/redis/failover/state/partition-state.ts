@@ -1,13 +1,13 @@
-import type { Clock } from "../../../../base/clock.js";
-import type { Keyring } from "../../../../session/cipher.js";
-import type { RevocationEvent } from "../../../../session/event.js";
-import { PARTITION_COUNT, partitionAt } from "../../../../session/partition.js";
-import { TimeFloor } from "../../../time-floor.js";
-import { decodeEvents } from "../../scripts/decode-event.js";
-import { type Reply, ReplyList } from "../../scripts/reply.js";
-import { LatestIncidents } from "./latest-incidents.js";
-import type { RecentEvents } from "./recent-events.js";
-import { RecentImports } from "./recent-imports.js";
+import type { Clock } from "../../../../base/clock.ts";
+import type { Keyring } from "../../../../session/cipher.ts";
+import type { RevocationEvent } from "../../../../session/event.ts";
+import { PARTITION_COUNT, partitionAt } from "../../../../session/partition.ts";
+import { TimeFloor } from "../../../time-floor.ts";
+import { decodeEvents } from "../../scripts/decode-event.ts";
+import { type Reply, ReplyList } from "../../scripts/reply.ts";
+import { LatestIncidents } from "./latest-incidents.ts";
+import type { RecentEvents } from "./recent-events.ts";
+import { RecentImports } from "./recent-imports.ts";
 
 /*
  * Tracks what this authority instance has learned about each partition: its time, the latest

@@ -1,7 +1,7 @@
-import type { Clock } from "../../../../base/clock.js";
-import type { RevocationEvent } from "../../../../session/event.js";
-import { PARTITION_COUNT, partitionAt } from "../../../../session/partition.js";
-import { compareRevisions, type Revision } from "../../../../session/revision.js";
+import type { Clock } from "../../../../base/clock.ts";
+import type { RevocationEvent } from "../../../../session/event.ts";
+import { PARTITION_COUNT, partitionAt } from "../../../../session/partition.ts";
+import { compareRevisions, type Revision } from "../../../../session/revision.ts";
 
 /*
  * Remembers the recent revocation events that this authority instance wrote or read.

@@ -1,5 +1,5 @@
-import type { Clock } from "../../../../base/clock.js";
-import type { Revision } from "../../../../session/revision.js";
+import type { Clock } from "../../../../base/clock.ts";
+import type { Revision } from "../../../../session/revision.ts";
 
 /**
  * The maximum number of mappings per partition, which limits the memory that a bulk import takes.

@@ -1,13 +1,13 @@
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
-import { reapSessions } from "#server/store/memory/cleanup.js";
-import { createSession } from "#server/store/memory/create-session.js";
-import { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
-import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
+import { DEFAULT_POLICY } from "#server/session/policy.ts";
+import type { RevocationScope } from "#server/store/commands/revoke-sessions.ts";
+import { reapSessions } from "#server/store/memory/cleanup.ts";
+import { createSession } from "#server/store/memory/create-session.ts";
+import { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
+import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.ts";
 import { describe, expect, it, vi } from "vitest";
 
-import { ManualClock } from "../../../../../kit/time/manual-clock.js";
-import { CAUSE, createCommand, PARTITION } from "../commands.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.ts";
+import { CAUSE, createCommand, PARTITION } from "../commands.ts";
 
 function open(): { readonly partition: MemoryPartition; readonly clock: ManualClock } {
   const clock = new ManualClock();

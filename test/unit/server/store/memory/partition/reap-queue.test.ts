@@ -1,4 +1,4 @@
-import { ReapQueue } from "#server/store/memory/partition/reap-queue.js";
+import { ReapQueue } from "#server/store/memory/partition/reap-queue.ts";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 

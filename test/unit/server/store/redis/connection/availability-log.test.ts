@@ -1,11 +1,11 @@
 import {
   type ConnectionState,
   AvailabilityLog,
-} from "#server/store/redis/connection/availability-log.js";
+} from "#server/store/redis/connection/availability-log.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { CollectedLog } from "../../../../../kit/telemetry/collected-log.js";
-import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+import { CollectedLog } from "../../../../../kit/telemetry/collected-log.ts";
+import { ManualClock } from "../../../../../kit/time/manual-clock.ts";
 
 const PULL = "pull_revocations";
 

@@ -1,8 +1,8 @@
-import { ClusterMoves } from "#server/store/redis/connection/cluster-moves.js";
+import { ClusterMoves } from "#server/store/redis/connection/cluster-moves.ts";
 import { Cluster, Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.ts";
 
 describe("a script that a moving slot refuses", () => {
   it("is retried with increasing delays for most of the caller's one-second deadline", async () => {

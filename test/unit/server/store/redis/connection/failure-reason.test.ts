@@ -1,4 +1,4 @@
-import { explainReason, failureReason } from "#server/store/redis/connection/failure-reason.js";
+import { explainReason, failureReason } from "#server/store/redis/connection/failure-reason.ts";
 import { describe, expect, it } from "vitest";
 
 /** Builds an error like those from Redis, the operating system or the Redis driver. */

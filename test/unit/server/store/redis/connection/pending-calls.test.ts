@@ -1,7 +1,7 @@
-import { PendingCalls } from "#server/store/redis/connection/pending-calls.js";
+import { PendingCalls } from "#server/store/redis/connection/pending-calls.ts";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.ts";
 
 const CALL = { queue: 0, weight: 1 };
 

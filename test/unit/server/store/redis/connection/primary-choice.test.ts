@@ -1,4 +1,4 @@
-import { choosePrimary } from "#server/store/redis/connection/primary-choice.js";
+import { choosePrimary } from "#server/store/redis/connection/primary-choice.ts";
 import { expect, it } from "vitest";
 
 /** Reads "a1" as the node a with epoch 1. A capital letter is a Sentinel outside the URL. */

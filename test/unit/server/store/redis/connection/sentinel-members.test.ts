@@ -1,4 +1,4 @@
-import { SentinelMembers } from "#server/store/redis/connection/sentinel-members.js";
+import { SentinelMembers } from "#server/store/redis/connection/sentinel-members.ts";
 import { expect, it } from "vitest";
 
 /** A letter is an address. Its capital is another address of the same Sentinel. */

@@ -1,4 +1,4 @@
-import { checkVersion } from "#server/store/redis/doctor/version.js";
+import { checkVersion } from "#server/store/redis/doctor/version.ts";
 import { describe, expect, it } from "vitest";
 
 describe("the minimum server version (S-38)", () => {

@@ -1,8 +1,8 @@
-import { LossReport } from "#server/store/redis/failover/loss-report.js";
+import { LossReport } from "#server/store/redis/failover/loss-report.ts";
 import { describe, expect, it } from "vitest";
 
-import { CollectedLog } from "../../../../../kit/telemetry/collected-log.js";
-import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+import { CollectedLog } from "../../../../../kit/telemetry/collected-log.ts";
+import { ManualClock } from "../../../../../kit/time/manual-clock.ts";
 
 describe("the logging of timeline changes", () => {
   it("writes one line for all partitions with the same finding", () => {

@@ -1,12 +1,12 @@
-import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { TrustMode } from "#server/store/redis/connection/trust-mode.js";
-import { reassertEvents } from "#server/store/redis/failover/replay-events.js";
-import { PartitionState } from "#server/store/redis/failover/state/partition-state.js";
-import { RecentEvents } from "#server/store/redis/failover/state/recent-events.js";
-import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.ts";
+import { TrustMode } from "#server/store/redis/connection/trust-mode.ts";
+import { reassertEvents } from "#server/store/redis/failover/replay-events.ts";
+import { PartitionState } from "#server/store/redis/failover/state/partition-state.ts";
+import { RecentEvents } from "#server/store/redis/failover/state/recent-events.ts";
+import { createKeySpace } from "#server/store/redis/scripts/keys.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.ts";
 
 const PARTITION = 3;
 const START_MS = 1_800_000_000_000;

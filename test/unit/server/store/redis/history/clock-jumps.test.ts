@@ -1,7 +1,7 @@
-import { reportClockJump } from "#server/store/redis/history/clock-jumps.js";
+import { reportClockJump } from "#server/store/redis/history/clock-jumps.ts";
 import { expect, it } from "vitest";
 
-import { CollectedLog } from "../../../../../kit/telemetry/collected-log.js";
+import { CollectedLog } from "../../../../../kit/telemetry/collected-log.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -4,14 +4,14 @@ import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
-import { Journal } from "#server/store/redis/journal/journal.js";
-import { eventsOf, SEGMENT_BYTES, summarize } from "#server/store/redis/journal/segment.js";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.ts";
+import { Journal } from "#server/store/redis/journal/journal.ts";
+import { eventsOf, SEGMENT_BYTES, summarize } from "#server/store/redis/journal/segment.ts";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { CollectedLog } from "../../../../../kit/telemetry/collected-log.js";
-import { eventually } from "../../../../../kit/time/eventually.js";
-import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+import { CollectedLog } from "../../../../../kit/telemetry/collected-log.ts";
+import { eventually } from "../../../../../kit/time/eventually.ts";
+import { ManualClock } from "../../../../../kit/time/manual-clock.ts";
 
 const HOUR_MS = 3_600_000;
 const LIFETIME_MS = 12 * HOUR_MS;

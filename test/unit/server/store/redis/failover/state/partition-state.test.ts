@@ -1,8 +1,8 @@
-import { PartitionState } from "#server/store/redis/failover/state/partition-state.js";
-import { RecentEvents } from "#server/store/redis/failover/state/recent-events.js";
+import { PartitionState } from "#server/store/redis/failover/state/partition-state.ts";
+import { RecentEvents } from "#server/store/redis/failover/state/recent-events.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../../../kit/time/manual-clock.ts";
 
 const PARTITION = 3;
 const START_MS = 1_800_000_000_000;

@@ -1,8 +1,8 @@
-import type { RevocationEvent } from "#server/session/event.js";
-import { RecentEvents } from "#server/store/redis/failover/state/recent-events.js";
+import type { RevocationEvent } from "#server/session/event.ts";
+import { RecentEvents } from "#server/store/redis/failover/state/recent-events.ts";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../../kit/time/manual-clock.js";
+import { ManualClock } from "../../../../../../kit/time/manual-clock.ts";
 
 const PARTITION = 5;
 const RETENTION_MS = 300_000;
