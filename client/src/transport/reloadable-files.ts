@@ -49,6 +49,10 @@ export class OptionFile {
         "it is binary, or UTF-16 without a byte-order mark: save it as text in UTF-8",
       );
     }
+    // These are the dashes of a PEM block in UTF-8, read as UTF-16. OpenSSL would skip the block.
+    if (text.includes("\u2d2d\u2d2d")) {
+      throw this.unusable("it continues in UTF-8 after a part in UTF-16: save it all as UTF-8");
+    }
     return text
       .split(/\r\n?|\n/)
       .map((line) => line.trim())
@@ -128,7 +132,6 @@ export class ReloadableFiles<Value> {
     });
   }
 
-  /** `Routes` calls it through a union of types. */
   close(): void {
     this.#timer?.cancel();
   }

@@ -25,6 +25,10 @@ export function readPem(bytes: Buffer, label: "CERTIFICATE" | "PRIVATE KEY"): st
   // Trimming each line also removes the byte-order marks of concatenated files.
   const lines = decodePem(bytes).split("\n");
   const pem = lines.map((line) => line.trim()).join("\n");
+  // These are the dashes of a block in UTF-8, read as UTF-16. OpenSSL would skip the block.
+  if (pem.includes("\u2d2d\u2d2d")) {
+    throw new PemError("continues in UTF-8 after a part in UTF-16: save it all as UTF-8");
+  }
   if (!pem.includes(`${label}-----`)) {
     throw new PemError(isDer(bytes) ? BINARY : `has no ${label} in PEM`);
   }

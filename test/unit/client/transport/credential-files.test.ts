@@ -142,6 +142,16 @@ describe("the SDK's certificate files", () => {
     );
   });
 
+  it("are refused if a certificate in UTF-8 was appended to one in UTF-16", () => {
+    const path = join(ca.folder, "mixed");
+    writeFileSync(
+      path,
+      Buffer.concat([Buffer.from(`\ufeff${String(ca.cert)}`, "utf16le"), ca.cert]),
+    );
+
+    expect(() => openRoots(path)).toThrow("after a part in UTF-16: save it all as UTF-8");
+  });
+
   it("do not keep a process alive", async () => {
     const options = { ...BASE, credentials: identity().files.credentials };
     const path = join(ca.folder, "idle.mjs");

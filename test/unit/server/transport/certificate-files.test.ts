@@ -43,6 +43,13 @@ describe("PEM files", () => {
     expect(readCertificates(bundle)).toEqual(Buffer.concat([cert, ca.cert]));
   });
 
+  it("are refused if a certificate in UTF-8 was appended to one in UTF-16", () => {
+    const marked = Buffer.from(`\ufeff${String(cert)}`, "utf16le");
+    const bundle = write("mixed", Buffer.concat([marked, ca.cert]));
+
+    expect(() => readCertificates(bundle)).toThrow("after a part in UTF-16: save it all as UTF-8");
+  });
+
   it.each(["pkcs8", "sec1"] as const)("name the passphrase of a key in %s", (type) => {
     const options = { type, format: "pem", cipher: "aes-128-cbc", passphrase: "hunter2" } as const;
     const path = write("key", createPrivateKey(key).export(options));
