@@ -97,25 +97,21 @@ export class SessionObject {
     return #id in this ? this.#id : (undefined as never);
   }
 
-  /** The application calls it. */
   save(done?: Done): this {
     this.#operations.save(this, done);
     return this;
   }
 
-  /** The application calls it. */
   reload(done?: Done): this {
     this.#operations.reload(done);
     return this;
   }
 
-  /** The application calls it. */
   regenerate(done?: Done): this {
     this.#operations.regenerate(done);
     return this;
   }
 
-  /** The application calls it. */
   destroy(done?: Done): this {
     this.#operations.destroy(done);
     return this;

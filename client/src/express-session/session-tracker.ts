@@ -134,11 +134,7 @@ export class SessionTracker implements Operations {
     });
   }
 
-  /**
-   * Throws if a call with this session would act for the user whom an unsaved login replaces.
-   *
-   * Called through `VisitState.sessionData`.
-   */
+  /** Throws if a call with this session would act for the user whom an unsaved login replaces. */
   expectSameUser(): void {
     const subject = this.#state.session?.subject ?? "";
     let user: string | undefined;

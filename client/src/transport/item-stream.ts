@@ -214,8 +214,6 @@ export class ItemStream {
   /**
    * True if there is credit for an item of this partition. A partition may hold no more credit than
    * is still free, so frozen partitions always leave some for the others.
-   *
-   * Called through an interface in item-backlog.ts.
    */
   hasCapacityFor(partition: number): boolean {
     return (

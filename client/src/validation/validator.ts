@@ -565,7 +565,7 @@ function failsOnEstimate(
   return verdict.kind === "refused" && verdict.outcome === "authentication-too-old";
 }
 
-/** True if the authority has not checked the delegation token, as when a proxy drops it (P-149). */
+/** True for a response that no authority gives to a delegation token that it has checked (P-149). */
 function ignoresDelegation(
   { isDelegated }: Pick<ValidationInput, "isDelegated">,
   { outcome, delegationValidForMs }: ValidationReply,

@@ -157,7 +157,7 @@ func check(req *pb.ValidateSessionRequest, res *pb.ValidateSessionResponse, elap
 	case elapsed >= bound:
 		return errors.New("the response arrived later than the staleness bound")
 	case outcome == pb.ValidationOutcome_VALIDATION_OUTCOME_MALFORMED && req.GetDelegationToken() != "":
-		return errors.New("the authority is too old to validate delegation tokens")
+		return errors.New("the authority did not check the delegation token")
 	case outcome != pb.ValidationOutcome_VALIDATION_OUTCOME_VALID:
 		return &RejectedError{outcome}
 	case res.GetSession() == nil:

@@ -149,7 +149,7 @@ export const DEFAULT_POLICY: SessionPolicy = {
   recoveryWindowMs: 0,
   retentionMs: 10 * MINUTE_MS,
   historyVersions: 0,
-  // Older authority instances cannot handle more than this, so an operator must opt in to more.
+  // Every validation returns the attributes, so an operator must opt in to more.
   maxAttributes: 64,
   maxAttributeBytes: 8192,
   maxPrivateAttributeBytes: 0,

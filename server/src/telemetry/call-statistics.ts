@@ -31,11 +31,7 @@ export class CallStatistics {
   /** CreateSession calls refused because of a limit, a policy or a full store, by reason. */
   readonly rejected = new Map<string, number>();
 
-  /**
-   * Counts one call.
-   *
-   * Called through the `CallMeter` interface.
-   */
+  /** Counts one call. */
   finished({ method, durationMs, code, reason }: FinishedCall): void {
     this.durations.add(method, status[code], durationMs);
     if (reason === undefined) {

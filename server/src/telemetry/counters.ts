@@ -19,38 +19,22 @@ export class Counters<Outcome extends string> {
   /** Events appended to the log by calls to this instance. */
   eventsAppended = 0;
 
-  /**
-   * Counts one validation result.
-   *
-   * Called through the `SessionCounters` interface.
-   */
+  /** Counts one validation result. */
   countOutcome(outcome: Outcome): void {
     this.outcomes.set(outcome, (this.outcomes.get(outcome) ?? 0) + 1);
   }
 
-  /**
-   * Counts validations that an SDK rejected from its cache.
-   *
-   * Called through the `SessionCounters` interface.
-   */
+  /** Counts validations that an SDK rejected from its cache. */
   countCacheRefusals(outcome: Outcome, refusals: number): void {
     this.cacheRefusals.set(outcome, (this.cacheRefusals.get(outcome) ?? 0) + refusals);
   }
 
-  /**
-   * Counts one created session.
-   *
-   * Called through the `SessionCounters` interface.
-   */
+  /** Counts one created session. */
   countCreated(): void {
     this.sessionsCreated += 1;
   }
 
-  /**
-   * Counts the sessions that a call ended, under their revocation reason, and its log events.
-   *
-   * Called through the `SessionCounters` interface.
-   */
+  /** Counts the sessions that a call ended, under their revocation reason, and its log events. */
   countRevoked(reason: string, sessions: number, events = sessions): void {
     this.countEvents(events);
     if (sessions > 0) {
@@ -58,20 +42,12 @@ export class Counters<Outcome extends string> {
     }
   }
 
-  /**
-   * Counts one result of RecoverSession.
-   *
-   * Called through the `SessionCounters` interface.
-   */
+  /** Counts one result of RecoverSession. */
   countRecovery(outcome: Outcome): void {
     this.recoveries.set(outcome, (this.recoveries.get(outcome) ?? 0) + 1);
   }
 
-  /**
-   * Counts events that were appended to the revocation log.
-   *
-   * Called through the `SessionCounters` interface.
-   */
+  /** Counts events that were appended to the revocation log. */
   countEvents(events: number): void {
     this.eventsAppended += events;
   }

@@ -53,8 +53,7 @@ class FastClock implements Clock {
 
 /** A redemption that ends when the test says so. */
 function slowProvider() {
-  let respond: (result: Tokens | Promise<Tokens>) => void = () => expect.unreachable();
-  const response = new Promise<Tokens>((resolve) => (respond = resolve));
+  const { promise: response, resolve: respond } = Promise.withResolvers<Tokens>();
   const refresh = vi.fn(() => response);
   return { refresh, respond, reached: () => eventually(() => refresh.mock.calls.length > 0) };
 }

@@ -109,8 +109,7 @@ describe("a call whose deadline passed in the queue", () => {
 describe("a creation that has to end many sessions first", () => {
   it.each(["CreateSession", "a login"])("ends no more of them once %s is cancelled", async (by) => {
     let onReached: (() => void) | undefined;
-    let release: () => void = () => undefined;
-    const held = new Promise<void>((resolve) => (release = resolve));
+    const { promise: held, resolve: release }: PromiseWithResolvers<void> = Promise.withResolvers();
     const { api } = await deployment.startAuthority({
       policies: { endless: { maxSessionsPerSubject: 0 } },
       createStore: wrappedStore({
@@ -165,8 +164,7 @@ describe("a change that waits for another change of its session", () => {
   ] as const;
 
   it.each(changes)("%s reads nothing once its caller has cancelled", async (_, kind) => {
-    let release: () => void = () => undefined;
-    const held = new Promise<void>((resolve) => (release = resolve));
+    const { promise: held, resolve: release }: PromiseWithResolvers<void> = Promise.withResolvers();
     const reads: string[] = [];
     const { api } = await deployment.startAuthority({
       createStore: wrappedStore({

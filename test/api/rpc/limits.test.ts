@@ -123,8 +123,8 @@ limits:
 
   it("is refused before its messages are read", async () => {
     const greedy = makeKey();
-    let release: (() => void) | undefined;
-    const released = new Promise<void>((resolve) => (release = resolve));
+    const { promise: released, resolve: release }: PromiseWithResolvers<void> =
+      Promise.withResolvers();
     let storeCalls = 0;
     const { address } = await deployment.startAuthority({
       configuration: `
@@ -162,7 +162,7 @@ limits:
       });
     });
     connection.destroy();
-    release?.();
+    release();
 
     expect(Number(status)).toBe(Status.RESOURCE_EXHAUSTED);
     expect((await first).outcome).toBe(ValidationOutcome.NOT_FOUND);

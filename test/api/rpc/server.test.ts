@@ -106,10 +106,7 @@ describe("draining an authority", () => {
   });
 
   it("completes calls in flight before it stops, and accepts no connection afterwards", async () => {
-    let release: () => void = () => undefined;
-    const held = new Promise<void>((resolve) => {
-      release = resolve;
-    });
+    const { promise: held, resolve: release }: PromiseWithResolvers<void> = Promise.withResolvers();
     const authority = await deployment.startAuthority({
       drainReconnectMs: 10,
       createStore: wrappedStore({ before: (method) => (method === "create" ? held : undefined) }),

@@ -212,8 +212,8 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     }
 
     it("count towards the caller's byte limit, even after a cancellation", async () => {
-      let release: () => void = () => undefined;
-      const released = new Promise<void>((resolve) => (release = resolve));
+      const { promise: released, resolve: release }: PromiseWithResolvers<void> =
+        Promise.withResolvers();
       let storeCalls = 0;
       await start(
         { transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB },

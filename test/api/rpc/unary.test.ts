@@ -251,10 +251,8 @@ describe("an abandoned call", () => {
 
   it("does not go on to the write when it is cancelled during the read", async () => {
     const { session } = await api.create();
-    let release: () => void = () => undefined;
-    const reading = new Promise<void>((resolve) => {
-      release = resolve;
-    });
+    const { promise: reading, resolve: release }: PromiseWithResolvers<void> =
+      Promise.withResolvers();
     calls = [];
     intercept.before = (method) => (method === "read" ? reading : undefined);
 
@@ -286,10 +284,8 @@ describe("an abandoned call", () => {
     const device = { id: "lost", name: "", ipAddress: "", userAgent: "" };
     const policies = { default: { maxSessionsPerSubject: 0 } };
     let batches = 0;
-    let release: () => void = () => undefined;
-    const firstBatch = new Promise<void>((resolve) => {
-      release = resolve;
-    });
+    const { promise: firstBatch, resolve: release }: PromiseWithResolvers<void> =
+      Promise.withResolvers();
     const { api: slowApi } = await deployment.startAuthority({
       policies,
       createStore: wrappedStore({

@@ -130,9 +130,9 @@ describe.each(LANGUAGES)("a %s service and a delegation token", (language) => {
     expect(await result).toBe(UNAVAILABLE);
   });
 
-  it("returns unavailable if the authority is too old to know the field", async () => {
+  it("returns unavailable if the authority does not check the delegation token", async () => {
     const { authority, token, delegation } = await start();
-    const service = await startService(language, await asOlderAuthority(authority));
+    const service = await startService(language, await ignoringDelegation(authority));
 
     expect(await service.check(delegation)).toBe(UNAVAILABLE);
     expect(await service.check(token)).toBe(VALID);
@@ -323,8 +323,8 @@ async function startService(
   return { child, url, check };
 }
 
-/** Starts a proxy that removes `delegation_token`, which an older authority ignores. */
-async function asOlderAuthority({ address }: { readonly address: string }) {
+/** Starts a proxy that removes `delegation_token` from each request. */
+async function ignoringDelegation({ address }: { readonly address: string }) {
   const proxy = await startMethodProxy(address, /^ValidateSession$/);
   proxy.interfere = (stream, forward) => {
     const chunks: Buffer[] = [];

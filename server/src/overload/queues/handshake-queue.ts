@@ -6,7 +6,10 @@ export const HANDSHAKE_WAIT_MAX_MS = 30_000;
 export const SLICE = { share: 1 / 3, maxMs: 25 };
 /** The longest time for which accepting connections may delay the next handshake. */
 export const ACCEPT_PRIORITY_MS = 20;
-/** SDKs up to release 483b531e abandon a dial after this time, but leave its socket open. */
+/**
+ * A client can abandon a dial after this time, but leave its socket open. The SDK does so if
+ * grpc-js has changed the private members with which it closes a dial.
+ */
 export const STALL_MS = 4_000;
 /**
  * More than `size` waiting handshakes within `ms` of a stall are mostly abandoned dials. For `ms`,

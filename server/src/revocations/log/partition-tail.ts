@@ -120,11 +120,7 @@ export class PartitionTail {
     return isComplete;
   }
 
-  /**
-   * Returns the next message for a cursor, from memory.
-   *
-   * Called as a `TailView`.
-   */
+  /** Returns the next message for a cursor, from memory. */
   frame(request: FrameRequest): FrameResult {
     const ring = this.#ring;
     if (ring === undefined || compareRevisions(request.scanned, ring.head) >= 0) {

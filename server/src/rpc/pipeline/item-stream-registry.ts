@@ -46,20 +46,12 @@ export class ItemStreamRegistry {
     return stream;
   }
 
-  /**
-   * Flushes a stream at the end of this turn of the event loop.
-   *
-   * Called through the `StreamOwner` interface.
-   */
+  /** Flushes a stream at the end of this turn of the event loop. */
   scheduleFlush(stream: ItemStream): void {
     if (this.#unflushed.push(stream) === 1) setImmediate(this.#flush);
   }
 
-  /**
-   * Stops counting a stream that has ended.
-   *
-   * Called through the `StreamOwner` interface.
-   */
+  /** Stops counting a stream that has ended. */
   remove(stream: ItemStream): void {
     this.#open.delete(stream);
     this.#count(stream, -1);

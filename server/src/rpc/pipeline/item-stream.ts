@@ -96,9 +96,7 @@ export class ItemStream {
     this.connection = this.#http2Stream?.session;
     this.#bufferedBytesTracker = transferOf(this.#http2Stream);
     this.#bufferedBytesTracker?.countMessages();
-    this.ended = new Promise((resolve) => {
-      this.#onEnded = resolve;
-    });
+    ({ promise: this.ended, resolve: this.#onEnded } = Promise.withResolvers());
     call.once("cancelled", () => {
       this.#markEnded();
     });

@@ -174,11 +174,7 @@ export class DelegationSigner {
     return key && { tokenFamily, validForMs, key: keyNameOf(key, caller) };
   }
 
-  /**
-   * Lists the keys for a Sync response.
-   *
-   * Called through `RevocationContext`.
-   */
+  /** Lists the keys for a Sync response. */
   keysFor(caller: Caller): string[] {
     return Array.from(this.keyring.keys.values(), (key) => keyNameOf(key, caller));
   }

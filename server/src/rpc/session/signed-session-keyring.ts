@@ -47,8 +47,6 @@ export class SignedSessionKeyring {
   /**
    * Returns the store's time, and the caller's keys unless it already has them. Call it after the
    * Sync's pulls. Only a caller with the `validator` role can Sync.
-   *
-   * Called through `RevocationContext`.
    */
   grant(caller: Caller, deploymentId: string, heldKeysId: string): SignedSessionGrant {
     const { delegationSigner, store } = this.#context;

@@ -178,7 +178,7 @@ function withDecryptedData(
   return record === reply.record ? reply : { ...reply, record };
 }
 
-/** Rejects a malformed token. For a delegation token, MALFORMED denotes an older authority (P-149). */
+/** Rejects a malformed token. For a delegation token, MALFORMED would mean unchecked (P-149). */
 export function malformedTokenResponse(
   context: SessionContext,
   { delegationToken }: ValidateSessionRequest,

@@ -116,7 +116,6 @@ export class AuthorityComponent {
     return component;
   }
 
-  /** Called as a `Component`. */
   async handle(input: AuthorityInput): Promise<readonly AuthorityOutput[]> {
     this.#outputs = [];
     this.#begin(input);
@@ -124,7 +123,6 @@ export class AuthorityComponent {
     return this.#outputs;
   }
 
-  /** Called as a `Component`. */
   fingerprint(): string {
     const followed = this.#hub.tails.slice(0, this.#store.writes.length);
     const stream = this.#stream;
@@ -141,7 +139,6 @@ export class AuthorityComponent {
     );
   }
 
-  /** Called as a `Component`. */
   view(): AuthorityView {
     return {
       committed: [...this.#store.committed],

@@ -79,7 +79,6 @@ export class ClientComponent {
     this.#cache = new ValidationCache(options.limits);
   }
 
-  /** Called as a `Component`. */
   handle(input: ClientInput): ClientOutput {
     switch (input.kind) {
       case "tick":
@@ -122,7 +121,6 @@ export class ClientComponent {
     }
   }
 
-  /** Called as a `Component`. */
   fingerprint(): string {
     const { monotonicMs: nowMs } = this.#now();
     return fingerprintState(
@@ -139,7 +137,6 @@ export class ClientComponent {
     );
   }
 
-  /** Called as a `Component`. */
   view(): ClientView {
     const now = this.#now();
     const hits: AcceptedSession[] = [];

@@ -68,7 +68,7 @@ function connectSecurely(
 ): Socket {
   const { tlsAuthority, tlsIdentity, tlsServerName, onHandshake } = credentials();
   const servername = tlsServerName ?? address.host;
-  // For compatibility, the certificate of a cluster node that the URL names may have only the IP
+  // The certificate of a cluster node that the URL names may have only the IP
   // address that the name resolves to.
   const acceptsIp =
     target.kind === "cluster" &&
