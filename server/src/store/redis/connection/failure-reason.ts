@@ -112,7 +112,8 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   TIMEOUT: "Redis did not reply in time. Check its load, the network and the CPU of this instance",
   TLS_RESET: `the server reset the TLS connection before its first reply. ${CLIENT_CERTIFICATE_ADVICE}. ${MAXCLIENTS_ADVICE}`,
   TRYAGAIN: "a slot of the Redis cluster is moving to another node",
-  WRONGPASS: "Redis rejected the user name or password. Check the Redis URL and the password file",
+  WRONGPASS:
+    "Redis rejected the user name or password. Check the Redis URL and the password file, which is read without white space around its text",
 };
 
 /** Returns the reason code of a failure. It never contains hosts, arguments or passwords. */

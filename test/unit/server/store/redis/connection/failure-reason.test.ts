@@ -66,7 +66,7 @@ describe("the reason for a Redis failure", () => {
 
   it("has an explanation, even if the code is unknown", () => {
     expect(explainReason("WRONGPASS")).toBe(
-      "Redis rejected the user name or password. Check the Redis URL and the password file",
+      "Redis rejected the user name or password. Check the Redis URL and the password file, which is read without white space around its text",
     );
     expect(explainReason("SELF_SIGNED_CERT_IN_CHAIN")).toBe(
       "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA",
