@@ -123,9 +123,10 @@ is_replica() { is_primary_elsewhere && { node ROLE | grep -qx connected || is_ol
 # Redis checks the permissions when it queues a command. Without EXEC, it runs none.
 lacks_pause() { printf '%s\n' MULTI 'CLIENT PAUSE 0 WRITE' 'CLIENT UNPAUSE' | node 2>&1 | grep -q NOPERM; }
 
-# Without a pause, a failover loses the writes of its last second.
+# Without a pause, a failover loses the writes of its last second. A replica's host needs no failover.
 require_pause() {
   lacks_pause || return 0
+  ! is_primary_elsewhere || return 0
   fail "Do not stop this host yet. The Redis user sentinel lacks the permissions to pause writes,
 so moving the primary would lose the last ones. Nothing has changed.
 Grant them on each host, with the password of the Redis user admin in REDISCLI_AUTH, and run step-down again:
@@ -190,7 +191,7 @@ switch_over() (
 
 hand_over() {
   for try in 1 2 3; do
-    if is_primary_elsewhere || { require_pause && switch_over; }; then return; fi
+    if is_primary_elsewhere || switch_over; then return; fi
     [ "$try" = 3 ] || { echo "Trying again in 30 s." >&2 && sleep 30; }
   done
   fail "Do not stop this host yet. It could not hand over the Redis primary in three tries."
@@ -199,6 +200,7 @@ hand_over() {
 step_down() {
   echo "Waiting until the other two hosts can serve alone."
   await 120 "Do not stop this host yet." is_redundant
+  require_pause
   hand_over
   await 300 "Do not stop this host yet. Its Redis node is not a replica in sync." is_replica
   await 120 "Do not stop this host yet." is_redundant
