@@ -1,3 +1,6 @@
+import { readdirSync } from "node:fs";
+import { join, parse } from "node:path";
+
 import assert from "node:assert/strict";
 
 import { readManifest, type Workspace, WORKSPACES } from "../../../scripts/release/manifests.ts";
@@ -16,7 +19,15 @@ function entriesOf(workspace: Workspace): string[] {
   const { name, exports = {} } = readManifest(ROOT, workspace);
   return Object.entries(exports)
     .filter(([, target]) => typeof target !== "string")
-    .map(([subpath]) => name + subpath.slice(1));
+    .flatMap(([subpath]) => expand(workspace, subpath))
+    .map((subpath) => name + subpath.slice(1));
+}
+
+/** A subpath that ends in `*` stands for each module in that directory of the source. */
+function expand(workspace: Workspace, subpath: string): string[] {
+  if (!subpath.endsWith("*")) return [subpath];
+  const folder = subpath.slice(0, -1);
+  return readdirSync(join(ROOT, workspace, "src", folder)).map((file) => folder + parse(file).name);
 }
 
 interface ProgramOptions {
