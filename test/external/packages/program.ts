@@ -1,7 +1,7 @@
+import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join, parse } from "node:path";
 
-import assert from "node:assert/strict";
 
 import { readManifest, type Workspace, WORKSPACES } from "../../../scripts/release/manifests.ts";
 import { ROOT } from "../../kit/process/child.ts";
