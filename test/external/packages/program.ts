@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join, parse } from "node:path";
 
-
 import { readManifest, type Workspace, WORKSPACES } from "../../../scripts/release/manifests.ts";
 import { ROOT } from "../../kit/process/child.ts";
 import { shell } from "./sandbox.ts";
