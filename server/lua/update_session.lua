@@ -25,7 +25,7 @@
 --   "SUPERSEDED" the keys of `change` that it or a later one has written; nothing written
 --   "REUSED"     the request id was used for something else
 --
--- An update that changes nothing writes nothing. Not allow-oom: facts may grow.
+-- Without `invalidate`, an update that changes nothing writes nothing. Not allow-oom: facts may grow.
 
 -- @include lib/base.lua
 
@@ -119,7 +119,7 @@ local function update_session(item, key)
     return { 'CONFLICT', text(s.version) }
   end
   local facts, private = ARGV[command.facts], ARGV[command.private]
-  if not (facts or command.idle) then
+  if not (facts or command.idle or command.invalidate) then
     return updated(s, e, place(), command.presented)
   end
   if s.subject == '' or (command.costly and not command.recoverable) then

@@ -7,6 +7,7 @@ import type { SessionAuthorityError, SessionClient } from "@coatcheck/client";
 import { tokenRefresher } from "@coatcheck/client/oidc";
 import { beforeAll, describe, expect, it } from "vitest";
 
+import { warmCache } from "../kit/clients/sdk.ts";
 import type { Deployment } from "../kit/deployment/deployment.ts";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
 import { backUp } from "../kit/redis/snapshots.ts";
@@ -72,6 +73,31 @@ describe.each(SUPPORTED)("release $name beside the current build", ({ name }) =>
   function routing(step: string) {
     return (each: string) => (each === step ? older : current);
   }
+
+  it("announces an update without options, if it handles the call (P-168)", async () => {
+    const { token, sessionId } = await logIn(current);
+    await warmCache(current, token.reveal());
+
+    await older.update(sessionId, { set: GUEST });
+
+    await eventually(() => current.peek(token) === undefined);
+    expect(await current.validate(token)).toMatchObject({ session: { version: 2 } });
+  });
+
+  it.each([{}, { invalidateCaches: true }, { invalidateCaches: false }])(
+    "shares the retries of an update with %j",
+    async (options) => {
+      const { sessionId } = await logIn(current);
+      const change = { set: GUEST, expectedVersion: 1, ...options };
+      await current.update(sessionId, { ...change, requestId: "a" });
+      await older.update(sessionId, { ...change, set: ADMIN, expectedVersion: 2, requestId: "b" });
+
+      await older.update(sessionId, { ...change, requestId: "a" });
+      const retry = { ...change, set: ADMIN, expectedVersion: 2, requestId: "b" };
+
+      expect((await current.update(sessionId, retry)).session.version).toBe(3);
+    },
+  );
 
   it.each(["demotion", "unrelated update", "write-back"])(
     "rejects an outdated update, if it handles the %s",

@@ -188,7 +188,7 @@ async function recordExpiry(
   const settings = { ...decodeSettings(attributes), oldExpiresAtMs: expiryOf(record) };
   const set = { cookie: JSON.stringify(settings) };
   try {
-    await sessions.update(sessionId, { set, expectedVersion: version, invalidateCaches: true });
+    await sessions.update(sessionId, { set, expectedVersion: version });
   } catch (error) {
     // This request does not depend on it, and the next one tries again.
     if (!(error instanceof SessionAuthorityError)) throw error;

@@ -115,7 +115,7 @@ export class SessionDirectory {
       await baseline.update(
         difference(before, after),
         { session: each, sessions, options, reporter: this.reporter },
-        (changes) => sessions.update(each.sessionId, { ...changes, invalidateCaches: true }),
+        (changes) => sessions.update(each.sessionId, changes),
       );
     }
     if (record === undefined) return;

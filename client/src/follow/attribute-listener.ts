@@ -5,10 +5,10 @@ type Attributes = Session["attributes"];
 /** The options of `follow`. */
 export interface FollowOptions {
   /**
-   * Receives the session's attributes once it is confirmed, and again after `updateSubject` or an
-   * update that invalidates caches has changed them. It receives `undefined` if they may have changed
-   * but cannot be read, as after a periodic rotation has retired the followed token. An error that
-   * it throws is logged and ignored.
+   * Receives the session's attributes once it is confirmed, and again after `update` or
+   * `updateSubject` has changed them. It receives `undefined` if they may have changed but cannot be
+   * read, as after a periodic rotation has retired the followed token. An error that it throws is
+   * logged and ignored.
    */
   readonly onAttributes?: (attributes: Session["attributes"] | undefined) => void;
 }

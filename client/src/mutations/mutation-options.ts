@@ -24,6 +24,8 @@ export interface RequestOptions {
    * A revocation with `propagation: "everywhere"` has to wait for all caches, so the SDK adds extra
    * time to the default. The extra time is `2 × staleness bound + 5 s`. If an earlier response
    * reported a longer propagation time, the SDK adds that time instead.
+   *
+   * `updateSubject` changes the sessions one by one, so the SDK adds 30 s to its default.
    */
   readonly deadlineMs?: number;
   /** Cancels the call. A change that was already sent may still take effect. */
@@ -266,11 +268,15 @@ export interface UpdateOptions extends RequestOptions, OwnerCondition {
    */
   readonly baseVersion?: number | undefined;
   /**
-   * Whether every cache must drop the session's old attributes within the staleness bound.
-   * Otherwise, other services can keep serving them until they next fetch the session. Defaults to
-   * `false`, except in the `update` method of the web adapters.
+   * By default, a change of the public attributes reaches every cache within the staleness bound.
+   *
+   * - `true` invalidates the caches even if nothing changes.
+   * - `"any-change"` also invalidates them after a write of private attributes or of the idle
+   *   timeout. It is the default of the web adapters' `update`.
+   * - `false` is for attributes that no other process reads. Other processes can then serve the old
+   *   values until their cache entry or signed session expires.
    */
-  readonly invalidateCaches?: boolean;
+  readonly invalidateCaches?: boolean | "any-change";
 }
 
 /** The options of `updateSubject`. */

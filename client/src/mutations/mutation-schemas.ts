@@ -4,6 +4,7 @@ import type { TokenLike } from "../base/token.ts";
 import {
   bytes,
   flag,
+  fromPredicate,
   header,
   instant,
   type OptionValidator,
@@ -190,7 +191,11 @@ export const UPDATE: Schema<UpdateOptions> = {
   idleTimeoutMs: LIFETIME.idleTimeoutMs,
   expectedVersion: version,
   baseVersion: version,
-  invalidateCaches: flag,
+  invalidateCaches: fromPredicate(
+    'true, false or "any-change"',
+    (input): input is boolean | "any-change" =>
+      typeof input === "boolean" || input === "any-change",
+  ),
 };
 
 export const UPDATE_SUBJECT: Schema<UpdateSubjectOptions> = {

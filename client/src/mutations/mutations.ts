@@ -163,7 +163,7 @@ export class Mutations {
         idleTimeoutMs: options.idleTimeoutMs,
         expectedVersion: options.expectedVersion,
         baseVersion: options.baseVersion,
-        invalidateCaches: options.invalidateCaches ?? false,
+        invalidateCaches: options.invalidateCaches,
         requestId: this.#calls.requestId(options),
         tokenDigest: carried && toHexDigest(carried.digest),
       },

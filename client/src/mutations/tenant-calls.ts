@@ -66,13 +66,15 @@ export class TenantCalls {
 
   /**
    * Awaits a call. If it fails with an unknown outcome, applies `mutation` in case it took effect.
+   * It does so after a version conflict too, because a retry from an outdated entry would fail again.
    */
   async invalidateIfUncertain<T>(call: Promise<T>, mutation: OwnMutation): Promise<T> {
     try {
       return await call;
     } catch (thrown) {
       const error = toSessionAuthorityError(thrown);
-      if (error.applied === "unknown") this.apply([mutation]);
+      if (error.applied === "unknown" || error.reason === "version-conflict")
+        this.apply([mutation]);
       throw error;
     }
   }

@@ -165,7 +165,7 @@ export class RefreshAttempt {
         removePrivate: [this.#heartbeatKey],
         ...(!(isHolder && writes > CHECKED_WRITES_MAX) && { expectedVersion: session.version }),
         // Otherwise other caches would keep a version that fails every compare-and-set.
-        invalidateCaches: true,
+        invalidateCaches: "any-change",
       });
       return new Map([...secrets, ...newest]);
     });

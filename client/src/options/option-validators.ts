@@ -20,7 +20,7 @@ export interface OptionValidator<Value> {
 /**
  * Creates a validator from a predicate. `expected` describes the value for the error message.
  */
-function fromPredicate<Value>(
+export function fromPredicate<Value>(
   expected: string,
   accepts: (input: unknown) => input is Value,
 ): OptionValidator<Value> {

@@ -178,7 +178,7 @@ export interface UpdateCall extends OwnerCall {
   readonly idleTimeoutMs?: number | undefined;
   readonly expectedVersion: number | undefined;
   readonly baseVersion?: number | undefined;
-  readonly invalidateCaches: boolean;
+  readonly invalidateCaches: boolean | "any-change" | undefined;
   readonly requestId: string;
   /** The digest of the session's cached token, in hex. It requests the response's `validation`. */
   readonly tokenDigest?: string | undefined;

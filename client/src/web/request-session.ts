@@ -95,9 +95,9 @@ export interface RequestSession {
    */
   rotate(options: RenewOptions): Promise<Issued>;
   /**
-   * Changes the session's attributes and returns the updated session. In this method,
-   * `invalidateCaches` defaults to `true`, so that other processes see the change. A short-lived
-   * cookie makes sure that the same browser's next request sees it. Requires the `issuer` role.
+   * Changes the session's attributes and returns the updated session. Other processes see the
+   * change within the staleness bound, and a short-lived cookie makes sure that the same browser's
+   * next request sees it. Requires the `issuer` role.
    */
   update(options: UpdateOptions): Promise<Session>;
   /**

@@ -225,7 +225,7 @@ export class SessionActions<Native> implements RequestSession {
       const { sessionId } = state.justValidated ?? (await this.#revalidate());
       try {
         const updated = await state.sessions.update(sessionId, {
-          invalidateCaches: true,
+          invalidateCaches: "any-change",
           ...options,
         });
         state.validation = validationOf(updated.session);

@@ -1401,8 +1401,8 @@ export interface UpdateSessionRequest {
   /** If set, the call fails with ABORTED unless the session has this version. */
   expectedVersion: bigint | undefined;
   /**
-   * If true, caches are notified to drop the session. Otherwise they may serve the old attributes
-   * until they next revalidate it.
+   * A change of the public attributes writes a CHANGED event, which makes caches drop the session.
+   * If this is true, so does a write of private attributes or of the idle timeout.
    */
   invalidateCaches: boolean;
   /** Idempotency key. */
@@ -1437,6 +1437,12 @@ export interface UpdateSessionRequest {
    * Other changes do not conflict.
    */
   baseVersion: bigint | undefined;
+  /**
+   * If true, a CHANGED event is written even if nothing changes. If false, a change of the public
+   * attributes is no reason for an event, so caches can serve the old ones until their `valid_for`
+   * ends. Normally leave it unset. A retry need not repeat it.
+   */
+  writeEvent: boolean | undefined;
 }
 export const UpdateSessionRequest = messages.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 

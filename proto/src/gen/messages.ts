@@ -10982,8 +10982,8 @@ export interface UpdateSessionRequest {
     | bigint
     | undefined;
   /**
-   * If true, caches are notified to drop the session. Otherwise they may serve the old attributes
-   * until they next revalidate it.
+   * A change of the public attributes writes a CHANGED event, which makes caches drop the session.
+   * If this is true, so does a write of private attributes or of the idle timeout.
    */
   invalidateCaches?:
     | boolean
@@ -11035,7 +11035,15 @@ export interface UpdateSessionRequest {
    * session since, the call fails with ABORTED, and with `base_version` in the error metadata.
    * Other changes do not conflict.
    */
-  baseVersion?: bigint | undefined;
+  baseVersion?:
+    | bigint
+    | undefined;
+  /**
+   * If true, a CHANGED event is written even if nothing changes. If false, a change of the public
+   * attributes is no reason for an event, so caches can serve the old ones until their `valid_for`
+   * ends. Normally leave it unset. A retry need not repeat it.
+   */
+  writeEvent?: boolean | undefined;
 }
 
 export interface UpdateSessionRequest_SetEntry {
@@ -17507,6 +17515,7 @@ function createBaseUpdateSessionRequest(): UpdateSessionRequest {
     idleTimeout: undefined,
     tokenSha256: Buffer.alloc(0),
     baseVersion: undefined,
+    writeEvent: undefined,
   };
 }
 
@@ -17563,6 +17572,9 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
         throw new globalThis.Error("value provided for field message.baseVersion of type uint64 too large");
       }
       writer.uint32(112).uint64(message.baseVersion);
+    }
+    if (message.writeEvent !== undefined) {
+      writer.uint32(120).bool(message.writeEvent);
     }
     return writer;
   },
@@ -17704,6 +17716,14 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
             message.baseVersion = reader.uint64() as bigint;
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.writeEvent = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -17757,6 +17777,7 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     message.baseVersion = (object.baseVersion !== undefined && object.baseVersion !== null)
       ? BigInt(object.baseVersion)
       : undefined;
+    message.writeEvent = object.writeEvent ?? undefined;
     return message;
   },
 };

@@ -2,7 +2,7 @@ import { EventEmitter, once } from "node:events";
 
 import { resolveOptions } from "#client/options/client-options.ts";
 import { createGrpcTransport } from "#client/transport/grpc-transport.ts";
-import type { SessionClient } from "@coatcheck/client";
+import type { SessionClient, UpdateOptions } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createClientOn } from "../../kit/clients/on-transport.ts";
@@ -26,6 +26,25 @@ async function warm(sessions: SessionClient, browser: Browser): Promise<void> {
   await sessions.ready();
   await browser.get("user");
 }
+
+it("an adapter's update logs an event only if it changes the session (P-168)", async () => {
+  const { sessions } = await openSite(onNode);
+  const browser = new Browser([await startApplication(onNode, sessions, {})]);
+  const { session } = await sessions.create({ subject: "ada" });
+  await browser.logIn();
+  async function head() {
+    return (await sessions.update(session.sessionId, {})).revision?.sequence ?? NaN;
+  }
+  async function eventsOf(change: UpdateOptions) {
+    const before = await head();
+    await browser.post((c) => c.update(change));
+    return (await head()) - before;
+  }
+
+  expect(await eventsOf({ set: { cart: "1" } })).toBe(1);
+  expect(await eventsOf({ set: { cart: "1" } })).toBe(0);
+  expect(await eventsOf({ idleTimeoutMs: 1_800_000 })).toBe(1);
+});
 
 describe.for(FRAMEWORKS)("after update() in %s", ([, framework]) => {
   it("the next request sees the write at another instance, even without an event", async () => {

@@ -1,5 +1,6 @@
 // A receiver's use of signed sessions (P-162 to P-166).
 
+import { subjectPartition } from "#server/session/partition.ts";
 import { forwardingHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
@@ -177,12 +178,48 @@ describe("an old signed session", () => {
     await expect((await admit(headers)).require()).rejects.toMatchObject({ status: 503 });
   });
 
+  it("does not undo an update without options at a receiver that has never seen the session", async () => {
+    const { headersOf, replica, gateway, session, clock } = await startSigning();
+    const { admit } = await replica();
+    const headers = await headersOf();
+
+    await gateway.update(session.sessionId, { set: { role: "viewer" } });
+    await clock.advance(SYNC_MS);
+
+    expect((await admit(headers)).session?.attributes.get("role")).toBe("viewer");
+  });
+
+  it.each([
+    { sessionCount: 1, usage: { used: 1, misses: 0 } },
+    { sessionCount: 150, usage: { used: 0, misses: 1, "below-floor": 1 } },
+  ])(
+    "has $usage after 300 updates of $sessionCount other sessions in its partition, with 100 cache entries",
+    async ({ sessionCount, usage }) => {
+      const { headersOf, replica, gateway, clock } = await startSigning();
+      const { client, admit } = await replica("orders", { cacheEntriesMax: 100 });
+      const headers = await headersOf();
+      const others = [];
+      for (let count = 0; others.length < sessionCount; count += 1) {
+        const subject = `user-${count}`;
+        if (subjectPartition("acme", subject) === subjectPartition("acme", "ada"))
+          others.push((await gateway.create({ subject })).session.sessionId);
+      }
+
+      for (let count = 0; count < 300; count += 1)
+        await gateway.update(others[count % sessionCount], { set: { cart: String(count) } });
+      await clock.advance(SYNC_MS);
+
+      expect((await admit(headers)).session?.subject).toBe("ada");
+      expect(usageOf(client)).toEqual(usage);
+    },
+  );
+
   it("does not undo the receiver's own update", async () => {
     const { headersOf, replica, session } = await startSigning();
     const { client, admit } = await replica("gateway");
     const headers = await headersOf(undefined, { audience: ["gateway"] });
 
-    await client.update(session.sessionId, { set: { cart: "1" } });
+    await client.update(session.sessionId, { set: { cart: "1" }, invalidateCaches: false });
 
     expect((await admit(headers)).session?.attributes.get("cart")).toBe("1");
     expect(usageOf(client)).toEqual({ used: 0, misses: 1, "own-mutation": 1 });

@@ -49,7 +49,7 @@ type Change = Pick<
   UpdateCommand,
   "expectedVersion" | "historyVersions" | "data" | "privateData" | "idleTimeoutMs" | "basis"
 > &
-  Pick<UpdateCommand, "valuesDigest">;
+  Pick<UpdateCommand, "valuesDigest" | "invalidateCaches">;
 
 /** The final result of an update, after any retries for version conflicts. */
 type FinalUpdate = Exclude<UpdateResult, { kind: "version-conflict" | "request-id-reused" }>;
@@ -102,7 +102,6 @@ async function change(
   const precondition = preconditionOf(call.caller, request);
   const shared = {
     sessionId: request.sessionId,
-    invalidateCaches: request.invalidateCaches,
     includesRecoverable: request.subjectChange && true,
     subjectChange: request.subjectChange,
     request: requestRecord({
@@ -122,7 +121,7 @@ async function change(
     call.check();
     const result = await context.store.update(Object.assign({}, shared, optimistic));
     // Any other result wrote nothing, and only a read can tell the caller why.
-    if (result.kind === "updated") return respond(context, request, { result });
+    if (result.kind === "updated") return respond(context, request, { result, sent: optimistic });
   }
   for (let attempt = 1; ; attempt += 1) {
     call.check();
@@ -133,11 +132,10 @@ async function change(
       throw sessionNotFound(request.sessionId);
     }
     call.check();
-    const result = refuseReusedId(
-      await context.store.update({ ...shared, ...changeOf(context, request, record) }),
-    );
+    const sent = changeOf(context, request, record);
+    const result = refuseReusedId(await context.store.update({ ...shared, ...sent }));
     if (result.kind !== "version-conflict") {
-      return respond(context, request, { result, before: record });
+      return respond(context, request, { result, sent, before: record });
     }
     if (missesSubjectUpdate(request, Session.decode(record.data))) throw subjectUpdateConflict();
     if (request.expectedVersion !== undefined || attempt === CONFLICT_ATTEMPTS_MAX) {
@@ -181,7 +179,8 @@ function changeOf(context: SessionContext, request: ChangeRequest, record: BaseR
   const isAllowed = isExpected(request, record) && !missesSubjectUpdate(request, session);
   if (request.subjectChange !== undefined)
     session.subjectUpdateVersion = BigInt(record.version + 1);
-  const { data, privateData } = changedData(context, request, { record, session });
+  const { data, privateData, isPublic } = changedData(context, request, { record, session });
+  const isWritten = data !== undefined || request.idleTimeout !== undefined;
   const isHeld = "basis" in record;
   const keys = request.subjectChange?.keys;
   const hasProof = data !== undefined && keys !== undefined && keys.length <= PROOF_KEYS_MAX;
@@ -191,6 +190,7 @@ function changeOf(context: SessionContext, request: ChangeRequest, record: BaseR
     historyVersions: request.subjectChange !== undefined ? 0 : policy?.historyVersions,
     data,
     privateData,
+    invalidateCaches: (request.writeEvent ?? isPublic) || (request.invalidateCaches && isWritten),
     basis: isHeld ? record.basis : undefined,
     // If the policy is no longer configured, the timeout can only be shortened.
     idleTimeoutMs: isHeld ? undefined : allowedIdleMs(request, idleLimitMs(policy ?? record)),
@@ -204,12 +204,15 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: BaseRecor
   return expectedVersion === undefined || expectedVersion === BigInt(record.version);
 }
 
-/** Returns the encoded data after the change. Both parts are undefined if nothing changes. */
+/**
+ * Returns the encoded data after the change, and whether the public attributes differ, which caches
+ * must learn (P-168). Both parts are undefined if nothing changes.
+ */
 function changedData(
   context: SessionContext,
   request: ChangeRequest,
   { record, session }: { readonly record: BaseRecord; readonly session: Session },
-): Pick<UpdateCommand, "data" | "privateData"> {
+): Pick<UpdateCommand, "data" | "privateData"> & { readonly isPublic: boolean } {
   const attributes = changeAttributes(context, {
     policy: session.policy,
     subject: session.subject,
@@ -220,9 +223,10 @@ function changedData(
   });
   const privateData = changedPrivateData(context, request, { record, session });
   const mustWrite = privateData !== undefined || request.subjectChange !== undefined;
-  if (!mustWrite && areEqual(attributes, session.attributes)) return { data: undefined };
+  const isPublic = !areEqual(attributes, session.attributes);
+  if (!mustWrite && !isPublic) return { data: undefined, isPublic };
   session.attributes = attributes;
-  return { data: encodeSessionData(session), privateData };
+  return { data: encodeSessionData(session), privateData, isPublic };
 }
 
 function changedPrivateData(
@@ -261,6 +265,7 @@ function changesPrivateAttributes({ setPrivate, removePrivate }: UpdateSessionRe
   return setPrivate.size + removePrivate.length > 0;
 }
 
+/** Omits `write_event`, because a retry may reach an instance of 0.5.0, which does not know it. */
 function effectOf(request: UpdateSessionRequest): string[] {
   const effect = [String(request.set.size)];
   for (const [key, value] of sortedAttributes(request.set)) effect.push(key, value);
@@ -278,12 +283,16 @@ function effectOf(request: UpdateSessionRequest): string[] {
 function respond(
   context: SessionContext,
   request: UpdateSessionRequest,
-  { result, before }: { readonly result: FinalUpdate; readonly before?: SessionRecord },
+  {
+    result,
+    sent,
+    before,
+  }: { readonly result: FinalUpdate; readonly sent: Change; readonly before?: SessionRecord },
 ): UpdateSessionResponse {
   switch (result.kind) {
     case "updated":
       if (
-        request.invalidateCaches ||
+        sent.invalidateCaches ||
         idleLimitMs(result.record) < idleLimitMs(before ?? result.record)
       ) {
         context.counters.countEvents(1);

@@ -362,6 +362,7 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   baseVersion: [],
   // Both true and false are valid.
   invalidateCaches: [],
+  writeEvent: [],
   requestId: [requestId((req) => req.requestId)],
   ...owner<UpdateSessionRequest>(),
 });

@@ -33,7 +33,7 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly subjectChange?: SubjectChange | undefined;
   /** The digest of that change's values, which exempts a record that still has them (P-141). */
   readonly valuesDigest?: string | undefined;
-  /** True if a `changed` event is to be appended. */
+  /** True if a `changed` event is to be appended, even if nothing else changes. */
   readonly invalidateCaches: boolean;
   readonly request: IdempotentRequest | undefined;
   readonly eventId: string;

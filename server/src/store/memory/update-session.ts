@@ -69,7 +69,11 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
     const currentToken = isCurrent ? token : undefined;
     return { kind: "updated", record: partition.snapshot(current, nowMs), revision, currentToken };
   }
-  if (command.data === undefined && command.idleTimeoutMs === undefined)
+  if (
+    command.data === undefined &&
+    command.idleTimeoutMs === undefined &&
+    !command.invalidateCaches
+  )
     return updated(record, partition.log.head);
   const { eventId, data, idleTimeoutMs } = command;
   const isShorter =
@@ -125,7 +129,8 @@ function supersededKeys(
   );
 }
 
-function orderOf(partition: MemoryPartition, name: string): number {
+/** Returns the order of the last subject-wide change of `<session id or subject> <key digest>`. */
+export function orderOf(partition: MemoryPartition, name: string): number {
   return partition.changeOrders.read(name, partition.now()) ?? 0;
 }
 

@@ -173,14 +173,23 @@ export function describeUpdate(test: ContractCase): void {
       const session = await world.create();
       await world.setTime(1_000);
 
+      const updated = mustBe(await world.update(session, { data: undefined }), "updated");
+
+      expect(updated.record).toMatchObject({ version: 1, updatedAtMs: START_MS });
+      expect(updated.revision).toEqual(world.start);
+      expect(await world.events()).toEqual([]);
+    });
+
+    test("an update without changes logs an event if invalidateCaches is set (P-168)", async (world) => {
+      const session = await world.create();
+
       const updated = mustBe(
         await world.update(session, { data: undefined, invalidateCaches: true }),
         "updated",
       );
 
-      expect(updated.record).toMatchObject({ version: 1, updatedAtMs: START_MS });
-      expect(updated.revision).toEqual(world.start);
-      expect(await world.events()).toEqual([]);
+      expect(updated.record.version).toBe(1);
+      expect(await world.events()).toMatchObject([{ kind: "changed", revision: updated.revision }]);
     });
 
     test("updating a revoked or expired session is rejected and returns its record", async (world) => {

@@ -94,3 +94,27 @@ describe("a request that must check the owner of a session", () => {
     });
   });
 });
+
+describe("an update's request", () => {
+  const empty = { set: new Map(), remove: [], setPrivate: new Map(), removePrivate: [] };
+  const call = {
+    ...empty,
+    tenantId: "acme",
+    sessionId: "s",
+    expectedVersion: undefined,
+    requestId: "",
+  };
+
+  it.each([
+    [{ set: new Map([["role", "viewer"]]) }, true],
+    [{ remove: ["role"] }, true],
+    [{ setPrivate: new Map([["lease/heartbeat", "1"]]) }, false],
+  ])(
+    "has invalidate_caches for an instance of 0.5.0 if it names public attributes",
+    (change, flag) => {
+      const request = toUpdateRequest({ ...call, ...change, invalidateCaches: undefined });
+
+      expect([request.invalidateCaches, request.writeEvent]).toEqual([flag, undefined]);
+    },
+  );
+});
