@@ -1,3 +1,4 @@
+import { toSessionAuthorityError } from "../base/errors.ts";
 import type { ProviderLogin, SessionEnd } from "../base/session.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type { CallOptions, RevocationWords } from "../transport/transport.ts";
@@ -40,6 +41,9 @@ import type { TenantCalls } from "./tenant-calls.ts";
  * settings that the documentation requires.
  */
 const REPLACED_PRIMARY_MS = 5_000;
+
+/** The default time for changing a subject's sessions, in ms. A subject can have many thousands. */
+const SUBJECT_UPDATE_MS = 30_000;
 
 /** The result of revoking a malformed token, which is not sent. */
 const NOTHING_FOUND: Revocation = {
@@ -126,8 +130,12 @@ export class Revocations {
     const { propagation, requestId } = this.#commonFields(options);
     const change = { set: toMap(options.set), remove: options.remove ?? [] };
     const call = { ...owner, ...change, propagation, requestId };
+    const sent = this.#calls.transport.updateSubject(
+      call,
+      this.#callOptions(options, SUBJECT_UPDATE_MS),
+    );
     const reply = await this.#calls.invalidateIfUncertain(
-      this.#trackPropagation(this.#calls.transport.updateSubject(call, this.#callOptions(options))),
+      this.#trackPropagation(sent).catch(explainPartialUpdate),
       { kind: "subject-uncertain", ...owner, revision: undefined },
     );
     this.#calls.apply([{ kind: "subject-uncertain", ...owner, revision: reply.revision }]);
@@ -189,12 +197,15 @@ export class Revocations {
     return reply;
   }
 
-  #callOptions(options: RevokeOptions): CallOptions {
-    if (options.propagation !== "everywhere") return this.#calls.callOptions(options);
+  #callOptions(options: RevokeOptions, workMs = 0): CallOptions {
+    if (options.propagation !== "everywhere") return this.#calls.callOptions(options, workMs);
     // Allow time for the authority to wait until all leases have expired and a replaced Redis
     // primary has stopped responding.
     const boundMs = 2 * this.#calls.synchronizer.boundMs + REPLACED_PRIMARY_MS;
-    return this.#calls.callOptions(options, Math.max(boundMs, this.#observed.effectiveWithinMs));
+    return this.#calls.callOptions(
+      options,
+      workMs + Math.max(boundMs, this.#observed.effectiveWithinMs),
+    );
   }
 
   #commonFields(options: RevokeOptions): RevocationWords {
@@ -207,6 +218,17 @@ export class Revocations {
       requestId: this.#calls.requestId(options),
     };
   }
+}
+
+/** Adds the remedies to the timeout of an `updateSubject`, and throws it. */
+function explainPartialUpdate(thrown: unknown): never {
+  const error = toSessionAuthorityError(thrown);
+  if (error.reason === "timeout" && error.applied === "unknown") {
+    error.message +=
+      "; some sessions may lack the change. A retry continues only if both calls have the same " +
+      "requestId. Otherwise retry with a longer deadlineMs, or call revokeSubject";
+  }
+  throw error;
 }
 
 function endOf(fields: RevocationWords): SessionEnd {

@@ -27,6 +27,7 @@ async function start(intercept: Intercept = {}) {
   await eventually(() => authority.isReady);
   const options = { tenantId: randomUUID() };
   return {
+    impatient: deployment.sdk(authority, { ...options, deadlineMs: 50 }),
     sessions: deployment.sdk(authority, options),
     other: deployment.sdk(authority, options),
   };
@@ -154,6 +155,16 @@ describe("updateSubject", () => {
     await sessions.update(sessionId, DEMOTE);
 
     await sessions.updateSubject("ada", DEMOTE);
+
+    expect(await sessions.history(sessionId)).toEqual([]);
+  });
+
+  it("deletes the history although it names no key", async () => {
+    const { sessions } = await start();
+    const { sessionId } = (await sessions.create({ ...ADMIN, policy: "recoverable" })).session;
+    await sessions.update(sessionId, DEMOTE);
+
+    await sessions.updateSubject("ada", {});
 
     expect(await sessions.history(sessionId)).toEqual([]);
   });
@@ -297,7 +308,58 @@ describe("a retry of a completed updateSubject", () => {
   });
 });
 
+describe("an updateSubject that takes longer than the client's deadlineMs", () => {
+  it("finishes, unless the call has a deadline of its own", async () => {
+    const intercept: Intercept = {};
+    const { sessions, impatient } = await start(intercept);
+    await sessions.create(ADMIN);
+    beforeNext(intercept, "list", () => sleep(200));
+
+    expect(await impatient.updateSubject("ada", DEMOTE)).toMatchObject({ updatedCount: 1 });
+  });
+
+  it("names the remedies if it times out", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    await sessions.create(ADMIN);
+    const stall = Promise.withResolvers();
+    beforeNext(intercept, "list", () => stall.promise);
+
+    const call = sessions.updateSubject("ada", { ...DEMOTE, deadlineMs: 500 });
+
+    await expect(call).rejects.toMatchObject({ reason: "timeout", applied: "unknown" });
+    await expect(call).rejects.toThrow(/requestId.*deadlineMs.*revokeSubject/);
+    stall.resolve(undefined);
+  });
+});
+
 describe("a retry of an incomplete updateSubject", () => {
+  it("continues where the last attempt stopped, and changes each session once", async () => {
+    const intercept: Intercept = {};
+    const { sessions } = await start(intercept);
+    for (let count = 0; count < 600; count += 50)
+      await Promise.all(Array.from({ length: 50 }, () => sessions.create(ADMIN)));
+    const demotion = { ...DEMOTE, requestId: "demotion" };
+    let result;
+
+    for (let attempt = 0; attempt < 5 && result === undefined; attempt += 1) {
+      let pages = 0;
+      intercept.before = (method) => {
+        if (method === "list" && ++pages > 6) throw new Error("out of time");
+      };
+      result = await sessions.updateSubject("ada", demotion).catch(() => undefined);
+    }
+
+    intercept.before = undefined;
+    expect(result).toMatchObject({ updatedCount: 600 });
+    const first = await sessions.list("ada", { pageSize: 500 });
+    const second = await sessions.list("ada", { pageSize: 500, pageToken: first.nextPageToken });
+    const states = [...first.sessions, ...second.sessions].map(
+      ({ version, attributes }) => `${version} ${attributes.get("role")}`,
+    );
+    expect(states).toEqual(Array.from({ length: 600 }, () => "2 guest"));
+  });
+
   it("writes only the keys that no later call has changed", async () => {
     const intercept: Intercept = {};
     const { sessions } = await start(intercept);

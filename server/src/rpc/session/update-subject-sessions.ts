@@ -31,7 +31,8 @@ import { changeSession } from "./update-session.ts";
  *
  * 1. A `changed` event for the subject refuses the logins with an earlier marker. Every other login
  *    with a marker has either created its session already, or reads the application's new values.
- * 2. The sessions are updated one by one, except for the keys that a later call has changed.
+ * 2. The sessions are updated one by one, except for the keys that a later call has changed. The
+ *    store skips the finished ones, so that a retry continues where the last attempt stopped.
  * 3. Before its update, a session can be recovered, or replaced by a login that copies its values,
  *    as a regeneration does. Both steps therefore repeat, which refuses that login or finds its
  *    session, until no session has ended before its update. A copy of outdated data is refused.
@@ -40,6 +41,9 @@ import { changeSession } from "./update-session.ts";
 
 /** How long a replaced session is still changed for its successor, whatever its retention. */
 const SUCCESSOR_WAIT_MS = 600_000;
+
+/** The most fields that one script reads to skip sessions: one for each key, and the session's end. */
+const SKIP_READS_MAX = 1024;
 
 type Target = Pick<AnnounceCommand, "tenantId" | "subject" | "request">;
 
@@ -116,12 +120,12 @@ async function updateAll(
   };
   const target = targetOf(request);
   try {
-    await updateNewlyFound(context, update);
+    await updateNewlyFound(context, update, { countsSkipped: isRetry });
     for (let pass = 0; pass < CONFLICT_ATTEMPTS_MAX; pass += 1) {
       const again = await announce(context, target);
       if (again.kind === "completed") return again;
       update.createdUntilMs = Math.max(update.createdUntilMs, again.createdUntilMs);
-      if (await updateNewlyFound(context, update)) continue;
+      if (await updateNewlyFound(context, update, { countsSkipped: false })) continue;
       if (update.failures.length > 0) throw update.failures[0];
       const result = { revision: again.revision, updatedCount: update.updatedCount };
       const completed = { ...result, order, keys: keyDigestsOf(request) };
@@ -138,16 +142,28 @@ function keyDigestsOf({ subject, set, remove }: UpdateSubjectSessionsRequest): r
   return [...set.keys(), ...remove].map((key) => keyDigest(subject, key));
 }
 
-/** Runs step 2 once. Returns true if it must run again. */
-async function updateNewlyFound(context: SessionContext, update: SubjectUpdate): Promise<boolean> {
-  const { request, foundIds, call } = update;
+/**
+ * Runs step 2 once. Returns true if it must run again. Only a retry's first pass counts the sessions
+ * that it skips, because a later one also skips those that this attempt has counted.
+ */
+async function updateNewlyFound(
+  context: SessionContext,
+  update: SubjectUpdate,
+  { countsSkipped }: { readonly countsSkipped: boolean },
+): Promise<boolean> {
+  const { request, foundIds, call, order } = update;
   const { tenantId, subject } = request;
+  const keys = keyDigestsOf(request);
+  const limit = Math.ceil(SKIP_READS_MAX / (keys.length + 1));
+  // A call without keys only deletes the history, and leaves no trace of its progress.
+  const skips = keys.length > 0 ? { order, keys, limit } : undefined;
   update.mayHaveCopies = false;
   let after: ListCursor | undefined;
   do {
     if (!call.isAwaited()) throw unfinished();
     const query = { tenantId, subject, after, limit: SESSIONS_PER_STEP, includesEnded: true };
-    const page = await context.store.list(query);
+    const page = await context.store.list({ ...query, skips });
+    if (countsSkipped) update.updatedCount += page.changedCount ?? 0;
     const ids = page.records
       .filter((record) => mayBeUsed(record) && record.createdAtMs <= update.createdUntilMs)
       .map(({ sessionId }) => sessionId)

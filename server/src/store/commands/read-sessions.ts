@@ -1,4 +1,5 @@
 import type { SessionRecord } from "./session-record.ts";
+import type { SubjectChange } from "./update-session.ts";
 
 /** A request for one page of a subject's sessions. */
 export interface ListQuery {
@@ -8,6 +9,11 @@ export interface ListQuery {
   readonly after: ListCursor | undefined;
   /** True to list the ended sessions of the index too, which include all recoverable ones. */
   readonly includesEnded?: boolean;
+  /**
+   * If set, the page begins after the leading sessions into which this change or a later one has
+   * written all its keys, unless they have ended. After `limit` of them, the page is empty.
+   */
+  readonly skips?: (SubjectChange & { readonly limit: number }) | undefined;
 }
 
 /** A request for one page of the sessions that have a label, in one partition. */
@@ -26,6 +32,8 @@ export interface ListCursor {
 export interface ListPage {
   readonly records: readonly SessionRecord[];
   readonly next: ListCursor | undefined;
+  /** With `skips`, the number of skipped sessions into which that very change has written a key. */
+  readonly changedCount?: number;
 }
 
 /** The criteria of a session search. A session must match all that are set. */

@@ -16,6 +16,7 @@ import type { MemoryPartition } from "./partition/memory-partition.ts";
 import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.ts";
 import { findLatestRecovered } from "./partition/recovery.ts";
 import type { SubjectIndex } from "./partition/session-index.ts";
+import { orderOf } from "./update-session.ts";
 
 /** The maximum number of sessions that one step skips because of their tenant or state. */
 const SKIPPED_MAX = 500;
@@ -104,9 +105,30 @@ export function hasRequest(partition: MemoryPartition, key: string): boolean {
  */
 export function listSessions(partition: MemoryPartition, query: ListQuery): ListPage {
   const index = partition.indexOf(keyDigest(query.tenantId, query.subject));
-  const { records, next } = listIndex(partition, index, query);
-  if (query.includesEnded === true) return { records, next };
-  return { records: records.filter(({ state }) => state === "active"), next };
+  const { after, changedCount, hasReachedLimit } = skipFinished(partition, index, query);
+  if (hasReachedLimit) return { records: [], next: after, changedCount };
+  const { records, next } = listIndex(partition, index, { ...query, after });
+  const listed = records.filter(({ state }) => query.includesEnded === true || state === "active");
+  return { records: listed, next, ...(query.skips && { changedCount }) };
+}
+
+/** Moves a query's cursor past the sessions that it skips, as `lua/lib/change_progress.lua` does. */
+function skipFinished(
+  partition: MemoryPartition,
+  index: SubjectIndex | undefined,
+  { skips, after }: ListQuery,
+): { after: ListQuery["after"]; changedCount: number; hasReachedLimit: boolean } {
+  const skipped = { after, changedCount: 0, hasReachedLimit: false };
+  if (skips === undefined || index === undefined) return skipped;
+  const entries = index.after(after, skips.limit);
+  for (const entry of entries) {
+    const orders = skips.keys.map((key) => orderOf(partition, `${entry.sessionId} ${key}`));
+    const hasEnded = partition.records.get(entry.sessionId)?.ended !== undefined;
+    if (hasEnded || orders.some((order) => order < skips.order)) return skipped;
+    skipped.after = entry;
+    if (orders.includes(skips.order)) skipped.changedCount += 1;
+  }
+  return { ...skipped, hasReachedLimit: entries.length === skips.limit };
 }
 
 /** Reads one page of the live and ended sessions that have a label. */

@@ -69,7 +69,7 @@ export async function hasRequest(
 }
 
 /** A request for one page of the index with the key `index`. */
-interface IndexQuery extends Pick<ListQuery, "limit" | "after" | "includesEnded"> {
+interface IndexQuery extends Pick<ListQuery, "limit" | "after" | "includesEnded" | "skips"> {
   readonly partition: number;
   readonly index: string;
 }
@@ -79,6 +79,8 @@ export async function listSessions(runner: ScriptRunner, query: ListQuery): Prom
   const { tenantId, subject } = query;
   const partition = subjectPartition(tenantId, subject);
   const index = runner.keys.index(partition, keyDigest(tenantId, subject));
+  // Only the first step of a page skips, so such a page has no further one.
+  if (query.skips !== undefined) return await listStep(runner, { ...query, partition, index });
   return await listIndex(runner, { ...query, partition, index });
 }
 
@@ -108,17 +110,23 @@ async function listIndex(runner: ScriptRunner, query: IndexQuery): Promise<ListP
 }
 
 async function listStep(runner: ScriptRunner, query: IndexQuery): Promise<ListPage> {
-  const { partition, index, limit, after, includesEnded = false } = query;
+  const { partition, index, limit, after, includesEnded = false, skips } = query;
   const reply = await runner.run("list_sessions", {
     partition,
     attempt: "list sessions",
     weight: limit,
     keys: [runner.keys.head(partition), index],
-    args: [limit, after?.sessionId ?? "", after?.createdAtMs ?? 0, ...(includesEnded ? [1] : [])],
+    args: [
+      limit,
+      after?.sessionId ?? "",
+      after?.createdAtMs ?? 0,
+      includesEnded ? 1 : "",
+      ...(skips ? [JSON.stringify(skips)] : []),
+    ],
   });
   const list = new ReplyList(reply);
   const records: SessionRecord[] = [];
-  for (let position = 2; position + 1 < list.length; position += 2) {
+  for (let position = 3; position + 1 < list.length; position += 2) {
     const sessionId = list.text(position);
     records.push(decodeRecord(sessionId, list.bytes(position + 1)));
   }
@@ -126,6 +134,7 @@ async function listStep(runner: ScriptRunner, query: IndexQuery): Promise<ListPa
   return {
     records,
     next: last === "" ? undefined : { sessionId: last, createdAtMs: list.number(1) },
+    ...(skips && { changedCount: list.number(2) }),
   };
 }
 

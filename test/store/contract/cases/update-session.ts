@@ -1,6 +1,7 @@
+import type { ListCursor } from "#server/store/commands/read-sessions.ts";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, mustBe, request, START_MS } from "../world.ts";
+import { cause, type ContractCase, mustBe, request, START_MS, SUBJECT, TENANT } from "../world.ts";
 
 export function describeUpdate(test: ContractCase): void {
   describe("updating a session", () => {
@@ -190,6 +191,46 @@ export function describeUpdate(test: ContractCase): void {
 
       expect(updated.record.version).toBe(1);
       expect(await world.events()).toMatchObject([{ kind: "changed", revision: updated.revision }]);
+    });
+
+    test("a list skips the sessions that a subject's change has finished (P-140)", async (world) => {
+      const change = { order: 5, keys: ["a", "b"] };
+      const sessions = [];
+      for (const [index, written] of [
+        change,
+        { ...change, order: 6 },
+        change,
+        { ...change, keys: ["a"] },
+        { ...change, order: 4 },
+      ].entries()) {
+        await world.setTime(index);
+        const session = await world.create({ policy: { maxSessionsPerSubject: 0 } });
+        await world.update(session, { subjectChange: written });
+        sessions.push(session);
+      }
+      const ids = sessions.map(({ sessionId }) => sessionId);
+      async function list(limit: number, after?: ListCursor) {
+        const query = { tenantId: TENANT, subject: SUBJECT, limit: 10, includesEnded: true };
+        const page = await world.store.sessions.list({
+          ...query,
+          after,
+          skips: { ...change, limit },
+        });
+        return { ...page, ids: page.records.map(({ sessionId }) => sessionId) };
+      }
+
+      expect(await list(10)).toMatchObject({ ids: ids.slice(3), changedCount: 2, next: undefined });
+      const first = await list(2);
+      expect(first).toMatchObject({ ids: [], changedCount: 1, next: { sessionId: ids[1] } });
+      expect(await list(2, first.next)).toMatchObject({ ids: ids.slice(3), changedCount: 1 });
+      const fourth = { sessionId: ids[3], createdAtMs: START_MS + 3 };
+      expect(await list(10, fourth)).toMatchObject({ ids: ids.slice(4), changedCount: 0 });
+      await world.revoke(sessions[2], {
+        cause: { ...cause("replaced"), initiatingEntity: "user" },
+      });
+      // A replaced session waits at the end of the index.
+      const fifth = { sessionId: ids[4], createdAtMs: START_MS + 4 };
+      expect(await list(10, fifth)).toMatchObject({ ids: [ids[2]], changedCount: 0 });
     });
 
     test("updating a revoked or expired session is rejected and returns its record", async (world) => {
