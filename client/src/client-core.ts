@@ -76,6 +76,7 @@ export class ClientCore {
       clock: syncClock,
       randomness,
       logger,
+      target: printableTarget(options),
       identity: { ...options, sdkVersion: SDK_VERSION },
       maxStalenessMs: options.maxStalenessMs,
       initialStalenessMs: INITIAL_STALENESS_MS,
@@ -175,10 +176,7 @@ export class ClientCore {
       },
       instantOf(this.#options.clock),
     );
-    // A target that does not look like an address could be a misplaced token or service key.
-    const [value = "its target"] =
-      /^(?=.{1,42}$|.*:)[\w.:/[\],-]+$/.exec(this.#options.target) ?? [];
-    return Object.defineProperty(status, TARGET, { value });
+    return Object.defineProperty(status, TARGET, { value: printableTarget(this.#options) });
   }
 
   async close(): Promise<void> {
@@ -249,7 +247,12 @@ export class ClientCore {
   };
 }
 
+/** Hides a target that does not look like an address, and could be a misplaced token or service key. */
+function printableTarget({ target }: ResolvedOptions): string {
+  return /^(?=.{1,42}$|.*:)[\w.:/[\],-]+$/.test(target) ? target : "its target";
+}
+
 /** Returns the options for revalidating a followed token, which must not count as activity. */
 function recheckOptionsOf({ tenantId, minRevision }: FollowerState): ValidateOptions {
-  return { tenantId, touch: false, acceptDelegation: true, ...(minRevision && { minRevision }) };
+  return { tenantId, acceptDelegation: true, ...RECHECK, ...(minRevision && { minRevision }) };
 }

@@ -235,7 +235,8 @@ export interface SessionClient extends AsyncDisposable {
    * Rejects with a {@link SessionAuthorityError} if three consecutive Sync requests fail for a
    * reason that a retry cannot fix, such as an unknown or unauthorized caller, a rejected
    * certificate or an invalid address. It also rejects if the client is closed or `signal` aborts.
-   * For any other failure it keeps waiting.
+   * For any other failure it keeps waiting. After 10 s it reports the cause once, to the `logger` or
+   * else as a process warning.
    */
   ready(options?: ReadyOptions): Promise<void>;
   /**

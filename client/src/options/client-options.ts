@@ -147,7 +147,10 @@ export interface SessionClientOptions {
    * than a call for each. With `false`, each is a unary call. Defaults to `true`.
    */
   readonly batching?: boolean;
-  /** Receives state changes and warnings, never tokens. By default, the client logs nothing. */
+  /**
+   * Receives state changes and warnings, never tokens. Without it, the client emits a process warning
+   * only for a problem that nothing else would reveal, such as a `ready()` that keeps waiting.
+   */
   readonly logger?: Logger;
   /**
    * The OpenTelemetry provider for the SDK's metrics. Without it, the same numbers are available

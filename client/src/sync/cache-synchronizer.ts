@@ -21,6 +21,8 @@ interface CacheSynchronizerOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger | undefined;
+  /** The authority's address, in a form that is safe to log. */
+  readonly target: string;
   /** How this client identifies itself to the authority. */
   readonly identity: Pick<WatchCall, "tenantIds" | "clientName" | "instanceId" | "sdkVersion">;
   /** The longest staleness bound that is accepted from the authority, in ms. */
@@ -39,6 +41,8 @@ interface CacheSynchronizerOptions {
 
 /** How often `ready` rechecks the state, in ms. The timer also keeps the process alive. */
 const RECHECK_MS = 1_000;
+/** How long `ready` waits before it warns, in ms. */
+const READY_WARNING_MS = 10_000;
 
 /**
  * Keeps the cache up to date by running the Sync loop, which guarantees the staleness bound, and
@@ -63,6 +67,8 @@ export class CacheSynchronizer {
   #lifecycle: "idle" | "running" | "closed" = "idle";
   #staleReport: StaleAcceptReport = { allowsStaleResults: false, staleAcceptCount: 0 };
   #isCachingStopped = false;
+  /** True if a warning has been given since `ready` last resolved. */
+  #hasWarnedOfWait = false;
   #lastState: Freshness = "cold";
 
   constructor(options: CacheSynchronizerOptions) {
@@ -147,6 +153,7 @@ export class CacheSynchronizer {
     });
     this.start();
     const { persistent: earlierFailure } = this.#failures;
+    const warnAtMs = this.#options.clock.monotonicMs() + READY_WARNING_MS;
     while (!this.#isReady()) {
       const { persistent: failure } = this.#failures;
       if (failure !== undefined && failure !== earlierFailure)
@@ -159,8 +166,10 @@ export class CacheSynchronizer {
         const reason = last === undefined ? "" : ` (last failure: ${last.cause})`;
         throw notReadyError(`the AbortSignal was aborted${reason}`, { reason: "cancelled" });
       }
+      if (this.#options.clock.monotonicMs() >= warnAtMs) this.#warnOfWait();
       await this.#nextChange(signal);
     }
+    this.#hasWarnedOfWait = false;
   }
 
   /** Records that a caller accepts stale results. The next Sync reports this to the authority. */
@@ -179,6 +188,17 @@ export class CacheSynchronizer {
       ...this.#staleReport,
       staleAcceptCount: this.#staleReport.staleAcceptCount + count,
     };
+  }
+
+  /** Warns even without a logger, because a service that awaits `ready` would hang silently. */
+  #warnOfWait(): void {
+    if (this.#hasWarnedOfWait) return;
+    this.#hasWarnedOfWait = true;
+    const { logger, target } = this.#options;
+    const message = `ready() has waited ${READY_WARNING_MS / 1_000} s for the authority at ${target}, and keeps waiting`;
+    const why = this.#failures.describe();
+    if (logger !== undefined) logger.warn(message, { why });
+    else process.emitWarning(`Coatcheck: ${message}: ${why}`);
   }
 
   async #nextChange(signal: AbortSignal | undefined): Promise<void> {

@@ -56,6 +56,11 @@ const ROUTINE_DRAIN_MS = 1_000;
 /** The maximum number of log lines per minute, however often the cause changes. */
 const LINES_PER_MINUTE = 5;
 
+const NO_RESPONSE = "no Sync request has finished";
+const NO_STORE = "store-unavailable (the authority cannot reach Redis)";
+const UNCONFIRMED =
+  "the authority responds, but cannot confirm its revocation log; check its connection to Redis";
+
 /**
  * Tracks why Syncs or the watch stream are failing, and logs each change of cause once. It has no
  * timer, so a rate-limited line is logged on a later call.
@@ -91,6 +96,14 @@ export class FailureTracker {
     return this.#persistentFailures < PERSISTENT_FAILURES_MIN
       ? undefined
       : this.#currentErrors.get("sync");
+  }
+
+  /** Explains why the cache is not fresh, in words that are safe to log. */
+  describe(): string {
+    const error = this.#currentErrors.get("sync");
+    if (error === undefined) return this.#syncedAt === undefined ? NO_RESPONSE : UNCONFIRMED;
+    if (error.connectionFailure !== undefined) return `${causeOf(error)} (${error.message})`;
+    return error.reason === "store-unavailable" ? NO_STORE : error.reason;
   }
 
   /** Records that a Sync failed, or that the stream ended. */

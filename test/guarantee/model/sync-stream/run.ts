@@ -91,6 +91,7 @@ export class Run {
       clock,
       randomness: { fraction: () => 0.5, requestId: () => "", secret: () => Buffer.alloc(0) },
       logger: undefined,
+      target: "model",
       identity: { tenantIds: [], clientName: "model", instanceId: "1", sdkVersion: "0" },
       maxStalenessMs: L_MS,
       initialStalenessMs: L_MS,

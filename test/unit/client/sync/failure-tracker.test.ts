@@ -45,6 +45,18 @@ describe("the SDK's report of Sync and stream failures", () => {
     expect(lines.slice(1)).toEqual(["receiving revocations from the authority again"]);
   });
 
+  it("explains a wait by the latest Sync, and never with the peer's message", () => {
+    const { report } = createTracker();
+    report.recordFailure("stream", authorityError("too-many-watchers"));
+    expect(report.describe()).toBe("no Sync request has finished");
+
+    report.recordFailure("sync", authorityError("caller-unknown"));
+    expect(report.describe()).toBe("caller-unknown");
+
+    report.recordSuccess("sync");
+    expect(report.describe()).toMatch(/^the authority responds, .* Redis$/);
+  });
+
   it("logs a draining instance only if retries find no other", () => {
     const { clock, report, lines } = createTracker();
     report.recordFailure("stream", authorityError("draining"));
