@@ -135,7 +135,10 @@ export interface SessionClient extends AsyncDisposable {
    * session's policy sets `history_versions`.
    */
   history(sessionId: string, options?: GetOptions): Promise<readonly AttributeVersion[]>;
-  /** Returns one page of a subject's live sessions, oldest first. It always calls the authority. */
+  /**
+   * Returns one page of a subject's live sessions, oldest first. Any page can be short or empty, so
+   * continue until `nextPageToken` is `undefined`. It always calls the authority.
+   */
   list(subject: SubjectLike, options?: ListOptions): Promise<SessionPage>;
   /**
    * Finds the live and ended sessions that were created with `label`, and the session that was

@@ -17,9 +17,7 @@ export function deviceRoutes(sessions: SessionClient): Router {
 
   routes.get("/devices", async (req, res) => {
     const { subject } = await req.coatcheck.require();
-    // One page is enough, because the default policy limits a user to three sessions.
-    const { sessions: own } = await sessions.list(subject);
-    res.send(devicesPage(req, own));
+    res.send(devicesPage(req, await listAll(sessions, subject)));
   });
 
   routes.post("/devices/:sessionId/end", async (req, res) => {
@@ -41,6 +39,18 @@ export function deviceRoutes(sessions: SessionClient): Router {
   });
 
   return routes;
+}
+
+/** Reads every page, because the newest sessions are on the last one. */
+async function listAll(sessions: SessionClient, subject: string): Promise<Session[]> {
+  const all: Session[] = [];
+  let pageToken = "";
+  do {
+    const listed = await sessions.list(subject, { pageToken });
+    all.push(...listed.sessions);
+    pageToken = listed.nextPageToken ?? "";
+  } while (pageToken !== "");
+  return all;
 }
 
 function devicesPage(req: Request, own: readonly Session[]): string {

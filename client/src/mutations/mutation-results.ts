@@ -21,7 +21,7 @@ export interface CreatedSession {
 
 /** A page of live sessions, oldest first. */
 export interface SessionPage {
-  /** The sessions on this page. */
+  /** The sessions on this page. It can be empty even if further pages have sessions. */
   readonly sessions: readonly Session[];
   /** The `pageToken` for the next page, or `undefined` on the last page. */
   readonly nextPageToken: string | undefined;

@@ -48,6 +48,15 @@ describe("the shop, over two instances", () => {
     await eventually(async () => (await ada.read(two)).includes("Total: €840"));
   });
 
+  it("lists every device of a user who has more than one page of them", async () => {
+    const { one, sessions } = await startTwoShops();
+    const laptop = await new Shopper().logIn(one);
+    for (let count = 0; count < 60; count += 1)
+      await sessions.create({ subject: "ada", policy: "unlimited" });
+
+    expect((await laptop.read(`${one}/devices`)).match(/\/devices\/[^/"]+\/end/g)).toHaveLength(60);
+  });
+
   it("ends a user's own device, and not another user's", async () => {
     const { one, two, sessions } = await startTwoShops();
     const laptop = await new Shopper().logIn(one);

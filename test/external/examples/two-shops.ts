@@ -28,7 +28,10 @@ interface TwoShops {
 /** Starts an authority and two instances, each with its own cache, until the test ends. */
 export async function startTwoShops(users = new Users()): Promise<TwoShops> {
   // An outage shows only after the staleness bound.
-  const authority = await deployment.startAuthority(PRODUCTION_TIMING.authority);
+  const authority = await deployment.startAuthority({
+    ...PRODUCTION_TIMING.authority,
+    policies: { unlimited: { maxSessionsPerSubject: 0 } },
+  });
   const network = await deployment.startProxy(authority);
   const reminders: string[] = [];
   const options = {
