@@ -5,7 +5,7 @@ Copy this file into your project, and run `pip install "pyjwt[crypto]"`.
     verifier = Verifier("http://127.0.0.1:7480/.well-known/jwks.json", "https://shop.example", "shop")
     result = verifier.verify(request.headers.get("x-session-assertion"))
     if result.kind == "valid":
-        print(result.claims.get("sub"), result.claims["sid"])
+        print(result.claims["sub"], result.claims["sid"])
 """
 
 import http.client
@@ -34,8 +34,8 @@ class Verification(NamedTuple):
     """The result of a verification. `kind` is one of:
 
     - "valid": `claims` holds the user's identity.
-    - "invalid": `reason` is "no-assertion", "refused" or "expired". An expired assertion means
-      that the request took too long, not that the session has ended.
+    - "invalid": `reason` is "no-assertion", "refused", "expired" or "anonymous". An expired
+      assertion means that the request took too long, not that the session has ended.
     - "unavailable": respond with 503. `reason` is "keys" if the public keys could not be fetched,
       or "clock" if the local clock is behind the edge's.
     """
@@ -52,11 +52,14 @@ class _KeysUnavailable(Exception):
 class Verifier:
     """Verifies assertions. Create one per process; it is thread-safe.
 
-    `clock_tolerance_s` extends the time for which a revoked session can be accepted. The
+    `clock_tolerance_s` extends the time for which a revoked session can be accepted.
+    `allow_anonymous` also accepts an anonymous session, whose claims have no "sub". The
     constructor raises ValueError for an invalid argument.
     """
 
-    def __init__(self, jwks_url, issuer, audience, *, clock_tolerance_s=0, keys_max_age_s=30):
+    def __init__(
+        self, jwks_url, issuer, audience, *, allow_anonymous=False, clock_tolerance_s=0, keys_max_age_s=30
+    ):
         if not re.match(r"https://|http://(localhost|127\.0\.0\.1|\[::1\])(:\d+)?/", jwks_url):
             raise ValueError("jwks_url must be an https URL, or an http URL on a loopback address")
         if not issuer or not audience:
@@ -67,6 +70,7 @@ class Verifier:
             raise ValueError(f"keys_max_age_s must be from 0 to 600, got {keys_max_age_s}")
         self._url = urlsplit(jwks_url)
         self._expected = {"algorithms": ["EdDSA"], "issuer": issuer, "audience": audience}
+        self._allows_anonymous = allow_anonymous
         self._tolerance_s = clock_tolerance_s
         self._keys_max_age_s = keys_max_age_s
         self._fetched = ({}, -math.inf)
@@ -95,6 +99,8 @@ class Verifier:
             return Verification("invalid", "expired")
         if claims["iat"] > now + SKEW_MAX_S:
             return Verification("unavailable", "clock")
+        if not claims.get("sub") and not self._allows_anonymous:
+            return Verification("invalid", "anonymous")
         return Verification("valid", claims=claims)
 
     def _key(self, kid):

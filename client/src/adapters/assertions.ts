@@ -2,7 +2,7 @@ import { createRemoteJWKSet, customFetch, errors, jwtVerify, type JWTVerifyGetKe
 
 import { type Clock, systemClock } from "../base/clock.ts";
 import { InvalidArgumentError } from "../base/invalid-argument.ts";
-import { name, numberInRange, withMethods } from "../options/option-validators.ts";
+import { flag, name, numberInRange, withMethods } from "../options/option-validators.ts";
 import { readOptions, type Schema } from "../options/read-options.ts";
 
 /**
@@ -26,7 +26,7 @@ export interface AssertionClaims {
   readonly exp: number;
   /** The session id. */
   readonly sid: string;
-  /** The session's subject. It is absent for an anonymous session. */
+  /** The session's subject. It is absent for an anonymous session, which needs `allowAnonymous`. */
   readonly sub?: string;
   /** The tenant that the session belongs to. */
   readonly tenant: string;
@@ -58,6 +58,12 @@ export interface VerifierOptions {
    */
   readonly audience: string;
   /**
+   * Also accepts the assertion of an anonymous session, which has no `sub`. The edge signs these for
+   * rules with `session: any` or `optional`. By default, they are `invalid` with the outcome
+   * `anonymous`.
+   */
+  readonly allowAnonymous?: boolean;
+  /**
    * How long an expired assertion is still accepted, up to 1,000 ms. A revoked session can be
    * accepted for this much longer than the staleness bound. Defaults to 0.
    */
@@ -85,9 +91,10 @@ export type Verification =
       /**
        * `no-assertion` if none was passed, and `refused` if its signature or claims are wrong.
        * `expired` means that the assertion expired before it was verified, although the session may
-       * still be valid.
+       * still be valid. `anonymous` means that the session has no subject, and the verifier lacks
+       * `allowAnonymous`.
        */
-      readonly outcome: "no-assertion" | "expired" | "refused";
+      readonly outcome: "no-assertion" | "expired" | "refused" | "anonymous";
     }
   | {
       /** The assertion could not be checked. Respond with 503. */
@@ -103,6 +110,7 @@ const VERIFIER: Schema<VerifierOptions> = {
   jwksUrl: name,
   issuer: name,
   audience: name,
+  allowAnonymous: flag,
   clockToleranceMs: numberInRange(0, 1_000, "ms"),
   keysMaxAgeMs: numberInRange(0, 600_000, "ms"),
   clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
@@ -129,7 +137,7 @@ export function createAssertionVerifier(
   given: VerifierOptions,
 ): (assertion: unknown) => Promise<Verification> {
   const options = readOptions(given, VERIFIER);
-  const { clock = systemClock, clockToleranceMs = 0 } = options;
+  const { clock = systemClock, clockToleranceMs = 0, allowAnonymous = false } = options;
   const keys = remoteKeys(options);
   const expected = {
     algorithms: ["EdDSA"],
@@ -149,6 +157,8 @@ export function createAssertionVerifier(
       if (nowMs >= claims.exp * 1_000 + clockToleranceMs)
         return { kind: "invalid", outcome: "expired" };
       if (claims.iat * 1_000 > nowMs + SKEW_MAX_MS) return { kind: "unavailable", reason: "clock" };
+      if ((claims.sub ?? "") === "" && !allowAnonymous)
+        return { kind: "invalid", outcome: "anonymous" };
       return { kind: "valid", claims };
     } catch (error) {
       if (error instanceof KeysUnavailableError) return { kind: "unavailable", reason: "keys" };

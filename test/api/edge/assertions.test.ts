@@ -48,6 +48,15 @@ function expiryOf(assertion: string): number {
 }
 
 describe("a signed assertion from the edge (S-63)", () => {
+  it("of a guest is valid only with allowAnonymous, even if its audience matches", async () => {
+    const rules = { public: { session: "optional", audience: "orders" } };
+    const setup = await startEdgeDeployment({ rules });
+    const assertion = await fetchAssertion(setup, await setup.logIn({ anonymous: true }), "public");
+
+    expect(await verifierOf(setup)(assertion)).toEqual({ kind: "invalid", outcome: "anonymous" });
+    expect((await verifierOf(setup, { allowAnonymous: true })(assertion)).kind).toBe("valid");
+  });
+
   it.for([
     { entry: "fresh", ageMs: 0, clockToleranceMs: 0 },
     { entry: "old", ageMs: 20_000, clockToleranceMs: 0 },

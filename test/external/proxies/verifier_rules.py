@@ -14,8 +14,8 @@ from verify_assertion import Verifier
 KEYS = {kid: Ed25519PrivateKey.generate() for kid in "ab"}
 
 
-def sign(kid="a", key=None, alg="EdDSA", typ="coatcheck+jwt", **changed):
-    claims = {"iss": "edge", "aud": "shop", "sid": "s", "iat": time.time(), "exp": time.time() + 600, **changed}
+def sign(kid="a", key=None, alg="EdDSA", typ="coatcheck+jwt", user={"sub": "ada"}, **changed):
+    claims = {"iss": "edge", "aud": "shop", "sid": "s", "iat": time.time(), "exp": time.time() + 600, **user, **changed}
     return jwt.encode(claims, KEYS[kid] if key is None else key, alg, {"kid": kid, "typ": typ})
 
 
@@ -44,6 +44,11 @@ class Rules(unittest.TestCase):
             *(sign(exp=None), sign(sid=None), "a.b.c", "\udc80"),
         ):
             self.assertEqual(self.verify(forged), ("invalid", "refused", None))
+
+    def test_a_guest_needs_the_option(self):
+        for_guests = Verifier(self.url, "edge", "shop", allow_anonymous=True)
+        self.assertEqual(self.verify(sign(user={})), ("invalid", "anonymous", None))
+        self.assertEqual(for_guests.verify(sign(user={})).kind, "valid")
 
     def test_times(self):
         tolerant = Verifier(self.url, "edge", "shop", clock_tolerance_s=1)
