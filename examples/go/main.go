@@ -86,7 +86,7 @@ func validate(cache *sessioncache.Cache, fields []string) string {
 	case err == nil:
 		return fmt.Sprintf("valid: %q", session.GetSubject())
 	case errors.As(err, &rejected): // HTTP 401
-		return fmt.Sprintf("invalid: %v", rejected.Outcome)
+		return "invalid: " + rejected.Code()
 	default: // HTTP 503
 		return fmt.Sprintf("unavailable: %v", err)
 	}

@@ -63,7 +63,7 @@ func handle(cache *sessioncache.Cache, r *http.Request) (int, map[string]any) {
 
 	var rejected *sessioncache.RejectedError
 	if errors.As(err, &rejected) {
-		return http.StatusUnauthorized, map[string]any{"code": rejected.Outcome.String()}
+		return http.StatusUnauthorized, map[string]any{"code": rejected.Code()}
 	}
 	if err != nil {
 		log.Print(err)

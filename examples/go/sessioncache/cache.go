@@ -26,10 +26,22 @@ var tokenFormat = regexp.MustCompile(`^cc1_([0-9A-Za-z]{24})[0-9A-Za-z]{49}$`)
 // entriesPerSession allows for the user's token and several delegation tokens of one session.
 const entriesPerSession = 8
 
-// RejectedError reports that a token is not valid.
-type RejectedError struct{ Outcome pb.ValidationOutcome }
+// RejectedError reports that a token is not valid, or that its session is anonymous.
+type RejectedError struct {
+	Outcome pb.ValidationOutcome
+	// Anonymous is set for a live session without a subject, whose Outcome is VALID. Keep its cookie.
+	Anonymous bool
+}
 
-func (e *RejectedError) Error() string { return "token rejected: " + e.Outcome.String() }
+// Code returns "ANONYMOUS" or the outcome's name.
+func (e *RejectedError) Code() string {
+	if e.Anonymous {
+		return "ANONYMOUS"
+	}
+	return e.Outcome.String()
+}
+
+func (e *RejectedError) Error() string { return "token rejected: " + e.Code() }
 
 // Cache is safe for concurrent use.
 type Cache struct {
@@ -67,11 +79,22 @@ func New(conn grpc.ClientConnInterface, size int, options ...Option) (*Cache, er
 }
 
 // Validate returns the session of the request's token, which the caller must not modify. If the
-// token is not valid, the error is a *RejectedError. Any other error means that the token's state
-// is unknown: fail the request, but do not log the user out. Give ctx a deadline.
+// token is not valid or no user is logged in, the error is a *RejectedError. Any other error means
+// that the token's state is unknown: fail the request, but do not log the user out. Give ctx a
+// deadline.
 //
 // Pass either kind of token as req.Token. A delegation token is MALFORMED without AcceptDelegation.
 func (c *Cache) Validate(ctx context.Context, req *pb.ValidateSessionRequest) (*pb.Session, error) {
+	session, err := c.ValidateAllowingAnonymous(ctx, req)
+	if err == nil && session.GetSubject() == "" {
+		return nil, &RejectedError{Outcome: pb.ValidationOutcome_VALIDATION_OUTCOME_VALID, Anonymous: true}
+	}
+	return session, err
+}
+
+// ValidateAllowingAnonymous is like Validate, but also accepts an anonymous session. All of those
+// have the subject "", so key a guest's data by the session id.
+func (c *Cache) ValidateAllowingAnonymous(ctx context.Context, req *pb.ValidateSessionRequest) (*pb.Session, error) {
 	match := tokenFormat.FindStringSubmatch(req.GetToken())
 	damaged := pb.ValidationOutcome_VALIDATION_OUTCOME_MALFORMED
 	if c.acceptDelegation && IsDelegationToken(req.GetToken()) {
@@ -80,7 +103,7 @@ func (c *Cache) Validate(ctx context.Context, req *pb.ValidateSessionRequest) (*
 		req = asDelegation(req)
 	}
 	if match == nil {
-		return nil, &RejectedError{damaged}
+		return nil, &RejectedError{Outcome: damaged}
 	}
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(req)
 	if err != nil {
@@ -159,7 +182,7 @@ func check(req *pb.ValidateSessionRequest, res *pb.ValidateSessionResponse, elap
 	case outcome == pb.ValidationOutcome_VALIDATION_OUTCOME_MALFORMED && req.GetDelegationToken() != "":
 		return errors.New("the authority did not check the delegation token")
 	case outcome != pb.ValidationOutcome_VALIDATION_OUTCOME_VALID:
-		return &RejectedError{outcome}
+		return &RejectedError{Outcome: outcome}
 	case res.GetSession() == nil:
 		return errors.New("the authority returned VALID without a session")
 	case elapsed >= validFor(req, res):

@@ -36,7 +36,7 @@ lock = threading.Lock()
 
 
 class Invalid(Exception):
-    """The token is not valid. The argument is the outcome's name."""
+    """The token is not valid. The argument is the outcome's name, or ANONYMOUS."""
 
 
 class Unavailable(Exception):
@@ -62,6 +62,13 @@ def request_for(token):
 
 
 def validate(request):
+    session = find_session(request)
+    if session.subject == "":
+        raise Invalid("ANONYMOUS")
+    return session
+
+
+def find_session(request):
     key = hashlib.sha256(request.SerializeToString(deterministic=True)).digest()
     with lock:
         session, sent, lifetime = cache.get(key, (None, None, 0))

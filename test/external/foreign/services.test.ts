@@ -161,6 +161,19 @@ describe.each(LANGUAGES)("a %s service and a delegation token", (language) => {
   });
 });
 
+it.for(LANGUAGES)("a %s service refuses a guest on a cache miss and on a hit", async (language) => {
+  const { authority, gateway } = await start();
+  const guest = (await gateway.create({ anonymous: true })).token.reveal();
+  const tokens = [guest, await delegated(gateway, guest)];
+  const proxy = await startMethodProxy(authority.address);
+  const service = await startService(language, proxy);
+
+  for (const each of [...tokens, ...tokens])
+    expect(await service.check(each)).toBe("401 ANONYMOUS");
+
+  expect(proxy.methods).toHaveLength(tokens.length);
+});
+
 describe("the Go service with -next", () => {
   it("passes on the headers of a valid delegation token, and nothing else", async () => {
     const { authority, token, delegation } = await start();
