@@ -26,7 +26,7 @@ import type { Transport } from "./transport/transport.ts";
 import { Delegator } from "./validation/delegator.ts";
 import { TenantRefusals } from "./validation/tenant-refusals.ts";
 import { TouchReporter } from "./validation/touch-reporter.ts";
-import type { ValidateOptions } from "./validation/validate-options.ts";
+import { RECHECK, type ValidateOptions } from "./validation/validate-options.ts";
 import {
   type AdapterCounter,
   createValidationCounters,

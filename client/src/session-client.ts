@@ -87,7 +87,8 @@ import {
 export interface SessionClient extends AsyncDisposable {
   /**
    * Validates a token. The result comes from the cache if the cached entry is within the staleness
-   * bound, and from the authority otherwise.
+   * bound, and from the authority otherwise. An anonymous session is `invalid` with the outcome
+   * `anonymous`, unless you pass `allowAnonymous`.
    *
    * You can pass untrusted input as the token. `undefined`, `null` and `""` give the outcome
    * `no-token`, and any other value that is not a token gives `malformed`, both without a network

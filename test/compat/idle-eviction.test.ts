@@ -18,7 +18,6 @@ import { isSupported, releasesSince } from "./support/releases.ts";
 
 const LIMIT = 32 * 2 ** 20;
 const LONG_POLL = { timeoutMs: 240_000, intervalMs: 500 };
-const PASSIVE = { touch: false };
 const CONFIGURATION = {
   // This log allows one deletion in 1.2 s.
   limits: { ...PATIENT, log_events: 1_000 },
@@ -43,7 +42,9 @@ it.concurrent.each(releasesSince("e32ebbd9"))(
         await client.close();
         await instance.child.kill("SIGTERM");
       }
-      return { api: instance.api, client, stop };
+      // The SDK of a release accepts guests without the option, which it does not know.
+      const passive = { touch: false, ...(build === CURRENT && { allowAnonymous: true }) };
+      return { api: instance.api, client, passive, stop };
     }
     async function stateOf(partition: number): Promise<Record<string, number>> {
       const fields = Object.entries(await admin.hgetall(keys.head(partition)));
@@ -72,7 +73,9 @@ it.concurrent.each(releasesSince("e32ebbd9"))(
       const { evicted = 0, score = 0 } = before;
       const { token } = idle[evicted] ?? expect.fail("No idle session is left");
       await eventually(async () => {
-        expect(await other.client.validate(token, PASSIVE)).toMatchObject({ source: "cache" });
+        expect(await other.client.validate(token, other.passive)).toMatchObject({
+          source: "cache",
+        });
         return true;
       });
       const startedAtMs = Date.now();
@@ -101,7 +104,7 @@ it.concurrent.each(releasesSince("e32ebbd9"))(
       const after = await stateOf(0);
       expect(after["score"]).toBeGreaterThan(score);
       expect(after).toMatchObject({ began: before["began"] ?? after["began"], seen: 0 });
-      await eventually(() => other.client.peek(token, PASSIVE)?.kind !== "valid");
+      await eventually(() => other.client.peek(token, other.passive)?.kind !== "valid");
       expect(await other.client.validate(token)).toMatchObject({ outcome: "not-found" });
       for (const each of active)
         expect((await other.api.validate(each.token)).outcome).toBe(ValidationOutcome.VALID);

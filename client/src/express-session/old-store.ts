@@ -2,6 +2,7 @@ import type { Request } from "express";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
 import type { Session } from "../base/session.ts";
+import { RECHECK } from "../validation/validate-options.ts";
 import type { Validation } from "../validation/validation.ts";
 import { unsignedId } from "../web/imported-cookie.ts";
 import type { Reporter } from "../web/reporter.ts";
@@ -169,7 +170,7 @@ export async function revoke(
   const result = await orUnavailable(sessions.revoke({ token }, { reason, initiatingEntity }));
   state.validation = { kind: "invalid", outcome: "revoked" };
   if (!result.alreadyRevoked) return;
-  const checked = await sessions.validate(token, { touch: false });
+  const checked = await sessions.validate(token, RECHECK);
   if (checked.kind === "invalid" && checked.outcome === "rotated") state.validation = OVERTAKEN;
   else expectNewerCookie(state);
 }

@@ -3,6 +3,7 @@ import type { Request } from "express";
 import type { Revision } from "../base/revision.ts";
 import type { Session } from "../base/session.ts";
 import type { Predecessor } from "../mutations/mutation-options.ts";
+import { RECHECK } from "../validation/validate-options.ts";
 import { orUnavailable, type VisitState } from "../web/visit-state.ts";
 import { revokeMoved } from "./old-records.ts";
 import type { OldSessions } from "./old-store.ts";
@@ -145,7 +146,7 @@ export class SessionEnding {
     // The hint bypasses the cache, whose lag could let such a token start a new session.
     const isReplacing = reason === "replaced";
     const hint = isReplacing && { versionHint: Number.MAX_SAFE_INTEGER };
-    const checked = await sessions.validate(token, { touch: false, ...hint });
+    const checked = await sessions.validate(token, { ...RECHECK, ...hint });
     if (isReplacing && checked.kind === "valid") this.latest = checked.session;
     const isRetired = checked.kind === "invalid" && checked.outcome === "rotated" && !checked.ended;
     // A retired token must not end the session that the browser has continued with a newer one.
@@ -164,7 +165,7 @@ export class SessionEnding {
   }
 
   async lossOf(token: string | undefined): Promise<Loss> {
-    const checked = await this.#state.sessions.validate(token, { touch: false });
+    const checked = await this.#state.sessions.validate(token, RECHECK);
     if (checked.kind !== "invalid") return "other";
     if (checked.ended?.reason === "replaced") return "replaced";
     return checked.outcome === "revoked" ? "revoked" : "other";

@@ -214,7 +214,7 @@ export class SessionTracker implements Operations {
   async #reportActivity(): Promise<void> {
     const { sessions, session, token, binding, isPassive, hasResponded } = this.#state;
     if (session === undefined || isPassive) return;
-    const result = await sessions.validate(token, { binding });
+    const result = await sessions.validate(token, { binding, allowAnonymous: true });
     // Before the response, a login could replace the token, also during the old store's call.
     if (!hasResponded) return;
     if (result.kind === "valid") await this.#oldSessions.follow(this.#state);

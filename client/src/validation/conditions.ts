@@ -14,30 +14,39 @@ export interface ResolvedConditions {
   readonly requiredAmr: readonly string[];
 }
 
+/** The checks that one call asks for. */
+interface CallChecks {
+  readonly allowsAnonymous: boolean;
+  readonly conditions: ResolvedConditions | undefined;
+}
+
 export type ConditionVerdict =
   | { readonly kind: "met"; readonly bindingWarnings: readonly BindingField[] }
   | {
       readonly kind: "refused";
-      readonly outcome: Exclude<ValidationOutcome, "valid">;
+      readonly outcome: Exclude<ValidationOutcome, "valid"> | "anonymous";
       /** The enforced fields that differ, if the outcome is `binding-mismatch`. */
       readonly mismatches?: readonly BindingField[];
     };
 
 const NO_FIELDS: readonly BindingField[] = [];
 const MET: ConditionVerdict = { kind: "met", bindingWarnings: NO_FIELDS };
+const ANONYMOUS: ConditionVerdict = { kind: "refused", outcome: "anonymous" };
 
 /**
  * Checks a session in the same order as the authority: audience, binding, assurance level,
  * authentication age. All conditions must hold, and unknown data fails its condition (S-11).
+ * A guest is refused before the assurance level is checked, because it needs a login, not a step-up.
  * `ageMs` is the time since the session was fetched, and is added to the authentication's age.
  */
 export function checkConditions(
   snapshot: SessionSnapshot,
-  conditions: ResolvedConditions | undefined,
+  { allowsAnonymous, conditions }: CallChecks,
   ageMs: number,
 ): ConditionVerdict {
-  if (conditions === undefined) return MET;
   const { session } = snapshot;
+  const lacksLogin = session.subject === "" && !allowsAnonymous;
+  if (conditions === undefined) return lacksLogin ? ANONYMOUS : MET;
   const { audienceClientIds } = conditions;
   if (audienceClientIds.length > 0 && !audienceClientIds.includes(session.clientId)) {
     return { kind: "refused", outcome: "not-found" };
@@ -45,6 +54,7 @@ export function checkConditions(
   const binding = compareBinding(snapshot, conditions.binding);
   const { mismatches } = binding;
   if (mismatches.length > 0) return { kind: "refused", outcome: "binding-mismatch", mismatches };
+  if (lacksLogin) return ANONYMOUS;
   const hasMethods = conditions.requiredAmr.every((method) => session.amr.includes(method));
   if (session.aal < conditions.minAal || !hasMethods) {
     return { kind: "refused", outcome: "insufficient-aal" };

@@ -21,6 +21,7 @@ import {
   type AdapterValidateOptions,
   type Conditions,
   OUTAGE_MAX_MS,
+  RECHECK,
   TOKEN_PROOF,
   VALIDATE,
 } from "./validate-options.ts";
@@ -131,7 +132,7 @@ export class Delegator {
     const { audience: names, lifetimeMs } = options;
     const audience = [...(names ?? readArgument(names, "audience", DELEGATE.audience))].sort();
     const request = input[ADAPTER_REQUEST];
-    const given = Object.assign(options, { tenantId, touch: false });
+    const given = Object.assign(options, { tenantId }, RECHECK);
     const [{ validation, sourceEntry }, credential] = await this.#validate(token, given, request);
     if (validation.kind === "invalid") return validation;
     if (validation.kind === "unavailable") throw cannotDelegate(validation);

@@ -51,6 +51,9 @@ type ValidateBody = (
  */
 export const VALIDATE_BODIES = new WeakMap<object, ValidateBody>();
 
+/** The options with which the SDK checks a user's or a guest's token for its own purposes. */
+export const RECHECK: ValidateOptions = { touch: false, allowAnonymous: true };
+
 export const REQUIREMENTS: Schema<Requirements> = {
   minAal: notUndefined(integer(0, 3)),
   maxAuthAgeMs: notUndefined(numberInRange(0, Number.MAX_SAFE_INTEGER, "ms")),
@@ -68,6 +71,7 @@ export const VALIDATE: Schema<ValidateOptions> = {
   audienceClientIds: notUndefined(stringList(1, AUDIENCE_MAX)),
   binding: nested(BINDING),
   requirements: nested(REQUIREMENTS),
+  allowAnonymous: flag,
   touch: flag,
   acceptDelegation: flag,
   signedSession: untrustedString,
@@ -140,6 +144,11 @@ export interface ValidateOptions extends Conditions {
    * be one of the client's tenants, and is required if the client serves several.
    */
   readonly tenantId?: string;
+  /**
+   * Also accepts an anonymous session, which by default is `invalid` with the outcome `anonymous`.
+   * Every anonymous session has the subject `""`, so key a guest's data by `sessionId`.
+   */
+  readonly allowAnonymous?: boolean;
   /**
    * Whether the validation counts as activity and so extends the session's idle deadline. Defaults
    * to `true`.

@@ -54,6 +54,8 @@ export interface ValidationInput {
   /** The untrusted signed session that came with a delegation token. */
   readonly signedSession: string | undefined;
   readonly touch: boolean;
+  /** Not part of `conditions`, which most calls lack and so need not allocate. */
+  readonly allowsAnonymous: boolean;
   readonly conditions: ResolvedConditions | undefined;
   readonly minRevision: Revision | undefined;
   /** 0 if the call has no hint. */
@@ -110,6 +112,7 @@ export function parseValidationInput(
     isDelegated,
     signedSession: isDelegated && isText(signedSession) ? signedSession : undefined,
     touch: !isDelegated && (options.touch ?? true),
+    allowsAnonymous: options.allowAnonymous === true,
     conditions: input === undefined ? undefined : conditionsOf(options, isDelegated),
     minRevision: options.minRevision,
     versionHint: options.versionHint ?? 0,
@@ -143,6 +146,7 @@ export function followedInput(
     isDelegated: false,
     signedSession: undefined,
     touch: false,
+    allowsAnonymous: true,
     conditions: undefined,
     minRevision,
     versionHint: 0,

@@ -18,10 +18,12 @@ export type Validation =
       /** The token is not valid. */
       readonly kind: "invalid";
       /**
-       * Why the token is not valid. `no-token` means that none was passed. Keep the user's cookie
-       * on `rotated`, because the browser may already have the newer token.
+       * Why the token is not valid. `no-token` means that none was passed, and `anonymous` that
+       * the session has no subject and the call lacks `allowAnonymous`. Keep the user's cookie on
+       * `anonymous`, because that session is live, and on `rotated`, because the browser may
+       * already have the newer token.
        */
-      readonly outcome: Exclude<ValidationOutcome, "valid"> | "no-token";
+      readonly outcome: Exclude<ValidationOutcome, "valid"> | "no-token" | "anonymous";
       /** When and why the session ended, if known. */
       readonly ended?: SessionEnd;
     }
@@ -46,7 +48,7 @@ export type Validation =
 export interface ValidResult {
   /** The token is valid. */
   readonly kind: "valid";
-  /** The session. Check that `subject` is not empty before you treat the user as logged in. */
+  /** The session. Its `subject` can be empty only if anonymous sessions were allowed. */
   readonly session: Session;
   /** Whether the result came from the cache or from a call to the authority. */
   readonly source: "cache" | "authority";

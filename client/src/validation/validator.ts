@@ -226,7 +226,7 @@ export class Validator {
     counters.hits += 1;
     if (isOtherTenant(input, snapshot.session.tenantId))
       return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
-    const verdict = checkConditions(snapshot, input.conditions, elapsedMs);
+    const verdict = checkConditions(snapshot, input, elapsedMs);
     if (verdict.kind === "refused") return this.#refuseLiveSession(snapshot, verdict);
     if (input.touch && !this.#skipsTouch(elapsedMs, lookup.entry.touchDueAtAgeMs))
       this.#context.touchReporter.record(snapshot.session, input.digest, now);
@@ -318,7 +318,7 @@ export class Validator {
     if (minRevision !== undefined && compareRevisions(snapshot.asOf, minRevision) < 0) {
       return "retry";
     }
-    const conditionVerdict = checkConditions(snapshot, input.conditions, verdict.ageMs);
+    const conditionVerdict = checkConditions(snapshot, input, verdict.ageMs);
     if (conditionVerdict.kind === "refused")
       return this.#refuseLiveSession(snapshot, conditionVerdict);
     const isUnreported = input.touch && !flight.countsAsTouch;
@@ -510,7 +510,7 @@ export class Validator {
     const { snapshot } = entry;
     if (isOtherTenant(input, snapshot.session.tenantId))
       return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
-    const verdict = checkConditions(snapshot, input.conditions, ageMs(entry.sentAt, now));
+    const verdict = checkConditions(snapshot, input, ageMs(entry.sentAt, now));
     if (verdict.kind === "refused") return this.#refuseLiveSession(snapshot, verdict);
     counters.staleAccepts += 1;
     synchronizer.recordStaleAccept();
@@ -527,7 +527,8 @@ export class Validator {
   ): ValidationResult {
     const refusalReporter = this.#context.refusalReporters.of(tenantId);
     if (outcome === "binding-mismatch") refusalReporter?.recordMismatch(sessionId, mismatches);
-    else refusalReporter?.recordRoutine(outcome);
+    // The authority has no such outcome, and considers a guest's token valid.
+    else if (outcome !== "anonymous") refusalReporter?.recordRoutine(outcome);
     return { validation: { kind: "invalid", outcome } };
   }
 
@@ -554,14 +555,10 @@ export class Validator {
 }
 
 /** True if only the authority can tell, because a signed session's age is an upper bound (P-166). */
-function failsOnEstimate(
-  entry: CacheEntry,
-  { conditions }: ValidationInput,
-  now: Instant,
-): boolean {
-  if (entry.sendSequence !== SIGNED_SEQUENCE || conditions?.maxAuthAgeMs === undefined)
+function failsOnEstimate(entry: CacheEntry, input: ValidationInput, now: Instant): boolean {
+  if (entry.sendSequence !== SIGNED_SEQUENCE || input.conditions?.maxAuthAgeMs === undefined)
     return false;
-  const verdict = checkConditions(entry.snapshot, conditions, ageMs(entry.sentAt, now));
+  const verdict = checkConditions(entry.snapshot, input, ageMs(entry.sentAt, now));
   return verdict.kind === "refused" && verdict.outcome === "authentication-too-old";
 }
 

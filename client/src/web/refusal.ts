@@ -5,7 +5,6 @@ import type { Validation } from "../validation/validation.ts";
  * The reason why an adapter refused a request. It is either the outcome of a failed validation or
  * one of these:
  *
- * - `anonymous`: the route requires a logged-in user, but the session is anonymous.
  * - `wrong-client`: the session's client id is not in the rule's `audienceClientIds`, or a request
  *   with a delegation token tried to change or delegate its session.
  * - `cross-origin`: a browser sent the request from an untrusted origin.
@@ -14,7 +13,6 @@ import type { Validation } from "../validation/validation.ts";
  */
 export type RefusalCode =
   | Extract<Validation, { kind: "invalid" }>["outcome"]
-  | "anonymous"
   | "wrong-client"
   | "cross-origin"
   | "csrf-token"

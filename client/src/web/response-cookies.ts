@@ -1,6 +1,7 @@
 import type { Session } from "../base/session.ts";
 import type { Follow } from "../follow/followers.ts";
 import type { TenantSessions } from "../session-client.ts";
+import { RECHECK } from "../validation/validate-options.ts";
 import type { Validation } from "../validation/validation.ts";
 import { type CookieInputs, decideCookie } from "./cookie-decision.ts";
 import type { GateContext, GateRequest } from "./gate-context.ts";
@@ -78,9 +79,9 @@ export class ResponseCookies<Native> {
   check({ sessions, token }: TokenState, isRenewing: boolean): Promise<void> | undefined {
     const isShared = this.#follow !== undefined || (isRenewing && !this.isChanging);
     if (!isShared) return undefined;
-    this.#checked = sessions.peek(token, { touch: false });
+    this.#checked = sessions.peek(token, RECHECK);
     if (this.#checked !== undefined) return undefined;
-    return sessions.validate(token, { touch: false }).then((checked) => {
+    return sessions.validate(token, RECHECK).then((checked) => {
       this.#checked = checked;
     });
   }
@@ -139,7 +140,7 @@ export class ResponseCookies<Native> {
       return validation;
     const ended = this.#follow?.signal.reason as Validation | undefined;
     if (ended?.kind === "invalid") return ended;
-    return sessions.peek(token, { touch: false }) ?? this.#checked;
+    return sessions.peek(token, RECHECK) ?? this.#checked;
   }
 
   #issue({ token, recoveryToken, session }: Issued): string[] {

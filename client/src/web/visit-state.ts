@@ -208,7 +208,11 @@ export class VisitState<Native> {
       this.cookies === undefined
         ? this.#forwardedVersion
         : this.context.cookies.readVersion(this.#cookieHeader, token);
-    const active = versionHint === undefined ? { binding } : { binding, versionHint };
+    // Each route's rule decides whether a guest may pass.
+    const active =
+      versionHint === undefined
+        ? { binding, allowAnonymous: true }
+        : { binding, allowAnonymous: true, versionHint };
     const options: OwnOptions = this.isPassive ? { touch: false, ...active } : active;
     if (this.signedSession !== undefined) options.signedSession = this.signedSession;
     return andThen(this.#validate(options, this.staleMaxMs), (validation) => {
@@ -221,7 +225,7 @@ export class VisitState<Native> {
 
   /** Validates the token again. This is not activity, and leaves `validation` as it is. */
   revalidate(requirements: Requirements, allowsStale: boolean): Awaitable<Validation> {
-    const options = { binding: this.binding, requirements, touch: false };
+    const options = { binding: this.binding, requirements, allowAnonymous: true, touch: false };
     return this.#validate(options, allowsStale ? this.staleMaxMs : 0);
   }
 

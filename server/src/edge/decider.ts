@@ -245,7 +245,8 @@ async function needsAddress(
     readBearerToken(header("authorization")) ??
     new SessionCookies(gateOptions.cookie).read(header("cookie"));
   // The mismatch does not name its field, so read the session's policy.
-  const unbound = await sessions.tenant(tenantId).validate(token, { touch: false });
+  const options = { touch: false, allowAnonymous: true };
+  const unbound = await sessions.tenant(tenantId).validate(token, options);
   return unbound.kind !== "valid" || unbound.session.bindingPolicy.ipAddress === "enforce";
 }
 

@@ -35,7 +35,7 @@ it.for(["new", "cached", "stale"])(
     if (kind !== "new") {
       await visitor.open("/set?theme=dark");
       await statusOf({ roles: { admin: {} } });
-      await warmCache(sessions, visitor.token ?? "");
+      await warmCache(sessions, visitor.token ?? "", { allowAnonymous: true });
     }
     authority.startOutage();
     if (kind === "stale") await clock.advance(4_000);

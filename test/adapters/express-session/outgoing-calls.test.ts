@@ -21,7 +21,10 @@ async function start(method: string, options = {}) {
       Object.assign(request.session, values);
       if (save !== undefined) await call(request, "save");
       const token = String(await CREDENTIALS[method](request)).replace("Bearer ", "");
-      const result = await shop.sessions.validate(token, { acceptDelegation: true });
+      const result = await shop.sessions.validate(token, {
+        acceptDelegation: true,
+        allowAnonymous: true,
+      });
       response.json({ user: result.kind === "valid" && result.session.subject });
     });
   });

@@ -238,7 +238,7 @@ describe("a slow request whose session has no subject", () => {
     thief.instances = [await start({}, own)];
     const pending = thief.send("/slow");
     await slow.reached;
-    const cached = await own.validate(thief.token);
+    const cached = await own.validate(thief.token, { allowAnonymous: true });
     const validate = own.validate.bind(own);
     vi.spyOn(own, "validate").mockImplementation(async (token, options) =>
       options?.versionHint === undefined ? cached : await validate(token, options),

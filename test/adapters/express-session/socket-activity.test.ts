@@ -75,6 +75,22 @@ describe("a user who works only over a WebSocket", () => {
     expect(user === undefined ? "is logged out" : "stays logged in").toBe(result);
   });
 
+  it("keeps a guest's session alive too", async () => {
+    const { visitor, clock, sessions } = await openShop({ cookie, saveUninitialized: true });
+    await visitor.open();
+    const client = open(await serveSockets(session(sessions, { cookie, clock })), visitor);
+    await client.emitWithAck("save", "");
+    const validate = vi.spyOn(sessions, "validate");
+
+    expect(await client.emitWithAck("save", "touch")).toBe("saved");
+
+    expect(validate.mock.results).toHaveLength(1);
+    expect(await validate.mock.results[0]?.value).toMatchObject({
+      kind: "valid",
+      session: { subject: "" },
+    });
+  });
+
   it("sends one report at a time, and saves although the report fails or hangs", async () => {
     const { visitor, sessions } = await openShop();
     await visitor.logIn(7);

@@ -104,6 +104,9 @@ describe("proxy", () => {
     expect(
       await outcomeOf(auth("user", await logIn({ subject: "eve", policy: "browser", device }))),
     ).toBe("401 binding-mismatch");
+    expect(
+      await outcomeOf(auth("user", await logIn({ anonymous: true, policy: "browser", device }))),
+    ).toBe("401 binding-mismatch");
     const post = { method: "POST", headers: { cookie: `__Host-session=${token}` } };
     const body = JSON.stringify({ token });
     expect(await outcomeOf(fetch(`${url}/v1/validate/user`, { ...post, body }))).toBe(

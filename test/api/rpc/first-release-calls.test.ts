@@ -25,7 +25,9 @@ describe("create", () => {
 
       expect(session.subject).toBe("");
       expect(Object.fromEntries(session.attributes)).toEqual(options?.attributes ?? {});
-      expect(await validationOutcome(client, token.reveal())).toBe("valid");
+      expect(await validationOutcome(client, token.reveal(), { allowAnonymous: true })).toBe(
+        "valid",
+      );
     },
   );
 });

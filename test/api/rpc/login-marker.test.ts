@@ -195,7 +195,9 @@ describe("a login marker", () => {
     await expect(sessions.rotate(visitor.token, login)).rejects.toMatchObject(refused("revoked"));
 
     expect(await validationOutcome(sessions, owner.token.reveal())).toBe("valid");
-    expect(await validationOutcome(sessions, visitor.token.reveal())).toBe("valid");
+    expect(
+      await validationOutcome(sessions, visitor.token.reveal(), { allowAnonymous: true }),
+    ).toBe("valid");
   });
 
   it("does not refuse the retry of a login that succeeded", async () => {

@@ -62,7 +62,7 @@ describe("a client's metrics", () => {
     const { provider, read } = createMeters();
     const sdk = deployment.use(new SteppedSdk(authority.address, { meterProvider: provider }));
     const { client: service, clock } = await sdk.start();
-    const { token } = await service.create({ anonymous: true });
+    const { token } = await service.create({ subject: "ada" });
     await warmCache(service, token.reveal());
     const before = metricValue(await read(), "coatcheck_client_validations_total", {
       answer: "hit",
@@ -110,7 +110,7 @@ describe("a client's metrics", () => {
       tenantId: "other",
       meterProvider: provider,
     });
-    const { token } = await first.create({ anonymous: true });
+    const { token } = await first.create({ subject: "ada" });
     await first.ready();
     await first.validate(token);
     expect((await second.validate(token)).kind).toBe("unavailable");

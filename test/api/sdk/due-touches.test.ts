@@ -127,7 +127,9 @@ async function track(fleet: Fleet, subject: string | undefined) {
     }
     const touch = action !== "passive";
     const conditions = action === "conditional" && subject !== undefined ? WITH_CONDITION : {};
-    expect(await client.validate(token, { ...conditions, touch })).toMatchObject({ kind: "valid" });
+    expect(
+      await client.validate(token, { ...conditions, touch, allowAnonymous: true }),
+    ).toMatchObject({ kind: "valid" });
     if (touch) [activeAtMs, wasUsed] = [clock.wallMs(), true];
   }
   return { run, check };

@@ -121,6 +121,7 @@ describe("the idle timeout", () => {
   it("does not expire in another cache at the old deadline after it was lengthened", async () => {
     const { sessions, other, advance } = await start();
     const { token, session } = await sessions.create({
+      subject: "ada",
       idleTimeoutMs: 20_000,
       maxIdleTimeoutMs: HOUR_MS,
     });
@@ -134,7 +135,7 @@ describe("the idle timeout", () => {
 
   it("reaches other caches, followers and onEnded when it is shortened", async () => {
     const { sessions, address, advance } = await start();
-    const { token, session } = await sessions.create();
+    const { token, session } = await sessions.create({ subject: "ada" });
     const delays: number[] = [];
     const other = deployment.sdk(address, {
       clock: {

@@ -99,11 +99,8 @@ describe("a login with session data", () => {
     });
 
     expect(failure).toMatchObject({ reason: "invalid-field", applied: "no" });
-    expect([cookies, browser.token, await validationOutcome(sessions, token)]).toEqual([
-      [],
-      token,
-      "valid",
-    ]);
+    const outcome = await validationOutcome(sessions, token, { allowAnonymous: true });
+    expect([cookies, browser.token, outcome]).toEqual([[], token, "valid"]);
     const stored = await sessions.get(sessionId);
     expect(stored).toMatchObject({ state: "active", subject: "", version });
     expect([new Map(stored.attributes), stored.provider]).toEqual([CART, undefined]);

@@ -23,7 +23,7 @@ const service = createTestClient(target, options);
 async function work(seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second += STEP_SECONDS) {
     const [{ token, session }] = await Promise.all([service.create(), service.create()]);
-    assert.equal((await service.validate(token)).kind, "valid");
+    assert.equal((await service.validate(token, { allowAnonymous: true })).kind, "valid");
     await service.revoke({ sessionId: session.sessionId });
     await eventually(() => service.status().isStreaming);
     const { syncs } = service.status().counters;

@@ -128,9 +128,20 @@ it("checks its stored sessions after a gap", async () => {
   await eventually(() => storedSubjects().length === 0);
 });
 
+it("closes a guest's connection", async () => {
+  const { url } = await startGateway();
+
+  const client = await connect(url, await issuer.create({ anonymous: true }));
+
+  expect(client.received).toEqual(["closed 4401"]);
+});
+
 it("drops the connection of an expired session, which causes no event", async () => {
   const { url } = await startGateway({ SWEEP_MS: "100" });
-  const client = await connect(url, await issuer.create({ notAfterMs: Date.now() + 3_000 }));
+  const client = await connect(
+    url,
+    await issuer.create({ subject: "ada", notAfterMs: Date.now() + 3_000 }),
+  );
 
   await eventually(() => client.socket.readyState === WebSocket.CLOSED);
   expect(client.received.at(-1)).toBe("closed 4401");

@@ -246,7 +246,8 @@ export class ClientRunner {
         return ["asks the authority"];
       case "hit": {
         const { snapshot, sentAt } = hit.entry;
-        return [showHit(hit.ageMs, checkConditions(snapshot, conditions, ageMs(sentAt, now)))];
+        const checks = { allowsAnonymous: true, conditions };
+        return [showHit(hit.ageMs, checkConditions(snapshot, checks, ageMs(sentAt, now)))];
       }
     }
   }

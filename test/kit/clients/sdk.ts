@@ -3,6 +3,7 @@ import {
   type SessionClient,
   type SessionClientOptions,
   type TenantSessions,
+  type ValidateOptions,
 } from "@coatcheck/client";
 
 import { LONG_TIMING } from "../deployment/timing.ts";
@@ -26,9 +27,13 @@ export function createTestClient(
 }
 
 /** Validates the token until the result is a cache hit. */
-export async function warmCache(service: TenantSessions, token: string): Promise<void> {
+export async function warmCache(
+  service: TenantSessions,
+  token: string,
+  options?: ValidateOptions,
+): Promise<void> {
   await eventually(async () => {
-    const result = await service.validate(token);
+    const result = await service.validate(token, options);
     return result.kind === "valid" && result.source === "cache";
   });
 }
@@ -57,7 +62,11 @@ export async function msUntilDropped(
 }
 
 /** Validates the token, and returns the result's kind, or its outcome if the token is invalid. */
-export async function validationOutcome(service: TenantSessions, token: string): Promise<string> {
-  const result = await service.validate(token);
+export async function validationOutcome(
+  service: TenantSessions,
+  token: string,
+  options?: ValidateOptions,
+): Promise<string> {
+  const result = await service.validate(token, options);
   return result.kind === "invalid" ? result.outcome : result.kind;
 }

@@ -118,7 +118,7 @@ export class Prober {
   #validate(probed: ProbedToken, more?: ValidateOptions): Promise<Validation> {
     const { client, history } = this.#context;
     const { token, signedSession, ticket, isWarm } = probed;
-    const options = { acceptDelegation: true, signedSession, ...more };
+    const options = { acceptDelegation: true, allowAnonymous: true, signedSession, ...more };
     // `status()` costs too much for every cache hit.
     if (signedSession === undefined || isWarm) return client.validate(token, options);
     const usedBefore = client.status().counters.signedSessionsUsed;

@@ -38,7 +38,8 @@ it("lets visitors log in within two minutes of the idle time, and keeps an activ
   await openForm(shopper);
   await openForm(crawler);
   async function peek(): Promise<string> {
-    return (await sessions.validate(crawler.token ?? "", { touch: false })).kind;
+    const options = { touch: false, allowAnonymous: true };
+    return (await sessions.validate(crawler.token ?? "", options)).kind;
   }
   for (let refused = 0; refused < 20;) {
     const pages = await Promise.all(Array.from({ length: 50 }, () => openForm()));

@@ -30,7 +30,8 @@ it("lets visitors log in again, and keeps a returning visitor's session", async 
   await returning.open();
   await openForm(crawler);
   async function peek(): Promise<string> {
-    return (await sessions.validate(crawler.token ?? "", { touch: false })).kind;
+    const options = { touch: false, allowAnonymous: true };
+    return (await sessions.validate(crawler.token ?? "", options)).kind;
   }
   for (let refused = 0; refused < 20;) {
     const pages = await Promise.all(Array.from({ length: 50 }, () => openForm()));

@@ -26,8 +26,12 @@ function snapshot(overrides: Partial<SessionSnapshot> = {}): SessionSnapshot {
   };
 }
 
+function callWith(conditions: Partial<ResolvedConditions>) {
+  return { allowsAnonymous: false, conditions: { ...NOTHING, ...conditions } };
+}
+
 function verdict(conditions: Partial<ResolvedConditions>, cached = snapshot(), ageMs = 0): string {
-  const result = checkConditions(cached, { ...NOTHING, ...conditions }, ageMs);
+  const result = checkConditions(cached, callWith(conditions), ageMs);
   return result.kind === "met" ? "met" : result.outcome;
 }
 
@@ -112,11 +116,11 @@ describe("conditions", () => {
     });
     const binding = { ipAddress: "10.0.0.2", userAgent: "", deviceId: "d" };
 
-    expect(checkConditions(bound, { ...NOTHING, binding }, 0)).toEqual({
+    expect(checkConditions(bound, callWith({ binding }), 0)).toEqual({
       kind: "met",
       bindingWarnings: ["ip_address", "device_id"],
     });
-    expect(checkConditions(bound, NOTHING, 0)).toEqual({ kind: "met", bindingWarnings: [] });
+    expect(checkConditions(bound, callWith({}), 0)).toEqual({ kind: "met", bindingWarnings: [] });
   });
 
   it("treat a field that is empty on both sides as a mismatch (S-11)", () => {
@@ -134,7 +138,7 @@ describe("conditions", () => {
     });
     const binding = { ipAddress: "", userAgent: "", deviceId: "" };
 
-    expect(checkConditions(unknown, { ...NOTHING, binding }, 0)).toEqual({
+    expect(checkConditions(unknown, callWith({ binding }), 0)).toEqual({
       kind: "met",
       bindingWarnings: ["ip_address", "user_agent", "device_id"],
     });
