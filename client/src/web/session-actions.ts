@@ -206,7 +206,10 @@ export class SessionActions<Native> implements RequestSession {
       });
       if (rotation.kind === "invalid") throw this.#state.refuse(rotation);
       // The report of this request's activity may still be pending, and names the replaced token.
-      const touched = sessions.validate(rotation.token, { touch: !this.#state.isPassive });
+      const touched = sessions.validate(rotation.token, {
+        allowAnonymous: true,
+        touch: !this.#state.isPassive,
+      });
       const issued = this.#adopt(rotation, "shared");
       await touched;
       return issued;
