@@ -19,6 +19,7 @@ const LENGTHY = [
   ...within("api/rpc/", "watch-resume propagation transfers stream- many-tenants unary"),
   ...within("api/sdk/", "stalls sdk-watch sdk-pause sdk-routing sdk-sync-stream sdk-write-streams"),
   ...within("api/", "sdk/client-metrics sdk/delegation edge/assertions edge/tls edge/large-bodies"),
+  "api/sdk/ready-warning",
   ...within(
     "adapters/express-session/",
     "generated/ slow-old-store copies repeated-login demotion socket-activity",

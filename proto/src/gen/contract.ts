@@ -1352,9 +1352,9 @@ export const ListSessionsRequest = messages.ListSessionsRequest as MessageFns<Li
 
 /** A page of active sessions. */
 export interface ListSessionsResponse {
-  /** The sessions, oldest first. */
+  /** The sessions, oldest first. Any page can be short or empty. */
   sessions: Session[];
-  /** The next page's token, empty on the last page. */
+  /** The next page's token, empty only on the last page. */
   nextPageToken: string;
 }
 export const ListSessionsResponse = messages.ListSessionsResponse as MessageFns<ListSessionsResponse>;
@@ -2042,7 +2042,10 @@ export interface SessionServiceClient extends grpc.Client {
   createSession(request: PartialMessage<CreateSessionRequest>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   createSession(request: PartialMessage<CreateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
   createSession(request: PartialMessage<CreateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: CreateSessionResponse) => void): grpc.ClientUnaryCall;
-  /** Checks a token and, by default, records activity on its session in the same atomic step. */
+  /**
+   * Checks a token and, by default, records activity on its session in the same atomic step.
+   * An anonymous session is VALID too, and has an empty `subject`.
+   */
   validateSession(request: PartialMessage<ValidateSessionRequest>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   validateSession(request: PartialMessage<ValidateSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;
   validateSession(request: PartialMessage<ValidateSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: ValidateSessionResponse) => void): grpc.ClientUnaryCall;

@@ -8458,7 +8458,10 @@ export namespace BindingMode {
 export const ValidationOutcome = {
   /** UNSPECIFIED - Never returned. */
   UNSPECIFIED: 0,
-  /** VALID - The token is valid. */
+  /**
+   * VALID - The token is valid. Its session may be anonymous, so check that `subject` is not empty before
+   * you treat the request as a user's.
+   */
   VALID: 1,
   /** MALFORMED - The token has the wrong format or checksum, so the store was not queried. */
   MALFORMED: 2,
@@ -10918,11 +10921,11 @@ export interface ListSessionsRequest {
 
 /** A page of active sessions. */
 export interface ListSessionsResponse {
-  /** The sessions, oldest first. */
+  /** The sessions, oldest first. Any page can be short or empty. */
   sessions?:
     | Session[]
     | undefined;
-  /** The next page's token, empty on the last page. */
+  /** The next page's token, empty only on the last page. */
   nextPageToken?: string | undefined;
 }
 
@@ -21029,7 +21032,10 @@ export const SessionServiceService = {
       Buffer.from(CreateSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CreateSessionResponse => CreateSessionResponse.decode(value),
   },
-  /** Checks a token and, by default, records activity on its session in the same atomic step. */
+  /**
+   * Checks a token and, by default, records activity on its session in the same atomic step.
+   * An anonymous session is VALID too, and has an empty `subject`.
+   */
   validateSession: {
     path: "/coatcheck.v1.SessionService/ValidateSession" as const,
     requestStream: false as const,
@@ -21376,7 +21382,10 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   beginLogin: handleUnaryCall<BeginLoginRequest, BeginLoginResponse>;
   /** Creates a session and returns its token, which cannot be read back later. */
   createSession: handleUnaryCall<CreateSessionRequest, CreateSessionResponse>;
-  /** Checks a token and, by default, records activity on its session in the same atomic step. */
+  /**
+   * Checks a token and, by default, records activity on its session in the same atomic step.
+   * An anonymous session is VALID too, and has an empty `subject`.
+   */
   validateSession: handleUnaryCall<ValidateSessionRequest, ValidateSessionResponse>;
   /** Validates up to 256 tokens, each independently of the others. */
   batchValidateSessions: handleUnaryCall<BatchValidateSessionsRequest, BatchValidateSessionsResponse>;
@@ -21517,7 +21526,10 @@ export interface SessionServiceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CreateSessionResponse) => void,
   ): ClientUnaryCall;
-  /** Checks a token and, by default, records activity on its session in the same atomic step. */
+  /**
+   * Checks a token and, by default, records activity on its session in the same atomic step.
+   * An anonymous session is VALID too, and has an empty `subject`.
+   */
   validateSession(
     request: ValidateSessionRequest,
     callback: (error: ServiceError | null, response: ValidateSessionResponse) => void,
