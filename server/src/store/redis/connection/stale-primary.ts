@@ -10,6 +10,8 @@ export interface PrimaryState {
   readonly replicas: number;
   /** For each of those that has finished synchronizing, how long it has been silent, in ms. */
   readonly lagsMs: readonly number[];
+  /** True for Redis Enterprise, whose settings only the provider's console changes. */
+  readonly isEnterprise?: boolean;
 }
 
 /**

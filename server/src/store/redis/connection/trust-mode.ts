@@ -110,24 +110,7 @@ export class TrustMode {
     const info = new Map(state.info).set("maxmemory", String(limitBytes));
     if (policy !== undefined && !info.has("maxmemory_policy")) info.set("maxmemory_policy", policy);
     info.delete("connected_slaves");
-    return { ...state, info };
-  }
-
-  /** Replaces the advice in a finding of the doctor that does not apply to this Redis. */
-  advise(detail: string): string {
-    if (this.#enterprise === undefined) return detail;
-    return detail
-      .replace(
-        /^the number of Redis replicas .*/,
-        "Redis Enterprise hides its Redis replicas, so a failover has no staleness bound",
-      )
-      .replace(/of maxmemory \(/, "of the unverified limit in COATCHECK_REDIS_ENTERPRISE (")
-      .replace(/it is noeviction$/, '$&, and then add ",noeviction" to COATCHECK_REDIS_ENTERPRISE')
-      .replace(
-        /Run CONFIG SET maxmemory .*/,
-        "Enlarge the database, then raise COATCHECK_REDIS_ENTERPRISE",
-      )
-      .replace(/Run CONFIG SET (.*?), then CONFIG REWRITE/, "Choose the provider's setting for $1");
+    return { ...state, info, isEnterprise: true };
   }
 
   /** Returns how a connection proves that its primary is current, if it must. */

@@ -1,4 +1,4 @@
-import { type Finding, ok, refuse, unreadable, warn } from "./finding.ts";
+import { type Finding, ok, refuse, unknown, unreadable, warn } from "./finding.ts";
 import type { NodeState } from "./node-state.ts";
 import { type Denials, findDenials, type PermissionQuery } from "./permissions.ts";
 
@@ -40,7 +40,8 @@ function checkFeatures(features: Denials["features"]): Finding {
 export function checkDebugCommand({ config, isConfigDenied }: NodeState): Finding {
   const setting = config.get("enable-debug-command");
   if (setting === undefined) {
-    return warn("debug-command", unreadable("enable-debug-command", isConfigDenied));
+    const detail = unknown("enable-debug-command", isConfigDenied);
+    return unreadable("debug-command", detail, isConfigDenied);
   }
   return setting === "no"
     ? ok("debug-command", "enable-debug-command is no")

@@ -20,6 +20,7 @@ import {
 import type { KeySpace } from "../scripts/keys.ts";
 import { loadScript, primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
 import { at, type Finding, ok, warn } from "./finding.ts";
+import { addressOf } from "./node-state.ts";
 
 /** The number of session records per partition whose size is measured. */
 const SESSION_SAMPLES = 16;
@@ -58,9 +59,8 @@ export async function inspectCapacity(
         return [warn("capacity", `what uses the memory is unknown (Redis replied ${code})`)];
       },
     );
-    findings.push(
-      ...(primaries.length > 1 && primary instanceof Redis ? found.map(at(primary)) : found),
-    );
+    const isOneOfSeveral = primaries.length > 1 && primary instanceof Redis;
+    findings.push(...found.map((one) => (isOneOfSeveral ? at(addressOf(primary), one) : one)));
   }
   return findings;
 }

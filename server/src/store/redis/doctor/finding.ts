@@ -1,5 +1,3 @@
-import type { Redis } from "ioredis";
-
 /** The result of checking one Redis setting or state. */
 export interface Finding {
   /** The stable name of the check, as used in the manual and by scripts. */
@@ -10,6 +8,12 @@ export interface Finding {
    */
   readonly level: "ok" | "warn" | "refuse";
   readonly detail: string;
+  /** The address of the node, if there are several. `detail` then begins with it. */
+  readonly node?: string;
+  /** The reason for a warning or failure, if the authority treats it specially. */
+  readonly cause?: "config-denied" | "config-withheld";
+  /** True for a failure that the operator has turned into a warning. */
+  readonly isOverridden?: boolean;
   /** True if the failure can end at any moment without a change of settings. */
   readonly isTemporary?: boolean;
   /** True for a warning that never affects the exit code. */
@@ -43,24 +47,22 @@ export function tooFewReplicas(detail: string): Finding {
   return { ...refuse("replicas", detail), isTemporary: true };
 }
 
-/** Returns a function that prefixes a finding with the node's address. */
-export function at({ options: { host = "", port } }: Redis): (finding: Finding) => Finding {
-  return (finding) => ({ ...finding, detail: `${host}:${port ?? ""}: ${finding.detail}` });
+/** Attributes a finding to one of several nodes. */
+export function at(node: string, finding: Finding): Finding {
+  return { ...finding, node, detail: `${node}: ${finding.detail}` };
 }
 
-/** Marks the findings about settings that cannot be read. The preflight check searches for it. */
+/** Creates the warning of a check that cannot read a setting. */
+export function unreadable(check: string, detail: string, isConfigDenied: boolean): Finding {
+  return { ...warn(check, detail), cause: isConfigDenied ? "config-denied" : "config-withheld" };
+}
+
 export const CONFIG_UNREADABLE = "(CONFIG GET is denied or incomplete)";
 
-/** Marks a failure that the operator has accepted. The preflight check searches for it. */
-export const OVERRIDDEN = "(overridden by COATCHECK_REDIS_SKIP_CHECKS)";
-
-/** The advice if the ACL denies CONFIG GET. The preflight check searches for it. */
-export const GRANT_CONFIG = "Grant the Redis user +config|get, or check with your provider";
-
 /** Explains that a setting cannot be read, and what to do about it. */
-export function unreadable(setting: string, isConfigDenied: boolean): string {
+export function unknown(setting: string, isConfigDenied: boolean): string {
   const advice = isConfigDenied
-    ? GRANT_CONFIG
+    ? "Grant the Redis user +config|get, or check with your provider"
     : "The server withholds it. No ACL grant can help, so check with your provider";
   return `${setting} is unknown ${CONFIG_UNREADABLE}. ${advice}`;
 }
@@ -71,6 +73,8 @@ export function unreported(name: string): string {
 }
 
 /** Returns the instruction to change a Redis setting so that it also survives a restart. */
-export function configSet(setting: string, value: string | number): string {
-  return `Run CONFIG SET ${setting} ${value}, then CONFIG REWRITE`;
+export function configSet(setting: string, value: string | number, isEnterprise = false): string {
+  return isEnterprise
+    ? `Choose the provider's setting for ${setting} ${value}`
+    : `Run CONFIG SET ${setting} ${value}, then CONFIG REWRITE`;
 }

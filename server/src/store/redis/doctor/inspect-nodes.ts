@@ -5,7 +5,7 @@ import { primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
 import { checkDebugCommand, checkUser } from "./access.ts";
 import { checkClock } from "./clock.ts";
 import { checkDeclaration, checkDurability } from "./declared-replicas.ts";
-import { at, type Finding, OVERRIDDEN, warn } from "./finding.ts";
+import { at, type Finding, warn } from "./finding.ts";
 import { checkEviction, checkListpack, checkMemory } from "./memory.ts";
 import { type NodeState, readNodeState } from "./node-state.ts";
 import { checkPersistence } from "./persistence.ts";
@@ -44,9 +44,9 @@ export async function inspectNodes(inspected: InspectedNodes): Promise<Inspectio
     states.push(state);
     mode.declaration?.record(state.replicas);
     const found = checkNode(state, checkReplication(state, inspected), mode).map((one) =>
-      override({ ...one, detail: mode.advise(one.detail) }, skippedChecks),
+      override(one, skippedChecks),
     );
-    findings.push(...(nodes.length === 1 ? found : found.map(at(node))));
+    findings.push(...(nodes.length === 1 ? found : found.map((one) => at(state.address, one))));
   }
   return { findings, states };
 }
@@ -75,7 +75,7 @@ function checkNode(state: NodeState, replicas: Finding, mode: TrustMode): readon
 
 /** Turns the failure of a skipped check into a warning. */
 function override(finding: Finding, skippedChecks: readonly string[]): Finding {
-  return finding.level === "refuse" && skippedChecks.includes(finding.check)
-    ? warn(finding.check, `${finding.detail} ${OVERRIDDEN}`)
-    : finding;
+  if (finding.level !== "refuse" || !skippedChecks.includes(finding.check)) return finding;
+  const detail = `${finding.detail} (overridden by COATCHECK_REDIS_SKIP_CHECKS)`;
+  return { ...warn(finding.check, detail), isOverridden: true };
 }

@@ -1,7 +1,16 @@
 import { ROOM_FOR_ANONYMOUS } from "../../memory-order.ts";
 import { isForbidden, USE_ENTERPRISE } from "../connection/redis-error.ts";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.ts";
-import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.ts";
+import {
+  configSet,
+  type Finding,
+  ok,
+  refuse,
+  unknown,
+  unreadable,
+  unreported,
+  warn,
+} from "./finding.ts";
 import type { NodeState } from "./node-state.ts";
 
 /**
@@ -24,14 +33,15 @@ const TTL_PAGES_MAX = 100;
 const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b|a:routine)/;
 
 /** Requires `maxmemory-policy noeviction`, because an evicted revocation would be lost. */
-export function checkEviction({ info }: NodeState): Finding {
+export function checkEviction({ info, isEnterprise = false }: NodeState): Finding {
   const policy = info.get("maxmemory_policy");
   // Redis Enterprise reports no limit. It evicts by default, so this is its first start-up error.
   const hint = info.has("maxmemory") ? "" : `. ${USE_ENTERPRISE}`;
   if (policy === undefined) {
+    const next = isEnterprise ? ', and then add ",noeviction" to COATCHECK_REDIS_ENTERPRISE' : hint;
     return refuse(
       "eviction-policy",
-      `${unreported("maxmemory-policy")}. Check with your provider that it is noeviction${hint}`,
+      `${unreported("maxmemory-policy")}. Check with your provider that it is noeviction${next}`,
     );
   }
   return policy === "noeviction"
@@ -39,12 +49,12 @@ export function checkEviction({ info }: NodeState): Finding {
     : refuse(
         "eviction-policy",
         `maxmemory-policy is ${policy}, so Redis may evict a revocation and make a revoked ` +
-          `session valid again. ${configSet("maxmemory-policy", "noeviction")}${hint}`,
+          `session valid again. ${configSet("maxmemory-policy", "noeviction", isEnterprise)}${hint}`,
       );
 }
 
 /** Warns if `maxmemory` is not set or is nearly used up. */
-export function checkMemory({ info }: NodeState): Finding {
+export function checkMemory({ info, isEnterprise = false }: NodeState): Finding {
   if (!info.has("maxmemory")) return warn("maxmemory", unreported("maxmemory"));
   if (!info.has("used_memory"))
     return refuse("maxmemory", `${unreported("used_memory")}, so logins fail`);
@@ -57,21 +67,25 @@ export function checkMemory({ info }: NodeState): Finding {
     );
   }
   const used = Number(info.get("used_memory")) / bytes;
-  const detail = `Redis uses ${Math.round(used * 100)} % of maxmemory (${Math.round(bytes / 1_048_576)} MiB)`;
+  const limit = isEnterprise ? "the unverified limit in COATCHECK_REDIS_ENTERPRISE" : "maxmemory";
+  const fix = isEnterprise
+    ? "Enlarge the database, then raise COATCHECK_REDIS_ENTERPRISE"
+    : configSet("maxmemory", "<more bytes>");
+  const detail = `Redis uses ${Math.round(used * 100)} % of ${limit} (${Math.round(bytes / 1_048_576)} MiB)`;
   return used > ROOM_FOR_ANONYMOUS
     ? warn(
         "maxmemory",
-        `${detail}, and the authority refuses anonymous sessions from 80 % and logins from 85 %. ` +
-          configSet("maxmemory", "<more bytes>"),
+        `${detail}, and the authority refuses anonymous sessions from 80 % and logins from 85 %. ${fix}`,
       )
     : ok("maxmemory", detail);
 }
 
 /** Warns if session records may be too large for Redis's compact listpack encoding. */
-export function checkListpack({ config, isConfigDenied }: NodeState): Finding {
+export function checkListpack({ config, isConfigDenied, isEnterprise }: NodeState): Finding {
   const text = config.get("hash-max-listpack-value");
   if (text === undefined) {
-    return warn("listpack", unreadable("hash-max-listpack-value", isConfigDenied));
+    const detail = unknown("hash-max-listpack-value", isConfigDenied);
+    return unreadable("listpack", detail, isConfigDenied);
   }
   return Number(text) >= LISTPACK_VALUE_MIN
     ? ok("listpack", `hash-max-listpack-value is ${text}`)
@@ -79,7 +93,7 @@ export function checkListpack({ config, isConfigDenied }: NodeState): Finding {
         "listpack",
         `hash-max-listpack-value is ${text}, below ${LISTPACK_VALUE_MIN}, so sessions may ` +
           "not fit Redis's compact encoding and then use more memory. " +
-          configSet("hash-max-listpack-value", LISTPACK_VALUE_ADVISED),
+          configSet("hash-max-listpack-value", LISTPACK_VALUE_ADVISED, isEnterprise),
       );
 }
 

@@ -1,4 +1,13 @@
-import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.ts";
+import {
+  configSet,
+  type Finding,
+  ok,
+  refuse,
+  unknown,
+  unreadable,
+  unreported,
+  warn,
+} from "./finding.ts";
 import type { NodeState } from "./node-state.ts";
 
 /** Checks how much data a Redis restart would lose, and whether the last write to disk failed. */
@@ -23,33 +32,32 @@ function checkDisk({ info }: NodeState): readonly Finding[] {
   ];
 }
 
-function checkFiles({ info, config, isConfigDenied }: NodeState): Finding {
+function checkFiles({ info, config, isConfigDenied, isEnterprise }: NodeState): Finding {
   if (!info.has("aof_enabled")) return warn("persistence", unreported("appendonly"));
   if (info.get("aof_enabled") === "1") {
     const fsync = config.get("appendfsync");
     if (fsync === undefined) {
-      return warn(
-        "persistence",
-        `appendonly is yes, but ${unreadable("appendfsync", isConfigDenied)}`,
-      );
+      const detail = `appendonly is yes, but ${unknown("appendfsync", isConfigDenied)}`;
+      return unreadable("persistence", detail, isConfigDenied);
     }
     if (fsync === "no") {
       return warn(
         "persistence",
         "appendfsync is no, so a machine crash can lose about 30 s of revocations. " +
-          configSet("appendfsync", "everysec"),
+          configSet("appendfsync", "everysec", isEnterprise),
       );
     }
     const loss = fsync === "everysec" ? ", so a crash can lose about 2 s of writes" : "";
     return ok("persistence", `appendonly is yes and appendfsync is ${fsync}${loss}`);
   }
-  const fix = configSet("appendonly", "yes");
+  const fix = configSet("appendonly", "yes", isEnterprise);
   const save = config.get("save");
   if (save === undefined) {
-    return warn(
+    return unreadable(
       "persistence",
       "appendonly is no, so a crash loses the revocations since the last snapshot, if " +
-        `there is one. ${fix}. ${unreadable("The snapshot setting save", isConfigDenied)}`,
+        `there is one. ${fix}. ${unknown("The snapshot setting save", isConfigDenied)}`,
+      isConfigDenied,
     );
   }
   return save === ""

@@ -1,13 +1,7 @@
 import type { Log } from "../../../base/log.ts";
 import { StateReporter } from "../../../base/state-reporter.ts";
 import { explainFailure, failureReason } from "../connection/failure-reason.ts";
-import {
-  CONFIG_UNREADABLE,
-  type Finding,
-  GRANT_CONFIG,
-  OVERRIDDEN,
-  unreadable,
-} from "./finding.ts";
+import { type Finding, unknown } from "./finding.ts";
 import { type InspectedNodes, inspectNodes } from "./inspect-nodes.ts";
 
 /*
@@ -146,13 +140,13 @@ export class Preflight {
  */
 function describe(findings: readonly Finding[], failures: readonly Finding[]): string | undefined {
   const risks = findings.filter(
-    ({ check, level, detail }) =>
-      level === "warn" && (check === "replicas" || detail.includes(OVERRIDDEN)),
+    ({ check, level, isOverridden = false }) =>
+      isOverridden || (level === "warn" && check === "replicas"),
   );
   const sentences = [...failures, ...risks].map(({ check, detail }) => `${check}: ${detail}`);
-  if (findings.some(({ detail }) => detail.includes(CONFIG_UNREADABLE))) {
-    const isDenied = findings.some(({ detail }) => detail.includes(GRANT_CONFIG));
-    sentences.push(unreadable("part of its configuration", isDenied));
+  const causes = new Set(findings.map(({ cause }) => cause));
+  if (causes.has("config-denied") || causes.has("config-withheld")) {
+    sentences.push(unknown("part of its configuration", causes.has("config-denied")));
   }
   if (sentences.length === 0) {
     return undefined;

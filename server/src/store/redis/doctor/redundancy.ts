@@ -2,7 +2,7 @@ import type { Redis } from "ioredis";
 
 import { parsePrimaries } from "../connection/cluster-epoch.ts";
 import { primariesOf } from "../scripts/script-loader.ts";
-import { advise, type Finding } from "./finding.ts";
+import { advise, at, type Finding } from "./finding.ts";
 import type { InspectedNodes } from "./inspect-nodes.ts";
 import { addressOf, ifRefused, parseInfo } from "./node-state.ts";
 
@@ -106,15 +106,14 @@ export async function adviseOnReplicas(
 ): Promise<readonly Finding[]> {
   const counts = (await countReplicasInSync(nodes, knownToSentinels).catch(ifRefused)) ?? [];
   return findings.map((finding) => {
-    const { check, level, detail } = finding;
+    const { check, level, detail, node } = finding;
     if (check !== "replicas" || level === "refuse") return finding;
-    const count = counts.find(
-      ({ address }) => counts.length === 1 || detail.startsWith(`${address}: `),
-    );
+    const count = counts.find(({ address }) => node === undefined || address === node);
     const shortage = count && describeShortage(count);
-    if (count === undefined || shortage === undefined) return finding;
+    if (shortage === undefined) return finding;
     const advice = `${shortage}. Start or replace the missing ones`;
     if (level === "warn") return { ...finding, detail: `${detail}. ${advice}` };
-    return advise(check, counts.length === 1 ? advice : `${count.address}: ${advice}`);
+    const advised = advise(check, advice);
+    return node === undefined ? advised : at(node, advised);
   });
 }

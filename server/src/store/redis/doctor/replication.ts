@@ -7,6 +7,7 @@ import {
   ok,
   refuse,
   tooFewReplicas,
+  unreadable,
   unreported,
   USE_VOTES,
   warn,
@@ -44,7 +45,13 @@ export function findReplicaShortage({ info, config, replicas }: NodeState): Find
 }
 
 /** Warns if `min-replicas-to-write` is too low to stop a replaced primary after a failover. */
-export function checkReplicas({ info, config, replicas }: NodeState): Finding {
+export function checkReplicas(state: NodeState): Finding {
+  const { info, config, replicas, isConfigDenied, isEnterprise = false } = state;
+  if (isEnterprise) {
+    const detail =
+      "Redis Enterprise hides its Redis replicas, so a failover has no staleness bound";
+    return warn("replicas", detail);
+  }
   if (!info.has("connected_slaves")) {
     return warn("replicas", unreported("the number of Redis replicas"));
   }
@@ -59,11 +66,12 @@ export function checkReplicas({ info, config, replicas }: NodeState): Finding {
   }
   const connected = `connected Redis replicas: ${replicas}`;
   if (!config.has("min-replicas-to-write") || !config.has("min-replicas-max-lag")) {
-    return warn(
+    return unreadable(
       "replicas",
       `min-replicas-to-write is unknown ${CONFIG_UNREADABLE}, so revocations report no time ` +
         `limit. ${USE_VOTES}. Without three instances: Set COATCHECK_REDIS_REPLICAS to the number ` +
         `of replicas (${connected}). Losing any Redis node then stops the service`,
+      isConfigDenied,
     );
   }
   const minimum = readRequirement(config)?.replicas ?? 0;
