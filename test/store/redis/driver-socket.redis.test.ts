@@ -33,5 +33,5 @@ it("ioredis's handshake needs no more of Redis than that of the releases", async
   await client.connect();
   client.disconnect();
 
-  expect([...commands].sort()).toEqual(["CLIENT SETINFO", "CLIENT SETNAME", "HELLO 3"]);
+  expect([...commands].sort()).toEqual(["CLIENT SETNAME", "HELLO 3"]);
 });

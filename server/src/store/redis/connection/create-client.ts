@@ -131,6 +131,8 @@ function sharedOptions(options: ClientOptions): Omit<RedisOptions, "replyMapping
     // The driver would send a command that the Redis user may not run, and let Redis extend these
     // timeouts.
     maintNotifications: "disabled",
+    // CLIENT SETINFO would need a permission too, and Redis logs every denial.
+    disableClientInfo: true,
     connectionName: `coatcheck-${options.name}`,
     autoResubscribe: false,
     lazyConnect: true,
