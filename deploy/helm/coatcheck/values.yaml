@@ -61,7 +61,8 @@ authority:
     size: 2Gi
     storageClassName: ""
   # See docs/operations/voters.md. On a running release, turn these on in two upgrades, in this
-  # order, and turn them off in the opposite order.
+  # order, and turn them off in the opposite order. On a Redis with replicas, a new release needs
+  # both, or another safeguard of docs/reference/redis-failover.md.
   voters:
     # Makes the pods 0, 1 and 2 the voters. Needs journals and at least three instances.
     enabled: false

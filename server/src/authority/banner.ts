@@ -47,7 +47,10 @@ export function formatBanner(info: BannerInfo): string {
     "",
     ...program(info, colorize),
     "",
-    colorize("dim", "# To store sessions in Redis 7 or later, stop this process and run:"),
+    colorize(
+      "dim",
+      "# To store sessions in Redis 7 or later with appendonly yes, stop this process and run:",
+    ),
     startOnRedis(info),
     "",
     "",

@@ -31,7 +31,8 @@ import { readStats } from "./stats.ts";
  *
  * Start: the store begins to connect, the hub begins to read the revocation log, and then the
  * server listens, even if Redis has not responded. An instance without Redis is alive but not
- * ready, and its calls fail with UNAVAILABLE (S-47). An unsafely configured Redis aborts the start.
+ * ready, and its calls fail with UNAVAILABLE (S-47). An unsafely configured Redis aborts the start,
+ * or keeps the instance unready if it responds only later.
  *
  * The HTTP health listener opens first and closes last, so that a supervisor does not kill an
  * instance that is waiting for Redis or draining.

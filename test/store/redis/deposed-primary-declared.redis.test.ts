@@ -56,7 +56,7 @@ describe("declared Redis replicas", () => {
     const all = await start(url, TWO);
     const some = await start(url, half);
     const withSentinels = await start(redis.url, half, { adminUrl: url });
-    const tooFew = await start(url, ONE, { dangerousRedis: false });
+    const tooFew = await start(url, ONE, { dangerousRedis: false, skippedChecks: ["failover"] });
 
     expect(undeclared.store.stalePrimaryWindowMs()).toBe(Infinity);
     expect(all.store.stalePrimaryWindowMs()).toBe(5_000);

@@ -50,7 +50,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     ["refuse eviction-policy", { "maxmemory-policy": "allkeys-lru" }],
     ["refuse eviction-policy", { "maxmemory-policy": "volatile-ttl" }],
     ["refuse persistence", { appendonly: "no", save: "" }],
-    ["warn persistence", { appendonly: "no", save: "60 1000" }],
+    ["refuse persistence", { appendonly: "no", save: "60 1000" }],
     ["warn persistence", { appendfsync: "no" }],
     ["warn maxmemory", { maxmemory: "0" }],
     ["warn listpack", { "hash-max-listpack-value": "64" }],
@@ -360,7 +360,8 @@ describe("coatcheck doctor", () => {
     expect(await runCli(["doctor"], { COATCHECK_REDIS_URL: server.url })).toMatchObject({
       code: 1,
       stderr:
-        "Redis failed these checks: eviction-policy, persistence. See the findings for details.\n",
+        "Redis failed these checks: eviction-policy, persistence. See the findings for details. " +
+        "An instance with these settings refuses to start because of: eviction-policy.\n",
     });
   });
 

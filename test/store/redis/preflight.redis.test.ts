@@ -129,14 +129,6 @@ describe("the store's preflight check of Redis", () => {
     expect(store.health().failedChecks).toEqual([]);
   });
 
-  it("logs no warning for a Redis that persists with snapshots only", async () => {
-    const { store, log } = storeOf((await startServer({ save: "900 1" })).url);
-
-    await store.start();
-
-    expect(warnings(log)).toBe("");
-  });
-
   it("accepts a Redis replica, which may soon be promoted to primary", async () => {
     const primary = await startServer();
     const server = await startServer({ ...SAFE, replicaof: `127.0.0.1 ${primary.port}` });
@@ -213,7 +205,7 @@ describe("the store's preflight check of Redis", () => {
     expect(head.sequence).toBe(0);
   });
 
-  it("runs later if Redis was unreachable at startup, without stopping the store", async () => {
+  it("runs later if Redis was unreachable at startup, and holds the store back", async () => {
     const server = await startServer(UNSAFE);
     await server.kill();
     const { store, log } = storeOf(server.url);
@@ -225,6 +217,7 @@ describe("the store's preflight check of Redis", () => {
 
     expect(store.health().failedChecks).toEqual(["eviction-policy", "persistence"]);
     expect(warnings(log)).toContain("Redis is not safe for storing sessions");
+    await expect(store.log.pull(0, undefined, 1)).rejects.toThrow(/Cannot read the revocation log/);
   });
 });
 

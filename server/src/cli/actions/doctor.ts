@@ -3,7 +3,7 @@ import { systemClock } from "../../base/clock.ts";
 import { evictionNotice } from "../../configuration/environment/eviction-notice.ts";
 import { ConfigurationFileError } from "../../configuration/read-file.ts";
 import type { AuditLimits } from "../../store/audit-trail.ts";
-import { advise, type Finding } from "../../store/redis/doctor/finding.ts";
+import { advise, type Finding, preventsStart } from "../../store/redis/doctor/finding.ts";
 import { inspectRedis } from "../../store/redis/doctor/inspect-redis.ts";
 import type { ConnectionOptions } from "../common/credentials.ts";
 import { CommandError, EXIT } from "../common/exit.ts";
@@ -19,7 +19,10 @@ export async function examineRedis(
   caller: CallerFiles,
   print: Printer,
 ): Promise<void> {
-  const findings = await withRedisSettings((settings) => inspect(settings, caller));
+  const { findings, dangerousRedis } = await withRedisSettings(async (settings) => ({
+    findings: await inspect(settings, caller),
+    dangerousRedis: settings.dangerousRedis,
+  }));
   print.list(
     ["level", "check", "detail"],
     findings.map(({ level, check, detail }) => ({ level, check, detail })),
@@ -29,16 +32,25 @@ export async function examineRedis(
       level === "refuse" || (level === "warn" && isStrict && !isAdvice),
   );
   if (failing.length > 0) {
-    const names = [...new Set(failing.map(({ check }) => check))];
+    const blockers = dangerousRedis ? [] : findings.filter(preventsStart);
+    const refusal =
+      blockers.length === 0
+        ? ""
+        : ` An instance with these settings refuses to start because of: ${namesOf(blockers)}.`;
     throw new CommandError(
       EXIT.failed,
-      `Redis failed these checks: ${names.join(", ")}. See the findings for details.`,
+      `Redis failed these checks: ${namesOf(failing)}. See the findings for details.${refusal}`,
     );
   }
 }
 
+function namesOf(findings: readonly Finding[]): string {
+  return [...new Set(findings.map(({ check }) => check))].join(", ");
+}
+
 async function inspect(settings: RedisSettings, caller: CallerFiles): Promise<readonly Finding[]> {
-  const { url, credentials, namespace, noAudit, redisSafety, tls, redisLogin } = settings;
+  const { url, credentials, namespace, noAudit, journalPath, redisSafety, tls, redisLogin } =
+    settings;
   const files = [
     [tls?.certPath, tls?.clientCaPath],
     [redisLogin.certPath, redisLogin.caPath],
@@ -47,7 +59,7 @@ async function inspect(settings: RedisSettings, caller: CallerFiles): Promise<re
   const served: Chain[] = [];
   try {
     const findings = await inspectRedis({
-      ...{ url, namespace, noAudit, ...redisSafety },
+      ...{ url, namespace, noAudit, journalPath, ...redisSafety },
       ...readAuditLimits(settings),
       credentials: () => ({ ...credentials(), onHandshake: ({ chain }) => served.push(chain) }),
       clock: systemClock,

@@ -17,6 +17,7 @@ export function addRedisCommands(program: Command, printer: () => Printer): void
       "after",
       variableList([
         ...REDIS_VARIABLES,
+        "COATCHECK_JOURNAL_DIR",
         "COATCHECK_CONFIG",
         "COATCHECK_EVICT_UNUSED_SESSIONS_AFTER",
         "COATCHECK_EVICT_IDLE_SESSIONS_AFTER",

@@ -14,7 +14,7 @@ const NOT_ON_ENTERPRISE = [
   "COATCHECK_REDIS_REPLICAS",
   "COATCHECK_REDIS_DURABILITY",
 ] as const;
-const SKIPPABLE_CHECKS = ["version", "eviction-policy", "clock"];
+const SKIPPABLE_CHECKS = ["version", "eviction-policy", "clock", "persistence", "failover"];
 
 /** The variables that declare properties of Redis that the preflight checks cannot detect. */
 export const REDIS_SAFETY_VARIABLES = {
@@ -70,7 +70,7 @@ export const REDIS_SAFETY_VARIABLES = {
   COATCHECK_REDIS_SKIP_CHECKS: {
     bound: `a comma-separated list of ${SKIPPABLE_CHECKS.join(", ")}, or off`,
     meaning:
-      "The checks of Redis whose failure is only a warning, at startup and in `coatcheck doctor`. If unset, each of them prevents a start",
+      "The checks of Redis whose failure is only a warning, at startup and in `coatcheck doctor`. `failover` accepts a failover without a staleness bound. If unset, each of them [can prevent a start](redis.md#the-authoritys-own-checks)",
   },
 } as const;
 

@@ -59,6 +59,8 @@ interface LogOptions {
   readonly voter: Voter | undefined;
   /** Returns the generation below which a pull opens a new one. */
   readonly lowestGeneration: (partition: number) => number;
+  /** Rejects while no partition may be opened. Every write to Redis needs an open partition. */
+  readonly requireAdmission: () => Promise<void>;
 }
 
 /**
@@ -119,6 +121,7 @@ export class RedisLog implements RevocationLog {
       if (pubSub) runner.setWriteListener(this.listeners.notify.bind(this.listeners));
     }
     connections.calls.setOpener(async (partition) => {
+      await options.requireAdmission();
       await this.#pull(connections.calls, { partition, from: undefined, limit: 1 });
     });
     connections.revocations.setOpener(async (partition) => {
@@ -130,6 +133,7 @@ export class RedisLog implements RevocationLog {
         (this.storeUnavailableMs()[partition] ?? 0) > DOWN_MS;
       if (!isDown)
         await waitWithDeadline(endsAtMs, this.#waitForCallsConnection(partition, endsAtMs));
+      await options.requireAdmission();
       await this.#pull(connections.revocations, { partition, from: undefined, limit: 1 });
     });
   }

@@ -169,7 +169,7 @@ class RedisStore implements Store {
     const { clock, log = silentLog } = options;
     this.#repair = new LossRepair({ ...options, namespace, log });
     this.#state = new AvailabilityLog(clock, log, PARTITION_COUNT);
-    const { skippedChecks } = options;
+    const { skippedChecks, dangerousRedis } = options;
     this.#voter = this.#createVoter(log);
     this.#mode = new TrustMode(target, options, this.#recheck);
     this.#sentinels = this.#createSentinels(target, log);
@@ -180,7 +180,11 @@ class RedisStore implements Store {
     const noAudit = options.auditLength === 0;
     const user = target.username;
     this.#permissions = new PermissionMonitor({ ...shared, client, user, noAudit, clock, log });
-    this.#preflight = new Preflight({ ...shared, client, skippedChecks, clock, log });
+    this.#preflight = new Preflight({
+      ...{ ...shared, client, skippedChecks, dangerousRedis, clock, log },
+      journal: this.#repair.directory,
+      sentinels: this.#sentinels,
+    });
     this.#redundancy = new RedundancyMonitor({ ...shared, ...connection, client, clock, log });
     this.audit = createAuditTrail(this.#connections.calls);
     this.#log = new RedisLog({
@@ -193,6 +197,7 @@ class RedisStore implements Store {
       voter: this.#voter,
       lowestGeneration: (partition) =>
         options.lowestGeneration ?? this.#voter?.lowestGeneration(partition) ?? 0,
+      requireAdmission: () => this.#preflight.requireAdmission(),
     });
     this.log = this.#log;
     this.#subscriber = pubSub
@@ -217,8 +222,6 @@ class RedisStore implements Store {
   }
 
   async start(): Promise<void> {
-    await this.#repair.start(this.#mode);
-    await this.#voter?.start();
     this.#sentinels?.watch({
       signal: this.#closing.signal,
       keepsPrimary: this.#mode.needsVotes,
@@ -234,9 +237,10 @@ class RedisStore implements Store {
       if (this.#permissions.isDue) await this.#permissions.check();
     }
     const { blockers } = this.#preflight;
-    if (blockers.length > 0 && this.#options.dangerousRedis !== true) {
-      throw new UnsafeRedisError(blockers, this.#options.skippedChecks);
-    }
+    if (blockers.length > 0) throw new UnsafeRedisError(blockers, this.#options.skippedChecks);
+    // Open the journal only now, so that a refused start leaves no files.
+    await this.#repair.start(this.#mode);
+    await this.#voter?.start();
     this.#scheduleReap();
     this.#sweeper.start();
     if (this.#options.reapIntervalMs !== 0) this.#redundancy.start();
@@ -364,8 +368,6 @@ class RedisStore implements Store {
       onDenied: this.#checkPermissions,
       onReady: () => {
         this.#checkPermissions();
-        // After startup, a failed check is only logged and counted in a metric. It never stops the
-        // authority.
         if (this.#hasStarted) this.#preflight.check().catch(ignore);
       },
       onNodes: () => {

@@ -127,6 +127,26 @@ export class TrustMode {
     return this.declaration?.isExceeded === true ? Infinity : this.#inspectedWindowMs;
   }
 
+  /**
+   * True if a failover of this primary is known to have no bound. A cluster always stops a replaced
+   * primary, and the Enterprise mode is an explicit choice of a Redis that cannot.
+   */
+  lacksSafeguard(state: PrimaryState): boolean {
+    const { info, config, replicas } = state;
+    if (this.needsVotes || this.isDurable || this.#enterprise) return false;
+    if (info.get("cluster_enabled") === "1") return false;
+    // This is the placeholder of Redis Enterprise, which the check of scripts reports.
+    if (info.get("slave0")?.startsWith("ip=0.0.0.0,port=0,") === true) return false;
+    const { declaration } = this;
+    if (declaration !== undefined) {
+      const windowMs = declaredWindowOf(state, declaration, this.#hasSentinels);
+      return replicas > declaration.permitted || windowMs === Infinity;
+    }
+    // INFO has this field only while min-replicas-to-write is in force. The value needs CONFIG.
+    if (info.has("min_slaves_good_slaves") && readRequirement(config) === undefined) return false;
+    return stalePrimaryWindowOf(state, Math.max(1, replicas)) === Infinity;
+  }
+
   /** Updates the bound after an inspection of all primaries. */
   recordPrimaries(states: readonly PrimaryState[]): void {
     const windowsMs = states.map((state) => {

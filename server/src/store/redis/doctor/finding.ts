@@ -11,7 +11,7 @@ export interface Finding {
   /** The address of the node, if there are several. `detail` then begins with it. */
   readonly node?: string;
   /** The reason for a warning or failure, if the authority treats it specially. */
-  readonly cause?: "config-denied" | "config-withheld";
+  readonly cause?: "config-denied" | "config-withheld" | "snapshots-only";
   /** True for a failure that the operator has turned into a warning. */
   readonly isOverridden?: boolean;
   /** True if the failure can end at any moment without a change of settings. */
@@ -32,6 +32,20 @@ export function warn(check: string, detail: string): Finding {
 /** Creates a warning about availability or a permitted choice, which `--strict` does not count. */
 export function advise(check: string, detail: string): Finding {
   return { ...warn(check, detail), isAdvice: true };
+}
+
+/**
+ * The checks whose failure prevents a start. Unexpected Redis replicas only withdraw the bound or
+ * fail the calls, and logouts work even if the memory in use is unknown.
+ */
+const BLOCKING: ReadonlySet<string> = new Set(["version", "eviction-policy", "clock", "failover"]);
+
+/**
+ * True if an instance refuses to start with this finding. A Redis without any persistence is no
+ * such case, because its restart loses the sessions together with their revocations.
+ */
+export function preventsStart({ check, level, cause }: Finding): boolean {
+  return level === "refuse" && (BLOCKING.has(check) || cause === "snapshots-only");
 }
 
 export const USE_VOTES =

@@ -6,6 +6,7 @@ import { isForbidden, refusedCommand } from "../connection/redis-error.ts";
 import { parseRedisUrl, type RedisTarget } from "../connection/redis-url.ts";
 import { TrustMode } from "../connection/trust-mode.ts";
 import { withClient } from "../connection/with-client.ts";
+import { JournalDirectory } from "../journal/journal-directory.ts";
 import { createKeySpace } from "../scripts/keys.ts";
 import type { ScriptClient } from "../scripts/script-loader.ts";
 import { inspectPermissions } from "./access.ts";
@@ -38,6 +39,8 @@ interface InspectOptions extends Partial<AuditLimits>, VoteSettings {
   readonly noAudit?: boolean | undefined;
   /** The names of the checks whose failure is only a warning. */
   readonly skippedChecks?: readonly string[];
+  /** The directory of the instance's revocation journal, if it has one. */
+  readonly journalPath?: string | undefined;
 }
 
 /** Inspects a Redis and returns the findings. The checks of settings run once per primary. */
@@ -58,18 +61,29 @@ async function inspectAll(
   target: RedisTarget,
   options: InspectOptions,
 ): Promise<readonly Finding[]> {
-  const { namespace, clock, noAudit, skippedChecks } = options;
+  const { namespace, clock, noAudit, skippedChecks, journalPath } = options;
   const keys = createKeySpace(namespace);
   const { auditLength = AUDIT_LENGTH, auditRetentionMs = AUDIT_RETENTION_MS } = options;
   const findings: Finding[] = [];
   const mode = new TrustMode(target, options);
+  const journal =
+    journalPath === undefined ? undefined : new JournalDirectory(journalPath, namespace);
   try {
-    const nodes = await inspectNodes({ client, target, clock, mode, skippedChecks });
     const sentinels =
       target.kind === "sentinel" ? await inspectSentinels(target, options.credentials) : undefined;
-    findings.push(
-      ...(await adviseOnReplicas(nodes.findings, { client, mode }, sentinels?.knownReplicas)),
-    );
+    const knownReplicas = sentinels?.knownReplicas;
+    const nodes = await inspectNodes({
+      client,
+      target,
+      clock,
+      mode,
+      keys,
+      journal,
+      knownReplicas,
+      skippedChecks,
+    });
+    if (nodes.errors.length > 0) throw nodes.errors[0];
+    findings.push(...(await adviseOnReplicas(nodes.findings, { client, mode }, knownReplicas)));
     await shakeHandsWithReplicas(target, nodes.states, options.credentials);
     const voters = await inspectVoters(client, keys, options);
     const areAllVoting = voters.every(({ level }) => level === "ok");

@@ -10,10 +10,20 @@ import {
 } from "./finding.ts";
 import type { NodeState } from "./node-state.ts";
 
+/** With `appendonly yes`, Redis ignores its snapshot at a start, even if it has no other file. */
+const ENABLE_APPEND_ONLY =
+  "On every node, run CONFIG SET appendonly yes, wait until INFO persistence shows " +
+  "aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and aof_last_bgrewrite_status:ok, and only " +
+  "then run CONFIG REWRITE or edit redis.conf. Editing the file first and restarting can load an " +
+  "empty database";
+
 /** Checks how much data a Redis restart would lose, and whether the last write to disk failed. */
-export function checkPersistence(state: NodeState, isDurable: boolean): readonly Finding[] {
+export function checkPersistence(
+  state: NodeState,
+  { isDurable, hasJournal }: { readonly isDurable: boolean; readonly hasJournal: boolean },
+): readonly Finding[] {
   if (isDurable) return [ok("persistence", "the service is declared to store every write durably")];
-  return [...checkDisk(state), checkFiles(state)];
+  return [...checkDisk(state), checkFiles(state, hasJournal)];
 }
 
 function checkDisk({ info }: NodeState): readonly Finding[] {
@@ -32,9 +42,13 @@ function checkDisk({ info }: NodeState): readonly Finding[] {
   ];
 }
 
-function checkFiles({ info, config, isConfigDenied, isEnterprise }: NodeState): Finding {
+function checkFiles(
+  { info, config, isConfigDenied, isEnterprise = false }: NodeState,
+  hasJournal: boolean,
+): Finding {
   if (!info.has("aof_enabled")) return warn("persistence", unreported("appendonly"));
-  if (info.get("aof_enabled") === "1") {
+  // INFO reports the append-only file as off while Redis loads it.
+  if (info.get("aof_enabled") === "1" || config.get("appendonly") === "yes") {
     const fsync = config.get("appendfsync");
     if (fsync === undefined) {
       const detail = `appendonly is yes, but ${unknown("appendfsync", isConfigDenied)}`;
@@ -50,7 +64,7 @@ function checkFiles({ info, config, isConfigDenied, isEnterprise }: NodeState): 
     const loss = fsync === "everysec" ? ", so a crash can lose about 2 s of writes" : "";
     return ok("persistence", `appendonly is yes and appendfsync is ${fsync}${loss}`);
   }
-  const fix = configSet("appendonly", "yes", isEnterprise);
+  const fix = isEnterprise ? configSet("appendonly", "yes", isEnterprise) : ENABLE_APPEND_ONLY;
   const save = config.get("save");
   if (save === undefined) {
     return unreadable(
@@ -60,14 +74,17 @@ function checkFiles({ info, config, isConfigDenied, isEnterprise }: NodeState): 
       isConfigDenied,
     );
   }
-  return save === ""
-    ? refuse(
-        "persistence",
-        "appendonly is no and snapshots are off, so a Redis restart loses every session and " +
-          `revocation. ${fix}`,
-      )
-    : warn(
-        "persistence",
-        `appendonly is no, so a crash loses the revocations since the last snapshot. ${fix}`,
-      );
+  if (save === "") {
+    return refuse(
+      "persistence",
+      "appendonly is no and snapshots are off, so a Redis restart loses every session and " +
+        `revocation. ${fix}`,
+    );
+  }
+  const loss = "appendonly is no, so a crash loses the revocations since the last snapshot";
+  if (hasJournal) return warn("persistence", `${loss}, and only the journals restore them. ${fix}`);
+  const detail =
+    `${loss}, and those sessions are valid again. ${fix}. If this Redis cannot have an ` +
+    "append-only file, set COATCHECK_JOURNAL_DIR on every instance";
+  return { ...refuse("persistence", detail), cause: "snapshots-only" };
 }

@@ -1,7 +1,10 @@
 import type { Log } from "../../../base/log.ts";
 import { StateReporter } from "../../../base/state-reporter.ts";
+import { StoreUnavailableError } from "../../store-error.ts";
 import { explainFailure, failureReason } from "../connection/failure-reason.ts";
-import { type Finding, unknown } from "./finding.ts";
+import { notConnectedError } from "../connection/redis-error.ts";
+import type { SentinelCensus } from "../connection/sentinel-census.ts";
+import { type Finding, preventsStart, unknown } from "./finding.ts";
 import { type InspectedNodes, inspectNodes } from "./inspect-nodes.ts";
 
 /*
@@ -10,23 +13,23 @@ import { type InspectedNodes, inspectNodes } from "./inspect-nodes.ts";
  *
  * A setting that can lose revocations fails the preflight check. A temporary state does not: a
  * Redis replica, or a Redis that cannot write its append-only file, rejects writes by itself.
+ *
+ * An instance uses Redis only after one check has admitted it. If Redis is unreachable at startup,
+ * that check comes later, so the order in which the two start makes no difference to safety. A
+ * failure after the admission is only logged and counted.
  */
 
 /** The interval between checks, in ms. One check costs Redis less than a millisecond. */
 const RECHECK_MS = 60_000;
 
-/** The interval while too few Redis replicas follow, so that the finding ends soon after that. */
+/**
+ * The interval before the admission, and while too few Redis replicas follow, so that a fix takes
+ * effect soon.
+ */
 const RECHECK_TEMPORARY_MS = 2_000;
 
 /** The checks for temporary states, in which Redis itself rejects the writes that could be lost. */
 const TRANSIENT_CHECKS: ReadonlySet<string> = new Set(["role", "disk"]);
-
-/**
- * The failures that are only logged and counted. Without persistence, a restart loses the sessions
- * together with their revocations. Unexpected Redis replicas withdraw the bound or fail the calls.
- * Logouts work even if the memory in use is unknown.
- */
-const NOT_BLOCKING: ReadonlySet<string> = new Set(["persistence", "replicas", "maxmemory"]);
 
 /**
  * Redis is unsafely configured, so the authority refuses to start. The message lists the doctor's
@@ -36,12 +39,11 @@ export class UnsafeRedisError extends Error {
   override readonly name = "UnsafeRedisError";
 
   constructor(findings: readonly Finding[], skippedChecks: readonly string[] = []) {
-    const checks = new Set([...skippedChecks, ...findings.map(({ check }) => check)]);
     super(
       [
         "Cannot start: this Redis is not safe for storing sessions",
         ...findings.map(({ check, detail }) => `  ${check}: ${detail}`),
-        `To start anyway and accept the risk, set COATCHECK_REDIS_SKIP_CHECKS=${[...checks].join(",")}`,
+        describeOverride(findings, skippedChecks),
       ].join("\n"),
     );
   }
@@ -49,6 +51,9 @@ export class UnsafeRedisError extends Error {
 
 /** The Redis to check, and the log for the findings. */
 interface PreflightOptions extends InspectedNodes {
+  readonly sentinels: { readonly census: SentinelCensus | undefined } | undefined;
+  /** True if no finding prevents a start. */
+  readonly dangerousRedis: boolean | undefined;
   readonly log: Log;
 }
 
@@ -59,9 +64,11 @@ export class Preflight {
   #findings: readonly Finding[] = [];
   #checking: Promise<void> | undefined;
   #dueAtMs = -Infinity;
+  #isAdmitted: boolean;
 
   constructor(options: PreflightOptions) {
     this.#options = options;
+    this.#isAdmitted = options.dangerousRedis === true;
     // A setting can stay wrong for years, so log it only once. The metric keeps reporting it.
     this.#report = new StateReporter(options.clock, ({ problem, isFirst, isRepeat }) => {
       if (isRepeat) return;
@@ -91,9 +98,21 @@ export class Preflight {
     );
   }
 
-  /** The failures that prevent a start. */
+  /** The failures that prevent this instance's start. */
   get blockers(): readonly Finding[] {
-    return this.failures.filter(({ check }) => !NOT_BLOCKING.has(check));
+    return this.#isAdmitted ? [] : this.#findings.filter(preventsStart);
+  }
+
+  /** Rejects with a store error until a check has admitted this instance. */
+  async requireAdmission(): Promise<void> {
+    const attempt = "read the revocation log";
+    if (!this.#isAdmitted) {
+      if (this.#options.client.status !== "ready") throw notConnectedError(attempt);
+      await (this.isDue ? this.check() : this.#checking);
+    }
+    if (this.#isAdmitted) return;
+    const message = `Cannot ${attempt}: Redis has not passed the checks at startup`;
+    throw new StoreUnavailableError(message, "no");
   }
 
   /**
@@ -111,27 +130,49 @@ export class Preflight {
   }
 
   async #checkNow(): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, mode, sentinels, skippedChecks } = this.#options;
     // Set this before the check, so that an `expire` call during the check is not overwritten.
     this.#dueAtMs = clock.monotonicMs() + RECHECK_MS;
-    try {
-      const { findings, states } = await inspectNodes(this.#options);
-      this.#findings = findings;
-      this.#options.mode.recordPrimaries(states);
-      if (findings.some(({ isTemporary }) => isTemporary === true)) {
-        this.#dueAtMs = Math.min(this.#dueAtMs, clock.monotonicMs() + RECHECK_TEMPORARY_MS);
-      }
-      this.#report.record(describe(this.#findings, this.failures));
-    } catch (error) {
-      const reason = failureReason(error);
-      if (reason !== "NOPERM") this.expire();
-      // `AvailabilityLog` already logs a closed connection.
-      if (reason === "CLOSED") return;
-      this.#report.record(
-        `Cannot check whether Redis is safe for storing sessions (${reason}): ${explainFailure(error)}`,
-      );
+    const { findings, states, errors } = await inspectNodes({
+      ...this.#options,
+      knownReplicas: sentinels?.census?.knownReplicas,
+      hasServed: this.#isAdmitted,
+    });
+    if (errors.length === 0 || !this.#isAdmitted) this.#findings = findings;
+    // One unreachable cluster node must not keep the others unused, and neither must a server that
+    // lacks a command of the check. Any other error would also fail the calls.
+    const isChecked = states.length > 0 || failureReason(errors[0]) === "ERR";
+    this.#isAdmitted ||= isChecked && this.blockers.length === 0;
+    if (!this.#isAdmitted || findings.some(({ isTemporary }) => isTemporary === true)) {
+      this.#dueAtMs = Math.min(this.#dueAtMs, clock.monotonicMs() + RECHECK_TEMPORARY_MS);
+    }
+    const { blockers } = this;
+    const problem = describe(this.#findings, this.failures);
+    if (blockers.length > 0) {
+      const override = describeOverride(blockers, skippedChecks);
+      this.#report.record(`${problem ?? ""}. This instance refuses to use it. ${override}`);
+    } else if (errors.length > 0) {
+      this.#recordError(errors[0]);
+    } else {
+      mode.recordPrimaries(states);
+      this.#report.record(problem);
     }
   }
+
+  #recordError(error: unknown): void {
+    const reason = failureReason(error);
+    if (reason !== "NOPERM") this.expire();
+    // `AvailabilityLog` already logs a closed connection.
+    if (reason === "CLOSED") return;
+    this.#report.record(
+      `Cannot check whether Redis is safe for storing sessions (${reason}): ${explainFailure(error)}`,
+    );
+  }
+}
+
+function describeOverride(findings: readonly Finding[], skipped: readonly string[] = []): string {
+  const checks = new Set([...skipped, ...findings.map(({ check }) => check)]);
+  return `To start anyway and accept the risk, set COATCHECK_REDIS_SKIP_CHECKS=${[...checks].join(",")}`;
 }
 
 /**

@@ -66,12 +66,20 @@ export function checkVersion(
 
 /** Checks that no partition was written with a newer schema version than this release supports. */
 export async function inspectSchema(client: Redis | Cluster, keys: KeySpace): Promise<Finding> {
+  return checkSchemas(await readSchemas(client, keys));
+}
+
+/** Returns the schema versions of the partitions. There is none before an instance has served. */
+export async function readSchemas(
+  client: Redis | Cluster,
+  keys: KeySpace,
+): Promise<readonly string[]> {
   const schemas = new Set<string>();
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
     const schema = await client.hget(keys.head(partition), "schema");
     if (schema !== null) schemas.add(schema);
   }
-  return checkSchemas([...schemas]);
+  return [...schemas];
 }
 
 function checkSchemas(schemas: readonly string[]): Finding {
