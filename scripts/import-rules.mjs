@@ -29,7 +29,7 @@ const TABLE = {
     "store/redis/votes": `base session store/redis/scripts store/redis/connection
       store/redis/journal`,
     "store/redis/doctor": `base session store store/redis/scripts store/redis/connection
-      store/redis/history store/redis/votes`,
+      store/redis/history store/redis/journal store/redis/votes`,
     "store/redis/failover": `base session store/commands store store/codec store/redis/scripts
       store/redis/failover/state store/redis/connection store/redis/journal`,
     "store/redis": `base session session/rules store/commands store store/redis/scripts
