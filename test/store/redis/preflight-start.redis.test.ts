@@ -11,10 +11,11 @@ import type { Store } from "#server/store/store.ts";
 import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.ts";
+import { rewriteCommands } from "../../kit/network/resp.ts";
 import { startProcess } from "../../kit/process/child.ts";
 import { type CliResult, runCli } from "../../kit/process/run-cli.ts";
-import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
 import { untilServing } from "../../kit/redis/clients.ts";
+import { REDIS_PROGRAM } from "../../kit/redis/program.ts";
 import type { RedisConfig } from "../../kit/redis/redis-server.ts";
 import { slowLoad } from "../../kit/redis/slow-load.ts";
 import { type RedisServer, withLogin } from "../../kit/redis/start-redis.ts";
@@ -347,6 +348,15 @@ describe("an instance that starts before it can check Redis", () => {
     await replica.kill();
 
     await untilServing(store);
+  });
+
+  it("serves if the server lacks a command that only the check sends", async () => {
+    const transform = rewriteCommands((words) =>
+      /^time$/i.test(words[0] ?? "") ? ["NOSUCH"] : words,
+    );
+    const proxy = await deployment.startProxy(await deployment.startRedis(), { transform });
+
+    await untilServing(await start({ url: proxy.redisUrl }));
   });
 
   it("serves from the other primaries of a cluster while one cannot be checked", async () => {
