@@ -1,7 +1,5 @@
 # Sample rules for the edge. The proxy configurations in this directory refer to them by name.
 tenant: acme
-# Refuses delegation tokens, with which a visitor could make a service act for another user.
-refuse_delegation: true
 
 rules:
   # Allows every request. If it has a session, the service receives the user's identity.

@@ -124,7 +124,7 @@ export const edgeSchema = z.strictObject({
     .strictObject({ url: loginUrl, return_parameter: name().default("return_to") })
     .optional(),
   strip_token: z.boolean().default(false),
-  refuse_delegation: z.boolean().default(false),
+  refuse_delegation: z.boolean().default(true),
   cache_entries_max: wholeNumber({ min: 0, max: 10_000_000 }).optional(),
   subset_size: wholeNumber({ min: 1, max: 1_000 }).optional(),
 });

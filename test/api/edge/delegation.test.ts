@@ -27,7 +27,7 @@ async function start(keys: object) {
 
 describe("strip_token", () => {
   it("removes a delegation token from every request that passes", async () => {
-    const { auth, job, token } = await start({ strip_token: true });
+    const { auth, job, token } = await start({ strip_token: true, refuse_delegation: false });
 
     for (const [rule, cookie] of [
       ["public", ""],
@@ -48,22 +48,24 @@ describe("strip_token", () => {
 });
 
 describe("refuse_delegation", () => {
-  it("is off by default, and can differ by rule", async () => {
+  it("is on by default, and can be turned off for a rule or the file", async () => {
     const { auth, configure, job, token } = await start({});
     const headers = { authorization: `Bearer ${job}` };
-    expect(await outcomeOf(auth("user", token, headers))).toBe("200 ada");
-
-    configure({
-      refuse_delegation: true,
-      rules: { user: {}, internal: { refuse_delegation: false } },
-    });
-
     expect(await outcomeOf(auth("user", token, headers))).toBe("403 wrong-client");
-    expect(await outcomeOf(auth("internal", token, headers))).toBe("200 ada");
+
+    for (const overrides of [
+      { rules: { user: {}, internal: { refuse_delegation: false } } },
+      { refuse_delegation: false, rules: { user: { refuse_delegation: true }, internal: {} } },
+    ]) {
+      configure(overrides);
+
+      expect(await outcomeOf(auth("user", token, headers))).toBe("403 wrong-client");
+      expect(await outcomeOf(auth("internal", token, headers))).toBe("200 ada");
+    }
   });
 
   it("refuses every request with a delegation token, and keeps the visitor's cookie", async () => {
-    const { auth, job, token } = await start({ refuse_delegation: true, strip_token: true });
+    const { auth, job, token } = await start({ strip_token: true });
 
     for (const [rule, cookie] of [
       ["public", ""],
@@ -79,8 +81,22 @@ describe("refuse_delegation", () => {
     }
   });
 
+  it("also applies to the endpoints that pages and services call", async () => {
+    const { url, job, token } = await start({});
+    const headers = { authorization: `Bearer ${job}`, cookie: `__Host-session=${token}` };
+    const body = JSON.stringify({ token: job });
+
+    for (const response of [
+      fetch(`${url}/v1/me/user`, { headers }),
+      fetch(`${url}/v1/logout/user`, { method: "POST", headers }),
+      fetch(`${url}/v1/validate/user`, { method: "POST", body }),
+    ]) {
+      expect(await outcomeOf(response)).toBe("403 wrong-client");
+    }
+  });
+
   it("passes other credentials", async () => {
-    const { auth, token } = await start({ refuse_delegation: true });
+    const { auth, token } = await start({});
 
     for (const authorization of [`Bearer ${token}`, "Bearer eyJ.accd1_b.c", "Basic YTpi"]) {
       expect(await outcomeOf(auth("user", token, { authorization }))).toBe("200 ada");
@@ -88,7 +104,7 @@ describe("refuse_delegation", () => {
   });
 
   it("reads every Authorization header, although Node keeps only the first", async () => {
-    const { url, job } = await start({ refuse_delegation: true });
+    const { url, job } = await start({});
     const headers = { "x-forwarded-method": "GET", Authorization: ["Basic YTpi", `Bearer ${job}`] };
 
     const request = get(`${url}/v1/auth/public`, { headers });

@@ -92,7 +92,7 @@ describe("ext_authz", () => {
   it.for(["Bearer ", "Basic YTpi,bearer  ", "Bearer !", "Bearer \ufffd"])(
     "strips or refuses a delegation token after %j",
     async (prefix) => {
-      const rules = { strips: { strip_token: true }, refuses: { refuse_delegation: true } };
+      const rules = { strips: { strip_token: true, refuse_delegation: false }, refuses: {} };
       const { check, cookie } = await start({ rules });
       const headers = { cookie, authorization: `${prefix}ccd1_x` };
 

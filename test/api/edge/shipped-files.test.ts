@@ -14,13 +14,13 @@ it.each([
   expect(readFileSync(`${ROOT}server/edge/${file}`, "utf8").split(/\n\s*/)).toContain(line);
 });
 
-it("every sample of the edge's file refuses delegation tokens", () => {
+it("no sample of the edge's file lets delegation tokens pass on every rule", () => {
   const blocks = filesUnder("docs", ".md")
     .flatMap(({ text }) => text.match(/^```yaml\n.*?^```/gms) ?? [])
     .filter((block) => /^ *tenant:/m.test(block) && /^ *rules:/m.test(block));
 
   expect(blocks).not.toEqual([]);
   for (const sample of [readFileSync(`${ROOT}server/edge/edge.yaml`, "utf8"), ...blocks]) {
-    expect(sample).toMatch(/^ *refuse_delegation: true$/m);
+    expect(sample).not.toMatch(/^ *refuse_delegation:/m);
   }
 });

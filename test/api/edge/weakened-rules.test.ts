@@ -54,7 +54,7 @@ describe("a reload of the edge's file", () => {
     ["csrf", {}, { csrf: false }],
     ["passive", { passive: true }, {}],
     ["strip_token", { file: { strip_token: true } }, {}],
-    ["refuse_delegation", { file: { refuse_delegation: true } }, {}],
+    ["refuse_delegation", {}, { file: { refuse_delegation: false } }],
     ["accept_delegation", { refuse_delegation: true }, { accept_delegation: true }],
     ["max_stale_on_error", {}, { max_stale_on_error: "1m" }],
     ["csrf.secret_files", { file: { csrf: { secret_files: ["secret"] } } }, {}],

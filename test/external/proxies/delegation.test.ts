@@ -43,6 +43,7 @@ async function start(name: ProxyName) {
     ["Authorization: Basic YTpi", bearer],
   ];
   // Without either option, the service acts for the job's user.
+  configure({ rules: RULES, refuse_delegation: false });
   await statusOf("/public/", [bearer]);
   expect(seen.splice(0)).toEqual([`bob Bearer ${job}`]);
   return { configure, statusOf, seen, requests, repeated };
@@ -55,7 +56,7 @@ describe.each(ALL_PROXIES)("a delegation token through %s", (name) => {
   it("is removed by strip_token", async () => {
     const { configure, statusOf, seen, requests, repeated } = await start(name);
 
-    configure({ rules: RULES, strip_token: true });
+    configure({ rules: RULES, strip_token: true, refuse_delegation: false });
 
     for (const [path, lines] of requests) expect(await statusOf(path, lines)).toBe("200");
     expect(seen.splice(0)).toEqual(requests.map(() => " "));
@@ -65,10 +66,10 @@ describe.each(ALL_PROXIES)("a delegation token through %s", (name) => {
     expect(seen.join()).not.toMatch(/bob|ccd1_/);
   });
 
-  it("is refused by refuse_delegation", async () => {
+  it("is refused by default", async () => {
     const { configure, statusOf, seen, requests, repeated } = await start(name);
 
-    configure({ rules: RULES, refuse_delegation: true });
+    configure({ rules: RULES });
 
     for (const [path, lines] of requests) expect(await statusOf(path, lines)).toBe("403");
     for (const lines of repeated) {
