@@ -18,6 +18,7 @@ import { keyedCaller } from "../../kit/deployment/callers.ts";
 import { ADA, CALLERS, delegatingConfiguration, rotated } from "../../kit/deployment/delegation.ts";
 import { keysSection } from "../../kit/deployment/encryption-keys.ts";
 import { deployment } from "../../kit/deployment/vitest.ts";
+import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 
@@ -35,10 +36,12 @@ function configuration(more = {}, delegation: object = { signed_sessions: true }
 
 async function start(content: object = configuration()) {
   const clock = new ManualClock();
+  const log = new CollectedLog();
   const file = deployment.configurationFile(content);
   const authority = deployment.use(
     await startTestAuthority({
       clock,
+      log,
       configurationPath: file.path,
       metricsListen: { host: "127.0.0.1", port: 0 },
     }),
@@ -76,7 +79,8 @@ async function start(content: object = configuration()) {
       own.map(({ labels, value }) => [labels["result"] ?? "", value] as const),
     );
   }
-  return { clock, authority, file, gateway, token, session, as, exchange, sync, open, results };
+  const calls = { as, exchange, sync, open, results };
+  return { clock, log, authority, file, gateway, token, session, ...calls };
 }
 
 describe("a signed session", () => {
@@ -189,6 +193,40 @@ describe("a token comes alone", () => {
     expect(response).toEqual(ALONE);
     expect(response.delegationToken).toMatch(/^ccd1_/);
     expect(await results()).toEqual({ signed: 0, failed: 1 });
+  });
+
+  it("and the cause is logged once for each failure, however often it comes and goes", async () => {
+    const encryption = keysSection(deployment, { ids: ["data"], write: "data" });
+    const { clock, log, exchange, file, authority } = await start(configuration({ encryption }));
+    async function exchangeWith(more: object): Promise<void> {
+      file.write(configuration(more));
+      authority.reload();
+      for (let count = 0; count < 3; count += 1) await exchange();
+    }
+    function logged(): unknown[] {
+      const entries = log.entries.filter(({ message }) => /\bsign(?:ing)? /.test(message));
+      return entries.map(({ level, fields }) => [level, fields]);
+    }
+    const why = 'encryption.keys lacks the key "data", or has another with that id';
+
+    await exchangeWith({ encryption });
+    await exchangeWith({});
+    await clock.advance(61_000);
+    await exchangeWith({});
+    expect(logged()).toEqual([["warn", { why }]]);
+
+    await exchangeWith({ encryption });
+    await exchangeWith({});
+    expect(logged().slice(1)).toEqual([
+      ["info", {}],
+      ["warn", { why }],
+    ]);
+
+    for (let round = 0; round < 10; round += 1) {
+      await exchangeWith({ encryption });
+      await exchangeWith({});
+    }
+    expect(logged().length).toBeLessThanOrEqual(6);
   });
 
   it("while caching is stopped", async () => {

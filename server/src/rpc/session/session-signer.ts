@@ -3,6 +3,10 @@ import { hash } from "node:crypto";
 import type { SignedSession } from "@coatcheck/proto";
 import { sealSignedSession } from "@coatcheck/proto/internal/signed-session";
 
+import type { Clock } from "../../base/clock.ts";
+import { safeStackTrace } from "../../base/error-trace.ts";
+import type { Log } from "../../base/log.ts";
+import { StateReporter } from "../../base/state-reporter.ts";
 import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
 import { LOCAL_CALLER, mayAccessTenant } from "../../configuration/callers/caller.ts";
 import type { IncidentTracker } from "../../revocations/log/incident-tracker.ts";
@@ -10,6 +14,7 @@ import type { Keyring } from "../../session/cipher.ts";
 import { millisToDuration, toWireRevision } from "../../session/codec/convert.ts";
 import { decryptRecord } from "../../store/codec/encrypted-data.ts";
 import type { ValidateReply } from "../../store/commands/validate-session.ts";
+import { KeyUnavailableError, StoreUnavailableError } from "../../store/store-error.ts";
 import { encodeValidateReply, validForMs } from "../wire/validate-reply.ts";
 import type { SignedToken } from "./delegation-signer.ts";
 import type { SignedSessionKeyring } from "./signed-session-keyring.ts";
@@ -21,6 +26,8 @@ interface SignerSettings {
 }
 
 interface SignerContext {
+  readonly clock: Clock;
+  readonly log: Log;
   readonly deployment: { read(): Promise<string> };
   readonly incidents: Pick<IncidentTracker, "maxStalenessMs">;
   readonly counters: { readonly signedSessions: Map<string, number> };
@@ -41,6 +48,7 @@ export class SessionSigner {
   readonly keyring: SignedSessionKeyring;
   readonly #settings: () => SignerSettings;
   readonly #context: SignerContext;
+  readonly #failures: StateReporter;
 
   constructor(
     settings: () => SignerSettings,
@@ -50,14 +58,29 @@ export class SessionSigner {
     this.#settings = settings;
     this.keyring = keyring;
     this.#context = context;
+    this.#failures = new StateReporter(context.clock, ({ problem, isFirst, isRepeat }) => {
+      if (isRepeat) return;
+      if (problem !== undefined) {
+        context.log.warn(
+          { why: problem },
+          "could not sign a session, so its receivers validate the delegation token with a call",
+        );
+      } else if (!isFirst) {
+        context.log.info({}, "signing sessions works again");
+      }
+    });
   }
 
   /** Signs a valid session. It never rejects, because the token also works alone. */
   async sign(reply: ValidateReply, terms: SigningTerms): Promise<SignedSession | undefined> {
     if (!this.keyring.isOn()) return undefined;
     // A missing encryption key must fail only the receivers' validations, as it does without this.
-    const result = await this.#sign(reply, terms).catch(() => "failed" as const);
+    const result = await this.#sign(reply, terms).catch((error: unknown) => {
+      this.#failures.record(causeOf(error));
+      return "failed" as const;
+    });
     const isSigned = typeof result !== "string";
+    if (isSigned) this.#failures.record(undefined);
     const label = isSigned ? "signed" : result;
     const counts = this.#context.counters.signedSessions;
     counts.set(label, (counts.get(label) ?? 0) + 1);
@@ -106,4 +129,12 @@ export class SessionSigner {
       return caller?.roles.has("validator") === true && mayAccessTenant(caller, tenantId);
     });
   }
+}
+
+/** Describes a failure. The message of an unexpected error may contain a secret (S-44). */
+function causeOf(error: unknown): string {
+  if (error instanceof KeyUnavailableError) {
+    return `encryption.keys lacks the key ${JSON.stringify(error.keyId)}, or has another with that id`;
+  }
+  return error instanceof StoreUnavailableError ? "Redis is unavailable" : safeStackTrace(error);
 }
