@@ -317,6 +317,28 @@ tests:
                 authority reloads them without a restart.
               runbook: docs/operations/runbook.md#coatcheckcertificateexpiring
 
+  - name: "CoatcheckReloadFailing: a file that is briefly incomplete, a typo, and its fix"
+    interval: 1m
+    input_series:
+      - series: coatcheck_reload_failing{job="coatcheck", instance="a", file="configuration"}
+        values: 0 1 0 0 1x4 0x4
+      - series: coatcheck_reload_failing{job="coatcheck", instance="a", file="tls"}
+        values: 0x13
+    alert_rule_test:
+      - { alertname: CoatcheckReloadFailing, eval_time: 1m, exp_alerts: [] }
+      - alertname: CoatcheckReloadFailing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: coatcheck, instance: a, file: configuration }
+            exp_annotations:
+              summary: An authority instance or an edge has rejected a changed file
+              description: >-
+                The previous contents stay in use, including any caller or key that the change
+                removes, and a restart would fail. Read the reason in the log, and fix or revert the
+                file.
+              runbook: docs/operations/runbook.md#coatcheckreloadfailing
+      - { alertname: CoatcheckReloadFailing, eval_time: 9m, exp_alerts: [] }
+
   - name: "CoatcheckRedisMemoryHigh: 78 %, then 79 %, beside a node without a limit"
     interval: 1m
     input_series:

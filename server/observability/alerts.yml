@@ -166,6 +166,17 @@ groups:
             reloads them without a restart.
           runbook: docs/operations/runbook.md#coatcheckcertificateexpiring
 
+      - alert: CoatcheckReloadFailing
+        expr: coatcheck_reload_failing == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: An authority instance or an edge has rejected a changed file
+          description: >-
+            The previous contents stay in use, including any caller or key that the change removes,
+            and a restart would fail. Read the reason in the log, and fix or revert the file.
+          runbook: docs/operations/runbook.md#coatcheckreloadfailing
+
       - alert: CoatcheckRedisMemoryHigh
         expr: >-
           max by (job) (coatcheck_store_memory_used_bytes / (coatcheck_store_memory_limit_bytes > 0)) > 0.78

@@ -110,6 +110,7 @@ function authorityOptions(
     ...(redisUrl === undefined
       ? {}
       : {
+          areRedisCredentialsRejected: () => credentials.isRejected(),
           createStore: (options) =>
             createRedisStore({
               ...options,

@@ -152,7 +152,7 @@ export class ReloadableFiles<Value> {
       this.#loggedProblem = message;
       logger?.warn(
         "could not reload the credentials for the authority; the previous ones stay in use until the files are fixed",
-        { why: message },
+        { options, why: message },
       );
     }
   }

@@ -81,6 +81,8 @@ export interface InternalOptions extends AuthorityOptions {
   readonly slotSecret?: string;
   /** Limits `reflection` to the time without callers, which a reload can add. */
   readonly callersEndReflection?: boolean;
+  /** Returns true if a Redis password or certificate file has become unusable. */
+  readonly areRedisCredentialsRejected?: () => boolean;
 }
 
 /** A running authority instance. */

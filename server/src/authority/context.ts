@@ -37,6 +37,7 @@ import type { Store } from "../store/store.ts";
 import { CallStatistics } from "../telemetry/call-statistics.ts";
 import { Counters } from "../telemetry/counters.ts";
 import { Durations } from "../telemetry/durations.ts";
+import type { RejectedFiles } from "../telemetry/metrics-snapshot.ts";
 import { CertificateFiles } from "../transport/certificate-files.ts";
 import type { AuthorityOptions, InternalOptions } from "./authority.ts";
 import {
@@ -64,6 +65,7 @@ export interface AuthorityContext {
   readonly limits: Limits;
   /** The TLS certificates, or undefined if the authority serves plaintext. */
   readonly certificates: CertificateFiles | undefined;
+  readonly rejectedFiles: () => RejectedFiles;
   readonly store: Store;
   readonly deployment: DeploymentIdReader;
   readonly overloadControl: OverloadControl;
@@ -129,6 +131,11 @@ export function createAuthorityContext(options: InternalOptions): AuthorityConte
   return {
     ...baseContext,
     certificates,
+    rejectedFiles: () => ({
+      configuration: settings.isRejected,
+      tls: certificates?.isRejected,
+      "redis-credentials": options.areRedisCredentialsRejected?.(),
+    }),
     pipeline,
     ...watchComponents,
     startedAtMs: systemClock.monotonicMs(),

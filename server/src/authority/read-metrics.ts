@@ -86,6 +86,7 @@ function readCounters(
     archiveExportFails: context.archiveFile?.isFailing ?? false,
     propagationWaits: new Map(Object.entries(context.propagation.results)),
     certificateExpiries: context.certificates?.current.expiries ?? new Map(),
+    rejectedFiles: context.rejectedFiles(),
     tracedCalls: context.pipeline.tracer?.traced ?? 0,
     eventsAppended: counters.eventsAppended,
     syncs: revocationCounters.syncs,

@@ -49,6 +49,11 @@ export class Reloadable<Value> {
     return this.#current;
   }
 
+  /** True if the last attempt rejected the files, so that `current` has their earlier contents. */
+  get isRejected(): boolean {
+    return this.#lastFailure !== undefined;
+  }
+
   /** Starts polling, and loads any change since the initial value was read. */
   start(): void {
     this.watch();

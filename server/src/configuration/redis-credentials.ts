@@ -33,6 +33,8 @@ export interface LiveRedisCredentials {
   (): RedisCredentials;
   /** Reads the files, and logs each unusable one even if it has been logged before. */
   reload(): void;
+  /** Reads the files, and returns true if any is unusable. */
+  isRejected(): boolean;
 }
 
 /** An unreadable or invalid password file. The message names the file and never its content. */
@@ -57,7 +59,7 @@ export function redisCredentials(
   expiry?: ExpiryMonitor,
 ): LiveRedisCredentials {
   const { passwordPath, caPath, certPath, keyPath, sentinelPasswordPath } = files;
-  const opened: Pick<Reloadable<unknown>, "reload">[] = [];
+  const opened: Pick<Reloadable<unknown>, "reload" | "refresh" | "isRejected">[] = [];
   /** Calls `read` now and on every use. After a failure, it returns the last result. */
   function reloadOnUse<Value>(paths: string[], read: () => Value): () => Value {
     const value = openFiles(paths, read, log);
@@ -96,7 +98,12 @@ export function redisCredentials(
   function reload(): void {
     for (const value of opened) value.reload();
   }
-  return Object.assign(current, { reload });
+  function isRejected(): boolean {
+    // The files are not polled, and the next connection may be days away.
+    for (const value of opened) value.refresh();
+    return opened.some((value) => value.isRejected);
+  }
+  return Object.assign(current, { reload, isRejected });
 }
 
 /** Calls `read` now. A later failure is logged once for each change of the files or `reload`. */

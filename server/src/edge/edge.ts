@@ -8,6 +8,7 @@ import {
   type SessionClientOptions,
 } from "@coatcheck/client";
 import { SessionGate } from "@coatcheck/client/http";
+import type { Meter } from "@opentelemetry/api";
 
 import { isLoopback, type ListenAddress } from "../base/address.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
@@ -16,8 +17,9 @@ import type { Reloadable } from "../base/reloadable.ts";
 import { openLiveFile } from "../configuration/live-file.ts";
 import { ConfigurationFileError } from "../configuration/read-file.ts";
 import { createExposition } from "../telemetry/exposition.ts";
-import { DROPPED_LOG_LINES } from "../telemetry/instruments.ts";
+import { DROPPED_LOG_LINES, RELOAD_FAILING } from "../telemetry/instruments.ts";
 import { startMetricsServer } from "../telemetry/metrics-server.ts";
+import type { RejectedFiles } from "../telemetry/metrics-snapshot.ts";
 import { stderr } from "../telemetry/output.ts";
 import { CertificateFiles, type TlsFiles } from "../transport/certificate-files.ts";
 import { startHealthListener } from "../transport/health-listener.ts";
@@ -67,17 +69,18 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
   refuseExposure(options);
   const certificates = options.tls && new CertificateFiles(options.tls, log, clock);
   const metrics = createExposition();
-  const settings = watchSettings({
-    ...options,
-    authority: { meterProvider: metrics.provider, ...options.authority },
-  });
+  const rejectedCredentials = new Set<string>();
+  const settings = watchSettings(
+    { ...options, authority: { meterProvider: metrics.provider, ...options.authority } },
+    loggerOf(log, rejectedCredentials),
+  );
   const { sessions } = settings.current;
   const meter = metrics.provider.getMeter("coatcheck");
-  meter
-    .createObservableCounter(DROPPED_LOG_LINES.name, { description: DROPPED_LOG_LINES.meaning })
-    .addCallback((result) => {
-      result.observe(stderr.dropped);
-    });
+  observeProcess(meter, () => ({
+    configuration: settings.isRejected,
+    tls: certificates?.isRejected,
+    "authority-credentials": rejectedCredentials.size > 0,
+  }));
   const decisions = meter.createCounter("coatcheck.edge.decisions", {
     description:
       "Requests that the edge checked, by rule and by result code (ok, or the reason for the refusal)",
@@ -136,6 +139,22 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
   };
 }
 
+/** Registers the metrics that the edge has in common with the authority. */
+function observeProcess(meter: Meter, rejectedFiles: () => RejectedFiles): void {
+  meter
+    .createObservableCounter(DROPPED_LOG_LINES.name, { description: DROPPED_LOG_LINES.meaning })
+    .addCallback((result) => {
+      result.observe(stderr.dropped);
+    });
+  meter
+    .createObservableGauge(RELOAD_FAILING.name, { description: RELOAD_FAILING.meaning })
+    .addCallback((result) => {
+      for (const [value, file] of RELOAD_FAILING.samples(rejectedFiles())) {
+        result.observe(value, { file });
+      }
+    });
+}
+
 /**
  * Refuses a non-loopback address unless the edge authenticates its clients. Encryption is not
  * enough: any client can choose a rule, claim an IP address and obtain a signed assertion (S-62).
@@ -176,10 +195,10 @@ function cannotListen(protocol: Protocol, { host, port }: ListenAddress): string
 }
 
 /** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */
-function watchSettings(options: EdgeOptions): Reloadable<GatedSettings> {
+function watchSettings(options: EdgeOptions, logger: Logger): Reloadable<GatedSettings> {
   const { configurationPath: path, authority, log, clock } = options;
   // Not `systemClock`: its timers would let the process exit while the SDK retries a last report.
-  const shared = { ...(clock && { clock }), logger: loggerOf(log) };
+  const shared = { ...(clock && { clock }), logger };
   return openLiveFile({
     path,
     log,
@@ -216,9 +235,17 @@ function watchSettings(options: EdgeOptions): Reloadable<GatedSettings> {
   });
 }
 
-function loggerOf(log: Log): Logger {
+/**
+ * Returns the SDK's logger, which keeps `rejectedCredentials` up to date. The SDK names the `options`
+ * of credential files in a warning when it rejects them, and in a notice when it has loaded them.
+ */
+function loggerOf(log: Log, rejectedCredentials: Set<string>): Logger {
   function logAt(level: "info" | "warn"): Logger["info"] {
     return (message, fields = {}) => {
+      const { options } = fields;
+      if (typeof options === "string") {
+        rejectedCredentials[level === "warn" ? "add" : "delete"](options);
+      }
       log[level](
         Object.fromEntries(
           Object.entries(fields).map(([name, value]) => [name, toLogValue(value)]),

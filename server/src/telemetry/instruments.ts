@@ -1,5 +1,5 @@
 import { ROLLBACK_EVIDENCE } from "../store/store-metrics.ts";
-import type { Counts, MetricsSnapshot, Sample } from "./metrics-snapshot.ts";
+import type { Counts, MetricsSnapshot, RejectedFiles, Sample } from "./metrics-snapshot.ts";
 import { idleBuckets } from "./session-ages.ts";
 
 /*
@@ -33,6 +33,17 @@ export interface ObservedInstrument extends Instrument {
 export const DROPPED_LOG_LINES = {
   name: "coatcheck_log_lines_dropped_total",
   meaning: "Log lines that were dropped because stderr was full, closed or failing",
+};
+
+/** A gauge that the edge has too. */
+export const RELOAD_FAILING = {
+  name: "coatcheck_reload_failing",
+  meaning:
+    "1 while a changed file is rejected and its previous contents stay in use: the `configuration` with its key files, the listeners' `tls` files, the `redis-credentials`, or an edge's `authority-credentials`",
+  samples: (files: RejectedFiles): Sample[] =>
+    Object.entries(files).flatMap(([file, isRejected]) =>
+      isRejected === undefined ? [] : [[Number(isRejected), file] as const],
+    ),
 };
 
 /** The counters and gauges, which are read at collection time. */
@@ -716,6 +727,14 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     meaning:
       "Unix time at which the certificates in use expire: the earliest expiry in the `server` chain, and the latest among the `client-ca` certificates",
     read: ({ certificateExpiries }) => byLabel(certificateExpiries),
+  },
+  {
+    name: RELOAD_FAILING.name,
+    kind: "gauge",
+    unit: "1",
+    labels: ["file"],
+    meaning: RELOAD_FAILING.meaning,
+    read: ({ rejectedFiles }) => RELOAD_FAILING.samples(rejectedFiles),
   },
   {
     name: "coatcheck_traced_calls_total",

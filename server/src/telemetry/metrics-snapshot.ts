@@ -11,6 +11,9 @@ export type Sample = readonly [value: number, ...labels: readonly string[]];
 
 export type Counts = ReadonlyMap<string, number>;
 
+/** For each kind of reloaded file: true if it is rejected, or undefined if there is no such file. */
+export type RejectedFiles = Readonly<Record<string, boolean | undefined>>;
+
 /** This instance's view of one partition's revocation log. */
 export interface PartitionFeed {
   readonly partition: number;
@@ -66,6 +69,7 @@ export interface MetricsSnapshot {
   readonly propagationWaits: Counts;
   /** The expiry of each certificate as a Unix time in seconds. Empty without TLS. */
   readonly certificateExpiries: Counts;
+  readonly rejectedFiles: RejectedFiles;
   readonly tracedCalls: number;
   readonly eventsAppended: number;
   readonly feeds: readonly PartitionFeed[];
