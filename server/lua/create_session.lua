@@ -11,6 +11,7 @@
 --          idle, absolute, window and retention are in ms, and auth is the ms since the
 --          authentication; lib/audit.lua describes the audit values.
 --          `rare` is an object: audit_retention; device, device_max, device_action (absent: no limit per device);
+--          exempt (the names of the policies whose sessions `max` does not count, absent: none);
 --          share (most sessions of the tenant in this partition, absent: any number);
 --          label (a digest, optional); claim (optional); recovers (absent: none): session, version,
 --          precondition; checked (optional: a revision, see lib/login_marker.lua);
@@ -81,6 +82,7 @@ local command
 -- @include lib/request.lua
 -- @include lib/ticket.lua
 -- @include lib/label.lua
+-- @include lib/exempt_policy.lua
 -- @include lib/survey.lua
 -- @include lib/prescreen.lua
 -- @include lib/recovery.lua
@@ -266,7 +268,7 @@ end
 -- All have to go: as if one alone could live.
 local max = progress.all and 1 or command.max
 local device = { max = not progress.all and command.device_max or 0, action = command.device_action }
-local found = survey(command.subject, max, progress.seen, device.max > 0 and command.device or nil)
+local found = survey(command.subject, max, progress, device.max > 0 and command.device or nil)
 local live, gone, waiting = found.live, found.gone, found.waiting
 budget.left = budget.left - SURVEY_WORK * (#live + #gone + #waiting)
 
@@ -315,24 +317,30 @@ local function go_on(evicted)
   return { 'MORE', text(evicted), write_progress(progress, live) }
 end
 
+if not found.is_whole and #found.limited < #live then
+  progress.is_wide = true
+  return go_on(0)
+end
 if not found.is_known or (not found.has_room and #gone + #waiting > STEP_MAX) then
   clear_away()
   return go_on(0)
 end
 local subject = { max = max, action = command.action }
-local leaving, is_device_full = apply_both_limits(live, found.on_device, subject, device)
+local leaving, is_device_full = apply_both_limits(found.limited, found.on_device, subject, device)
 if is_device_full then
   tally_rejection()
   return { 'DEVICE_FULL', text(#found.on_device) }
 end
 if not leaving then
   tally_rejection()
-  return { 'LIMIT', text(found.counted - #gone - #waiting) }
+  return { 'LIMIT', text(found.counted - #gone - #waiting - (#live - #found.limited)) }
 end
 -- Asked before anything is ended for a session that cannot be written.
 require_room(command.room)
-if not found.is_whole then
-  local evicted = evict(find_surplus(live, max, command.action), progress.all)
+-- A wide survey can find more sessions above the limit than one step may end.
+local surplus = (progress.is_wide or not found.is_whole) and find_surplus(found.limited, max, command.action) or {}
+if not found.is_whole or #surplus > 0 then
+  local evicted = evict({ unpack(surplus, 1, STEP_MAX) }, progress.all)
   clear_away()
   return go_on(evicted)
 end

@@ -37,6 +37,7 @@ it.each([
   ["lib/session_limit.lua", "session/rules/session-limit.ts", 10],
   ["lib/settling.lua", "store/memory/cleanup.ts", 25],
   ["lib/survey.lua", "store/memory/limit-scan.ts", 60],
+  ["lib/survey.lua", "session/rules/session-limit.ts", 500],
 ])("%s and %s both declare the constant %d", (lua, typescript, value) => {
   expect(luaConstants(lua)).toContain(value);
   expect(typescriptConstants(typescript)).toContain(value);

@@ -1,7 +1,8 @@
 -- Prescreen: a cheaper lib/survey.lua for a subject whose sessions are few and all live.
 
 -- luacheck: read globals LOOK_MAX cutoff_fields head_key index_key next_deadline now
--- luacheck: read globals oldest_walkable session_key
+-- luacheck: read globals oldest_walkable session_key is_exempt
+-- luacheck: globals bytes_left
 
 -- True if the head has any cutoff that could cover the session.
 local function has_cutoff(s)
@@ -29,10 +30,13 @@ local function prescreen(c, budget)
     return nil
   end
   budget.left = budget.left - #ids
+  -- The policies matter only at the limit, and the data that names them can be large.
+  local fields = { 'state', 'client', 'created', 'absolute', 'idle', 'last' }
+  fields[7] = c.exempt and #ids == c.max and 'facts' or nil
   local uncut_client
   for position = 1, #ids do
     local key = session_key(ids[position])
-    local v = redis.call('HMGET', key, 'state', 'client', 'created', 'absolute', 'idle', 'last')
+    local v = redis.call('HMGET', key, unpack(fields))
     if v[1] ~= 'A' then
       return nil
     end
@@ -44,7 +48,10 @@ local function prescreen(c, budget)
     if now >= next_deadline(s) or (s.client ~= uncut_client and has_cutoff(s)) then
       return nil
     end
-    live[position], uncut_client = s, s.client
+    uncut_client, bytes_left = s.client, bytes_left - #(v[7] or '')
+    if not (v[7] and is_exempt(c, v[7])) then
+      live[#live + 1] = s
+    end
   end
   return live
 end

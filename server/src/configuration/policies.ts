@@ -9,7 +9,11 @@ import {
   PRIVATE_ATTRIBUTE_BYTES_MAX,
   type SessionPolicy,
 } from "../session/policy.ts";
-import { EXPRESS_SESSION_POLICY_NAME, SHIPPED_POLICIES } from "../session/shipped-policies.ts";
+import {
+  EXPRESS_SESSION_POLICY_NAME,
+  SHIPPED_POLICIES,
+  STRICT_LIMIT,
+} from "../session/shipped-policies.ts";
 import type { Bounds, DurationBounds } from "./fields.ts";
 
 const SECOND_MS = 1000;
@@ -106,11 +110,19 @@ export type PolicyOverrides = Readonly<Record<string, PolicyOverride>>;
 /**
  * Fills in a policy's omitted settings from the built-in policy of the same name, or from the
  * default policy if no built-in policy has that name or `replacesBuiltIn` is true.
+ *
+ * A policy that sets only its session limit or only that limit's action means to restrict its users,
+ * so the other setting comes from `STRICT_LIMIT`. An action alone does not limit an unlimited policy.
  */
 export function completePolicy(name: string, override: PolicyOverride): SessionPolicy {
   const builtIn = replacesBuiltIn(name, override) ? undefined : SHIPPED_POLICIES.get(name);
   const base = builtIn ?? DEFAULT_POLICY;
-  return { ...base, ...override, binding: { ...base.binding, ...override.binding } };
+  const hasOwnLimit = (override.maxSessionsPerSubject ?? override.limitAction) !== undefined;
+  const limit = hasOwnLimit && {
+    ...STRICT_LIMIT,
+    ...(base.maxSessionsPerSubject === 0 && { maxSessionsPerSubject: 0 }),
+  };
+  return { ...base, ...limit, ...override, binding: { ...base.binding, ...override.binding } };
 }
 
 /**

@@ -34,12 +34,14 @@ export const policySchema = z.strictObject({
     .describe("How long the previous token stays valid after a `PERIODIC` rotation"),
   max_sessions_per_subject: wholeNumber(SESSIONS_PER_SUBJECT)
     .optional()
-    .describe("The maximum number of live sessions of one subject. 0 means no limit"),
+    .describe(
+      "The [maximum number of live sessions](#session-limits) of one subject. 0 means no limit. It is 3 if the policy sets only `limit_action`",
+    ),
   limit_action: z
     .enum(LIMIT_ACTIONS)
     .optional()
     .describe(
-      "What happens if the subject is at `max_sessions_per_subject`: the new session is denied, or existing sessions are revoked",
+      "What happens if the subject is at `max_sessions_per_subject`: the new session is denied, or existing sessions are revoked. It is `evict-oldest` if the policy sets only the limit",
     ),
   max_sessions_per_device: wholeNumber(SESSIONS_PER_DEVICE)
     .optional()

@@ -47,7 +47,10 @@ export interface SessionPolicy {
    * 600,000.
    */
   readonly rotationGraceMs: number;
-  /** The maximum number of live sessions per subject, from 1 to 500, or 0 for no limit. */
+  /**
+   * The maximum number of live sessions per subject, from 1 to 500, or 0 for no limit. Sessions of
+   * a policy with a higher limit, or with none, do not count.
+   */
   readonly maxSessionsPerSubject: number;
   readonly limitAction: LimitAction;
   /**
@@ -142,8 +145,9 @@ export const DEFAULT_POLICY: SessionPolicy = {
   absoluteTimeoutMs: 12 * 60 * MINUTE_MS,
   touchIntervalMs: MINUTE_MS,
   rotationGraceMs: 30_000,
-  maxSessionsPerSubject: 3,
-  limitAction: "evict-oldest",
+  // This only bounds the memory of one subject. No user should lose a session that is in use.
+  maxSessionsPerSubject: 100,
+  limitAction: "evict-least-recently-used",
   maxSessionsPerDevice: 0,
   deviceLimitAction: "evict-oldest",
   recoveryWindowMs: 0,

@@ -1,4 +1,9 @@
-import { DEFAULT_POLICY, DEFAULT_POLICY_NAME, type SessionPolicy } from "./policy.ts";
+import {
+  ATTRIBUTE_BYTES_MAX,
+  DEFAULT_POLICY,
+  DEFAULT_POLICY_NAME,
+  type SessionPolicy,
+} from "./policy.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -6,6 +11,9 @@ const DAY_MS = 24 * HOUR_MS;
 
 /** The name of the policy for applications that move from the express-session library. */
 export const EXPRESS_SESSION_POLICY_NAME = "express-session";
+
+/** The session limit of policies that deliberately restrict the number of a user's devices. */
+export const STRICT_LIMIT = { maxSessionsPerSubject: 3, limitAction: "evict-oldest" } as const;
 
 /**
  * The built-in policies, by name. The configuration can override their individual settings.
@@ -25,12 +33,13 @@ export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([
       loginPolicy: DEFAULT_POLICY_NAME,
     },
   ],
-  ["web", DEFAULT_POLICY],
+  ["web", { ...DEFAULT_POLICY, ...STRICT_LIMIT }],
   ["remember-me", { ...DEFAULT_POLICY, idleTimeoutMs: 0, absoluteTimeoutMs: 30 * DAY_MS }],
   [
     "banking",
     {
       ...DEFAULT_POLICY,
+      ...STRICT_LIMIT,
       idleTimeoutMs: 15 * MINUTE_MS,
       binding: {
         ipAddress: "enforce",
@@ -53,6 +62,8 @@ export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([
       idleTimeoutMs: 400 * DAY_MS,
       absoluteTimeoutMs: 400 * DAY_MS,
       maxSessionsPerSubject: 0,
+      // A login may store an identity provider's tokens and groups.
+      maxAttributeBytes: ATTRIBUTE_BYTES_MAX,
       allowSecretNames: true,
     },
   ],

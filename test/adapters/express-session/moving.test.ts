@@ -114,8 +114,13 @@ it("reports a failure of the old store, and loses nothing", async () => {
 });
 
 it("warns about a session that is too large to move, and lets its user log in again", async () => {
-  const { current, visitor, at } = await openMigration();
-  await visitor.open(`/set?cart=${"x".repeat(9_000)}`);
+  const { current, visitor, at } = await openMigration({}, (app) => {
+    app.get("/fill", (request, response) => {
+      request.session.cart = "x".repeat(70_000);
+      response.json({});
+    });
+  });
+  await visitor.open("/fill");
   await visitor.logIn(7);
   const warnings = collectWarnings();
 

@@ -58,8 +58,8 @@ describe.each([false, true])("with compression: %s", (isCompressed) => {
   it.each(RESPONSES)("replaces a response by %s if the save fails", async (_name, respond) => {
     const { visitor } = await serve(isCompressed, respond);
 
-    expect((await visitor.read("/page?size=9000")).slice(0, 400)).toMatch(
-      /^500 error: .*max_attribute_bytes/,
+    expect((await visitor.read("/page?size=70000")).slice(0, 400)).toMatch(
+      /^500 error: .*within 64 attributes and 24576 bytes/,
     );
   });
 });
@@ -88,7 +88,9 @@ it("passes the failure of a save without a callback to the error handler", async
     response.end();
   });
 
-  expect(await visitor.read("/page?size=9000")).toMatch(/^500 error: .*max_attribute_bytes/);
+  expect(await visitor.read("/page?size=70000")).toMatch(
+    /^500 error: .*within 64 attributes and 24576 bytes/,
+  );
 });
 
 it("saves a change that follows the headers, and aborts the response if that fails", async () => {
@@ -100,7 +102,7 @@ it("saves a change that follows the headers, and aborts the response if that fai
   });
 
   expect(await visitor.read("/page?late=1")).toBe("200 ab");
-  await expect(visitor.read("/page?late=9000")).rejects.toThrow("terminated");
+  await expect(visitor.read("/page?late=70000")).rejects.toThrow("terminated");
 
   expect(await visitor.copy().open()).toMatchObject({ cart: "" });
 });

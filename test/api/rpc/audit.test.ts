@@ -196,7 +196,8 @@ describe("the audit trail", async () => {
   it("attributes an eviction to the creation that caused it", async () => {
     const tenantId = `tenant-${randomUUID()}`;
     const sessions = [];
-    for (let made = 0; made < 4; made += 1) sessions.push(await api.create({ tenantId }));
+    for (let made = 0; made < 4; made += 1)
+      sessions.push(await api.create({ tenantId, policy: "web" }));
 
     const { events } = await list(api, { tenantId });
 

@@ -88,10 +88,11 @@ describe("CreateSession", () => {
   });
 
   it("returns the ids of the sessions that it evicted to stay within the subject's limit (S-10)", async () => {
-    const first = await api.create({ subject });
-    await api.create({ subject });
-    await api.create({ subject });
-    const fourth = await api.create({ subject });
+    const login = { subject, policy: "web" };
+    const first = await api.create(login);
+    await api.create(login);
+    await api.create(login);
+    const fourth = await api.create(login);
 
     expect(fourth.evicted).toEqual([first.session?.sessionId]);
     const response = await api.validate(first.token);

@@ -110,8 +110,8 @@ describe("a creation that has to end many sessions first", () => {
   it.each(["CreateSession", "a login"])("ends no more of them once %s is cancelled", async (by) => {
     let onReached: (() => void) | undefined;
     const { promise: held, resolve: release }: PromiseWithResolvers<void> = Promise.withResolvers();
-    const { api } = await deployment.startAuthority({
-      policies: { endless: { maxSessionsPerSubject: 0 } },
+    const { api, reconfigure } = await deployment.startAuthority({
+      configuration: {},
       createStore: wrappedStore({
         before: async (method) => {
           if (method !== "create" || onReached === undefined) return;
@@ -121,8 +121,9 @@ describe("a creation that has to end many sessions first", () => {
       }),
     });
     for (let count = 0; count < 40; count += 1) {
-      await api.create({ subject: "alice", policy: "endless" });
+      await api.create({ subject: "alice" });
     }
+    reconfigure({ policies: { default: { max_sessions_per_subject: 3 } } });
     const { token } = await api.create({ subject: "" });
     const isReached = new Promise<void>((resolve) => (onReached = resolve));
 

@@ -205,7 +205,7 @@ describe("ImportSessions", () => {
   });
 
   it("skips a session over the subject's limit without evicting another, and does not import it after a revocation frees capacity", async () => {
-    const { session } = await api.create();
+    const { session } = await api.create({ policy: "single" });
     const item = { session: { subject: "alice", policy: "single" } };
 
     expect((await importOne(api, OLD, item)).outcome).toBe(ImportOutcome.OVER_LIMIT);

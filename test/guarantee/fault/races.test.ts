@@ -82,7 +82,7 @@ function one(at = 0): SessionApi {
 }
 
 async function create(at: number): Promise<CreateSessionResponse> {
-  return await one(at).create({ subject: "ada" });
+  return await one(at).create({ subject: "ada", policy: "web" });
 }
 
 async function rotate(

@@ -1,5 +1,6 @@
 import type { RevokeReply } from "#client/transport/transport.ts";
 import { DEFAULT_POLICY } from "#server/session/policy.ts";
+import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import type { Revision } from "#server/session/revision.ts";
 import { encodeSessionData } from "#server/store/codec/session-codec.ts";
 import type { CreateCommand } from "#server/store/commands/create-session.ts";
@@ -30,6 +31,7 @@ export interface SessionIdentity {
 const REPLY = { achieved: "committed", effectiveWithinMs: 0 } as const;
 const POLICY = {
   ...DEFAULT_POLICY,
+  ...STRICT_LIMIT,
   idleTimeoutMs: 0,
   rotationGraceMs: 2_000,
   maxSessionsPerSubject: 0,

@@ -11,6 +11,7 @@ import { describeClock } from "./cases/clock.ts";
 import { describeCreate } from "./cases/create-session.ts";
 import { describeDeviceLimit } from "./cases/device-limit.ts";
 import { describeErasure } from "./cases/erase-session.ts";
+import { describeExemptPolicies } from "./cases/exempt-policies.ts";
 import { describeExpiryFeed } from "./cases/expiry-feed.ts";
 import { describeArchive } from "./cases/export-archive.ts";
 import { describeFind } from "./cases/find-sessions.ts";
@@ -60,6 +61,7 @@ export function describeSessionStore(
     describeCreate(test);
     describeLoginMarker(test);
     describeLargeIndex(test);
+    describeExemptPolicies(test);
     describeDeviceLimit(test);
     describeShippedPolicies(test);
     describeTenantCap(test);

@@ -4,6 +4,7 @@ import type { RevocationEvent } from "#server/session/event.ts";
 import type { RevocationReason, RotationTrigger } from "#server/session/outcome.ts";
 import { subjectPartition } from "#server/session/partition.ts";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.ts";
+import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import type { Revision } from "#server/session/revision.ts";
 import { mintSessionId } from "#server/session/token.ts";
 import type { AuditOrigin, IdempotentRequest } from "#server/store/commands/common.ts";
@@ -188,7 +189,7 @@ export class World {
       request: undefined,
       eventId: this.#eventId(),
       ...overrides,
-      policy: { ...DEFAULT_POLICY, ...policy },
+      policy: { ...DEFAULT_POLICY, ...STRICT_LIMIT, ...policy },
     };
   }
 

@@ -1,7 +1,7 @@
 // Redis only: the number of commands per script if a subject has very many sessions.
 
 import { keyDigest, subjectPartition } from "#server/session/partition.ts";
-import { LIMIT_ACTIONS } from "#server/session/policy.ts";
+import { DEFAULT_POLICY, LIMIT_ACTIONS } from "#server/session/policy.ts";
 import { encodeCreate } from "#server/store/redis/create-session.ts";
 import { loadScript } from "#server/store/redis/scripts/script-loader.ts";
 import type { Redis } from "ioredis";
@@ -94,6 +94,22 @@ describe("the commands of one script", () => {
 
     expect(ofMany).toBe(ofFew);
     expect(ofFew).toBeGreaterThan(1);
+  });
+});
+
+describe("a login", () => {
+  it("takes no more commands under the default limit than under a limit of three", async () => {
+    const [strict, roomy] = [subjectNumber(0), subjectNumber(1)];
+    await world.create({ subject: subjectNumber(2) });
+
+    for (let count = 0; count < 6; count += 1) {
+      const ofStrict = await mostCommands(() => world.create({ subject: strict, policy: LIMITED }));
+      const ofRoomy = await mostCommands(() =>
+        world.create({ subject: roomy, policy: DEFAULT_POLICY, exemptPolicies: ["unlimited"] }),
+      );
+
+      expect(ofRoomy).toBeLessThanOrEqual(ofStrict);
+    }
   });
 });
 

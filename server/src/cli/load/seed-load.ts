@@ -68,7 +68,8 @@ export async function seedLoad(
     const count = subjectCount(part, shares.length, seeding);
     const subjects = part.subjects === 0 ? [] : newSubjects(count, seeding.prefix);
     const owners = Array.from({ length: part.sessionsEach ?? 1 }, () => subjects).flat();
-    const sessions = seeding.sessions ?? (await createSessions(target, owners, seeding));
+    const sessions =
+      seeding.sessions ?? (await createSessions(target, owners, seeding, part.policy));
     for (const [share, job] of shares.entries()) {
       writeFiles(
         target,

@@ -38,11 +38,12 @@ export async function createSessions(
   { connection, tenantId }: TestTenant,
   subjects: readonly string[],
   supervision: Supervision = {},
+  policy = "",
 ): Promise<SeededSession[]> {
   const attributes = new Map(Object.entries(SESSION_DATA.attributes));
   const seeded: SeededSession[] = [];
   await forEachSubject(subjects, supervision, async (subject) => {
-    const request = { ...SESSION_DATA, attributes, tenantId, subject };
+    const request = { ...SESSION_DATA, attributes, tenantId, subject, policy };
     const { token, session } = await withRetries(() => call(connection, "createSession", request));
     seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
   });

@@ -1,6 +1,6 @@
 import { randomBytes, randomUUID } from "node:crypto";
 
-import { DEFAULT_POLICY } from "../../session/policy.ts";
+import { STRICT_LIMIT } from "../../session/shipped-policies.ts";
 import { CommandError, EXIT } from "../common/exit.ts";
 import type { Counts } from "./outcomes.ts";
 
@@ -27,6 +27,9 @@ export const BATCH_ITEMS = 64;
 
 const SESSIONS = "coatcheck.v1.SessionService";
 
+/** A built-in policy that has `STRICT_LIMIT`. */
+const STRICT_POLICY = "web";
+
 /** The calls that ghz sends, and their expected effect. */
 interface Workload {
   /** Keys of ghz's configuration file. */
@@ -39,6 +42,8 @@ interface Workload {
   readonly subjects: number;
   /** @default 1 */
   readonly sessionsEach?: number;
+  /** The policy of the seeded sessions, if it is not the default one. */
+  readonly policy?: string;
   /** The requests, as protobuf's JSON. ghz sends them in turn. */
   readonly requests: (tenantId: string, sessions: readonly SeededSession[]) => object[];
   /** The rise of the authority's counters for each call. */
@@ -110,10 +115,12 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     config: { call: `${SESSIONS}.CreateSession`, duration: "10s", "disable-template-data": false },
     subjects: 1_000,
     // Each subject is at its limit, so each creation evicts.
-    sessionsEach: DEFAULT_POLICY.maxSessionsPerSubject,
+    sessionsEach: STRICT_LIMIT.maxSessionsPerSubject,
+    policy: STRICT_POLICY,
     requests: (tenantId, sessions) =>
       sessions.map(({ subject }) => ({
         ...SESSION_DATA,
+        policy: STRICT_POLICY,
         tenantId,
         subject,
         requestId: "{{.UUID}}",

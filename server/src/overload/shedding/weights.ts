@@ -14,7 +14,7 @@ import { requestSize } from "../../calls/request-size.ts";
  * A large request also has a minimum weight that is proportional to its size.
  */
 
-/** The default page size, which is several times the session limit of any default policy. */
+/** The default page size, which is more than most users have sessions. */
 export const PAGE_SIZE_DEFAULT = 50;
 
 /** The request size in bytes that has the same weight as one validation. */

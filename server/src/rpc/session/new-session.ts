@@ -12,6 +12,7 @@ import {
   partitionShare,
   subjectPartition,
 } from "../../session/partition.ts";
+import { exemptPolicies } from "../../session/rules/session-limit.ts";
 import { tokenDigest } from "../../session/token.ts";
 import {
   encodePrivateData,
@@ -69,6 +70,7 @@ export async function storeNewSession(
       userAgent: data.device?.userAgent ?? "",
     },
     policy,
+    exemptPolicies: data.subject === "" ? undefined : exemptPolicies(context.policies, policy),
     maxIdleTimeoutMs,
     labelDigest: label === "" ? undefined : labelDigest(data, label),
     authentication: toStatedAuthentication(data, context.clock.wallMs()),

@@ -1,4 +1,4 @@
-import type { LimitAction } from "../policy.ts";
+import type { LimitAction, SessionPolicy } from "../policy.ts";
 
 /*
  * Chooses which of a subject's sessions to evict so that a new one fits within the limits.
@@ -11,6 +11,29 @@ import type { LimitAction } from "../policy.ts";
  * The maximum number of sessions that one step evicts or cleans up, which keeps each step short.
  */
 export const STEP_MAX = 10;
+
+/**
+ * The number of exempt sessions that a creation scans past. It ignores older sessions, which bounds
+ * the work of a login however many sessions a policy without a limit has created.
+ */
+export const EXEMPT_MAX = 500;
+
+/**
+ * Returns the names of the policies whose sessions a login under `policy` neither counts nor evicts
+ * for the subject's limit: those with a higher limit, or with none. Policies with equal limits
+ * share them. Returns undefined if `policy` has no limit.
+ */
+export function exemptPolicies(
+  policies: ReadonlyMap<string, SessionPolicy>,
+  { maxSessionsPerSubject: max }: SessionPolicy,
+): readonly string[] | undefined {
+  if (max === 0) return undefined;
+  const names: string[] = [];
+  for (const [name, { maxSessionsPerSubject: ownMax }] of policies) {
+    if (ownMax === 0 || ownMax > max) names.push(name);
+  }
+  return names;
+}
 
 /** The fields of a live session that are needed to choose evictions. */
 export interface LimitCandidate {

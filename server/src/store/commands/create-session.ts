@@ -26,6 +26,8 @@ export interface CreateCommand extends Audited {
     readonly userAgent: string;
   };
   readonly policy: SessionPolicy;
+  /** The names of the policies whose sessions the subject's limit neither counts nor evicts. */
+  readonly exemptPolicies?: readonly string[] | undefined;
   /** The longest idle timeout that an update can set, in ms, or undefined for no ceiling. */
   readonly maxIdleTimeoutMs?: number | undefined;
   /** The digest under which `listLabeled` finds the session, if any. */

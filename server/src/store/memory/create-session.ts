@@ -16,7 +16,7 @@ import {
 } from "../commands/create-session.ts";
 import { StoreUnavailableError } from "../store-error.ts";
 import { sweepSessions } from "./cleanup.ts";
-import { removeDead, scanOldest } from "./limit-scan.ts";
+import { removeDead, scanSessions } from "./limit-scan.ts";
 import type { SavedResult } from "./partition/idempotency-records.ts";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.ts";
 import type { MemoryRecord } from "./partition/memory-record.ts";
@@ -144,7 +144,7 @@ function enforceLimit(creation: Creation): Step {
   const max = progress.all === undefined ? command.policy.maxSessionsPerSubject : 1;
   const limit = { max, action: command.policy.limitAction };
   const device = deviceLimitOf(creation);
-  const scan = scanOldest(creation, { max, device });
+  const scan = scanSessions(creation, { max, device });
   if (!scan.hasCapacity && scan.dead.length > STEP_MAX) {
     removeDead(partition, scan);
     return { kind: "more", evicted: 0, progress };
@@ -156,11 +156,12 @@ function enforceLimit(creation: Creation): Step {
   if (decision.kind === "deny") {
     return reject(creation, {
       kind: "limit-reached",
-      liveSessions: scan.indexedCount - scan.dead.length,
+      liveSessions: scan.live.length + scan.unscannedCount,
     });
   }
-  if (!scan.isComplete) {
-    const surplus = findSurplus(scan.live, limit);
+  // A wide scan can find more sessions above the limit than one step may evict.
+  const surplus = findSurplus(scan.live, limit).slice(0, STEP_MAX);
+  if (!scan.isComplete || (scan.isWide && surplus.length > 0)) {
     evict(creation, surplus);
     removeDead(partition, scan);
     return requestNextStep(creation, surplus, progress.all);

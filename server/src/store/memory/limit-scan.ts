@@ -1,5 +1,8 @@
-import { type SessionLimit, STEP_MAX } from "../../session/rules/session-limit.ts";
+import { Session } from "@coatcheck/proto";
+
+import { EXEMPT_MAX, type SessionLimit, STEP_MAX } from "../../session/rules/session-limit.ts";
 import type { CreateCommand } from "../commands/create-session.ts";
+import type { ListCursor } from "../commands/read-sessions.ts";
 import type { MemoryPartition } from "./partition/memory-partition.ts";
 import { isRecoverable, type MemoryRecord, type RecordedEnd } from "./partition/memory-record.ts";
 import { WAITING_FROM } from "./partition/session-index.ts";
@@ -13,7 +16,7 @@ const SCAN_MAX = 60;
 /** The session creation for which the subject's existing sessions are scanned. */
 interface Creation {
   readonly partition: MemoryPartition;
-  readonly command: Pick<CreateCommand, "device">;
+  readonly command: Pick<CreateCommand, "device" | "exemptPolicies">;
   readonly subjectKey: string | undefined;
   readonly nowMs: number;
 }
@@ -28,21 +31,18 @@ interface EndedSession {
   readonly until: "gone" | "recovered";
 }
 
-/** The result of scanning a subject's oldest sessions. */
+/** The result of scanning a subject's sessions. */
 interface LimitScan {
-  /** The live sessions that the scan found, oldest first. */
+  /** The live sessions that the scan found and that are not exempt, oldest first. */
   readonly live: readonly MemoryRecord[];
   /**
-   * The live sessions on the new session's device. Empty unless a per-device limit applies and
-   * `isComplete` is true.
+   * The live sessions on the new session's device, including exempt ones. Empty unless a per-device
+   * limit applies and `isComplete` is true.
    */
   readonly onDevice: readonly MemoryRecord[];
   readonly dead: readonly EndedSession[];
-  /**
-   * The number of ids in the subject's index that are not marked as recovered or waiting for
-   * recovery.
-   */
-  readonly indexedCount: number;
+  /** The number of counted sessions behind the scanned ones. They may be live. */
+  readonly unscannedCount: number;
   /**
    * True if the new session is within the subject's limit even if every counted session is live.
    */
@@ -52,25 +52,53 @@ interface LimitScan {
    * covered every counted session.
    */
   readonly isComplete: boolean;
+  /** True if the scan covered the newest sessions, and ignores any older ones. */
+  readonly isWide: boolean;
 }
 
 /**
  * Scans a subject's oldest sessions, to enforce the session limits on a creation. The number
  * scanned is bounded by `max + STEP_MAX` or by `SCAN_MAX`.
+ *
+ * Exempt sessions never leave to make room, so they can hide the counted sessions behind them. The
+ * scan then becomes wide: it covers the newest sessions, with room for `EXEMPT_MAX` exempt ones.
  */
-export function scanOldest(
-  { partition, command, subjectKey, nowMs }: Creation,
+export function scanSessions(
+  creation: Creation,
   { max, device }: { readonly max: number; readonly device: SessionLimit },
 ): LimitScan {
+  const { partition, command, subjectKey } = creation;
   const index = max === 0 ? undefined : partition.indexOf(subjectKey);
   const indexedCount = index?.unmarkedCount ?? 0;
   const hasCapacity = max === 0 || indexedCount < max;
   const hasDeviceLimit = device.max > 0;
-  const oldest =
+  let entries =
     index?.oldestUnmarked(hasCapacity && !hasDeviceLimit ? SCAN_MAX : max + STEP_MAX) ?? [];
+  let found = classify(creation, entries);
+  const coversAll = hasCapacity || indexedCount === entries.length;
+  const isWide = !coversAll && found.limited.length < found.live.length;
+  if (isWide) {
+    entries = index?.newestUnmarked(max + STEP_MAX + EXEMPT_MAX) ?? [];
+    found = classify(creation, entries);
+  }
+  const { live, limited, dead } = found;
+  const isComplete = coversAll || isWide;
+  const onDevice =
+    hasDeviceLimit && isComplete
+      ? live.filter((record) => record.device.id === command.device.id)
+      : [];
+  const unscannedCount = isWide ? 0 : indexedCount - entries.length;
+  return { live: limited, onDevice, dead, unscannedCount, hasCapacity, isComplete, isWide };
+}
+
+/** Sorts sessions into live and ended ones. `limited` has the live ones that are not exempt. */
+function classify(
+  { partition, command, nowMs }: Creation,
+  entries: readonly ListCursor[],
+): Record<"live" | "limited", MemoryRecord[]> & { dead: EndedSession[] } {
   const live: MemoryRecord[] = [];
   const dead: EndedSession[] = [];
-  for (const { sessionId } of oldest) {
+  for (const { sessionId } of entries) {
     const record = partition.records.get(sessionId);
     const verdict = record && partition.statusOf(record, nowMs);
     if (record !== undefined && verdict?.kind === "live") {
@@ -80,12 +108,12 @@ export function scanOldest(
       dead.push({ record, ended: verdict, until });
     }
   }
-  const isComplete = hasCapacity || indexedCount === oldest.length;
-  const onDevice =
-    hasDeviceLimit && isComplete
-      ? live.filter((record) => record.device.id === command.device.id)
-      : [];
-  return { live, onDevice, dead, indexedCount, hasCapacity, isComplete };
+  const limited = live.filter((record) => !isExempt(command, record));
+  return { live, limited, dead };
+}
+
+function isExempt({ exemptPolicies }: Creation["command"], { data }: MemoryRecord): boolean {
+  return exemptPolicies?.includes(Session.decode(data).policy) ?? false;
 }
 
 /**

@@ -162,6 +162,7 @@ function encodeOptionalValues(command: StepCommand, auditRetentionMs: number): o
         recoveryDigest: recovers.recoveryDigest,
       }),
     },
+    exempt: command.exemptPolicies,
     share: tenantSessionsMax === undefined ? undefined : partitionShare(tenantSessionsMax),
     ...(policy.maxSessionsPerDevice > 0 && {
       device: command.device.id,

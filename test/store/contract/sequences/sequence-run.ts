@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 
 import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.ts";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.ts";
+import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import type { Revision } from "#server/session/revision.ts";
 import { mintSessionId } from "#server/session/token.ts";
 import { AUDIT_STREAMS } from "#server/store/audit-trail.ts";
@@ -517,6 +518,7 @@ function storedData({ variant }: Step): Buffer {
 function policyOf({ variant, time }: Step): SessionPolicy {
   return {
     ...DEFAULT_POLICY,
+    ...STRICT_LIMIT,
     idleTimeoutMs: pick([20_000, 20_000, 60_000, 0], variant),
     absoluteTimeoutMs: pick([400_000, 60_000], variant >> 2),
     touchIntervalMs: pick([5_000, 1_000], variant >> 3),

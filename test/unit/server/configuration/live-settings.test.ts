@@ -119,7 +119,7 @@ describe("the settings of a file", () => {
     ],
     [
       "policies: { banking: { binding: { device_id: off } } }",
-      "inherits idle_timeout: 15m, min_aal: 2, max_auth_age: 5m, binding.ip_address: enforce, " +
+      "inherits idle_timeout: 15m, max_sessions_per_subject: 3, limit_action: evict-oldest, min_aal: 2, max_auth_age: 5m, binding.ip_address: enforce, " +
         "binding.ip_prefix_v4: 24, binding.ip_prefix_v6: 64 from",
     ],
     [
@@ -128,7 +128,7 @@ describe("the settings of a file", () => {
     ],
     [
       "policies: { express-session: { max_attributes: 100 } }",
-      "inherits idle_timeout: 400d, absolute_timeout: 400d, max_sessions_per_subject: 0, allow_secret_names: true from",
+      "inherits idle_timeout: 400d, absolute_timeout: 400d, max_sessions_per_subject: 0, max_attribute_bytes: 65536, allow_secret_names: true from",
     ],
   ])("are loaded with a warning from %j", (text, warning) => {
     expect(warningsOf(text)).toEqual([expect.stringContaining(warning)]);
@@ -136,7 +136,7 @@ describe("the settings of a file", () => {
 
   it.each([
     "{}",
-    "policies: { web: {}, own: {} }",
+    "policies: { default: {}, own: {}, web: { max_sessions_per_subject: 3 } }",
     "policies: { remember-me: { idle_timeout: 1h, absolute_timeout: 7d } }",
   ])("are loaded without a warning from %j", (text) => {
     expect(warningsOf(text)).toEqual([]);

@@ -97,6 +97,12 @@ export class SubjectIndex {
     return this.#entries.slice(0, Math.min(limit, this.unmarkedCount));
   }
 
+  /** Reads the newest `limit` of those entries, oldest first. */
+  newestUnmarked(limit: number): readonly ListCursor[] {
+    const end = this.unmarkedCount;
+    return this.#entries.slice(Math.max(0, end - limit), end);
+  }
+
   /** Returns the array index of the first entry at or after a cursor. */
   #indexFrom(cursor: ListCursor): number {
     return countLeading(this.#entries, (entry) => compareCursors(entry, cursor) < 0);
