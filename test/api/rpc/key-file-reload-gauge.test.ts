@@ -59,7 +59,11 @@ it("an authority reports each rejected file until it is reverted or fixed", asyn
   await expectGauge(address, "configuration", configuration.path);
   await expectGauge(address, "configuration", key);
   await expectGauge(address, "tls", tls.certPath);
-  await expectGauge(address, "redis-credentials", password);
+  // These files are not polled, so each scrape reads them.
+  writeFileSync(password, "");
+  expect(await failing(address)).toBe("redis-credentials");
+  writeFileSync(password, "another");
+  expect(await failing(address)).toBe("");
 
   rmSync(configuration.path);
   await eventually(async () => (await failing(address)) === "configuration");
