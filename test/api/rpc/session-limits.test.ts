@@ -94,14 +94,14 @@ describe.each(["memory", "Redis"] as const)("session limits in %s", (store) => {
     expect(await failure(user.logIn("denying"))).toMatchObject({ reason: "SESSION_LIMIT_REACHED" });
   });
 
-  it.each([
+  it.for([
     ["default", "unlimited", 6, 4],
     ["default", "express-session", 120, 4],
     ["web", "unlimited", 6, 3],
     ["web", "express-session", 20, 3],
     ["web", "default", 3, 3],
     ["web", "remember-me", 6, 3],
-  ])("logins under %s end no session of %s", async (policy, other, count, left) => {
+  ] as const)("logins under %s end no session of %s", async ([policy, other, count, left]) => {
     const user = newUser();
     await user.logIn(other, count);
 

@@ -21,6 +21,7 @@ import { deployment } from "../../kit/deployment/vitest.ts";
 import { CollectedLog } from "../../kit/telemetry/collected-log.ts";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.ts";
 import { eventually } from "../../kit/time/eventually.ts";
+import { ShiftedClock } from "../../kit/time/shifted-clock.ts";
 
 const ALL = {
   ...CALLERS,
@@ -36,12 +37,10 @@ function configuration(more = {}, delegation: object = { signed_sessions: true }
 
 async function start(content: object = configuration()) {
   const clock = new ManualClock();
-  const log = new CollectedLog();
   const file = deployment.configurationFile(content);
   const authority = deployment.use(
     await startTestAuthority({
       clock,
-      log,
       configurationPath: file.path,
       metricsListen: { host: "127.0.0.1", port: 0 },
     }),
@@ -79,8 +78,7 @@ async function start(content: object = configuration()) {
       own.map(({ labels, value }) => [labels["result"] ?? "", value] as const),
     );
   }
-  const calls = { as, exchange, sync, open, results };
-  return { clock, log, authority, file, gateway, token, session, ...calls };
+  return { clock, authority, file, gateway, token, session, as, exchange, sync, open, results };
 }
 
 describe("a signed session", () => {
@@ -197,11 +195,18 @@ describe("a token comes alone", () => {
 
   it("and the cause is logged once for each failure, however often it comes and goes", async () => {
     const encryption = keysSection(deployment, { ids: ["data"], write: "data" });
-    const { clock, log, exchange, file, authority } = await start(configuration({ encryption }));
+    const [clock, log] = [new ShiftedClock(), new CollectedLog()];
+    const options = { clock, log, configuration: configuration({ encryption }) };
+    const authority = await deployment.startAuthority(options);
+    const api = deployment.api(authority, { serviceKey: ALL.gateway.key });
+    const { token } = await api.create({ attributes: new Map([["role", "editor"]]) });
+    const terms = { audience: ["orders"], forHeader: true, wantsSignedSession: true };
+    const request = DelegateSessionRequest.create({ tenantId: "acme", token, ...terms });
     async function exchangeWith(more: object): Promise<void> {
-      file.write(configuration(more));
-      authority.reload();
-      for (let count = 0; count < 3; count += 1) await exchange();
+      authority.reconfigure(configuration(more));
+      for (let count = 0; count < 3; count += 1) {
+        await invoke(api.client.delegateSession.bind(api.client), request);
+      }
     }
     function logged(): unknown[] {
       const entries = log.entries.filter(({ message }) => /\bsign(?:ing)? /.test(message));
@@ -211,7 +216,7 @@ describe("a token comes alone", () => {
 
     await exchangeWith({ encryption });
     await exchangeWith({});
-    await clock.advance(61_000);
+    clock.shiftMs += 61_000;
     await exchangeWith({});
     expect(logged()).toEqual([["warn", { why }]]);
 

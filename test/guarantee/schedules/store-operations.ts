@@ -1,7 +1,7 @@
 import type { RevokeReply } from "#client/transport/transport.ts";
 import { DEFAULT_POLICY } from "#server/session/policy.ts";
-import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import type { Revision } from "#server/session/revision.ts";
+import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import { encodeSessionData } from "#server/store/codec/session-codec.ts";
 import type { CreateCommand } from "#server/store/commands/create-session.ts";
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.ts";

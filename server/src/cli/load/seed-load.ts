@@ -69,7 +69,8 @@ export async function seedLoad(
     const subjects = part.subjects === 0 ? [] : newSubjects(count, seeding.prefix);
     const owners = Array.from({ length: part.sessionsEach ?? 1 }, () => subjects).flat();
     const sessions =
-      seeding.sessions ?? (await createSessions(target, owners, seeding, part.policy));
+      seeding.sessions ??
+      (await createSessions({ ...target, policy: part.policy }, owners, seeding));
     for (const [share, job] of shares.entries()) {
       writeFiles(
         target,

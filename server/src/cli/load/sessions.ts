@@ -35,10 +35,9 @@ export function newSubjects(count: number, prefix = ""): string[] {
 
 /** Creates a session for each entry of `subjects`. It backs off if it is rate limited. */
 export async function createSessions(
-  { connection, tenantId }: TestTenant,
+  { connection, tenantId, policy = "" }: TestTenant & { readonly policy?: string | undefined },
   subjects: readonly string[],
   supervision: Supervision = {},
-  policy = "",
 ): Promise<SeededSession[]> {
   const attributes = new Map(Object.entries(SESSION_DATA.attributes));
   const seeded: SeededSession[] = [];

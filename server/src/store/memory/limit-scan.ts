@@ -1,6 +1,5 @@
-import { Session } from "@coatcheck/proto";
-
 import { EXEMPT_MAX, type SessionLimit, STEP_MAX } from "../../session/rules/session-limit.ts";
+import { policyNameIn } from "../codec/session-codec.ts";
 import type { CreateCommand } from "../commands/create-session.ts";
 import type { ListCursor } from "../commands/read-sessions.ts";
 import type { MemoryPartition } from "./partition/memory-partition.ts";
@@ -113,7 +112,7 @@ function classify(
 }
 
 function isExempt({ exemptPolicies }: Creation["command"], { data }: MemoryRecord): boolean {
-  return exemptPolicies?.includes(Session.decode(data).policy) ?? false;
+  return exemptPolicies?.includes(policyNameIn(data)) ?? false;
 }
 
 /**

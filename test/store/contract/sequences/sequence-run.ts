@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 
 import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.ts";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.ts";
-import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import type { Revision } from "#server/session/revision.ts";
+import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import { mintSessionId } from "#server/session/token.ts";
 import { AUDIT_STREAMS } from "#server/store/audit-trail.ts";
 import type { IdempotentRequest, Precondition } from "#server/store/commands/common.ts";

@@ -64,7 +64,7 @@ describe("policies", () => {
   );
 });
 
-it.each([
+it.for([
   ["default", {}, 100, "evict-least-recently-used"],
   ["remember-me", { idleTimeoutMs: 5000 }, 100, "evict-least-recently-used"],
   ["mine", { maxSessionsPerDevice: 1 }, 100, "evict-least-recently-used"],
@@ -74,7 +74,7 @@ it.each([
   ["remember-me", { limitAction: "deny" }, 3, "deny"],
   ["express-session", { allowSecretNames: true, maxSessionsPerSubject: 5 }, 5, "evict-oldest"],
   ["express-session", { allowSecretNames: true, limitAction: "deny" }, 0, "deny"],
-] as const)("the policy %s with %j has the limit %d and %s", (name, override, max, action) => {
+] as const)("the policy %s with %j has the limit %d and %s", ([name, override, max, action]) => {
   expect(resolvePolicies({ [name]: override }).get(name)).toMatchObject({
     maxSessionsPerSubject: max,
     limitAction: action,
