@@ -70,6 +70,7 @@ export async function storeNewSession(
       userAgent: data.device?.userAgent ?? "",
     },
     policy,
+    policyName: data.policy,
     exemptPolicies: data.subject === "" ? undefined : exemptPolicies(context.policies, policy),
     maxIdleTimeoutMs,
     labelDigest: label === "" ? undefined : labelDigest(data, label),

@@ -92,11 +92,6 @@ export function sessionOf(record: SessionRecord): Session {
   return session;
 }
 
-/** Returns the name of the policy in encoded session data. */
-export function policyNameIn(data: Buffer): string {
-  return Session.decode(data).policy;
-}
-
 /**
  * Encodes private attributes as a `Session` that has only them and the tenant, so that they can be
  * encrypted like other session data. The result is empty if there are none.

@@ -26,6 +26,8 @@ export interface CreateCommand extends Audited {
     readonly userAgent: string;
   };
   readonly policy: SessionPolicy;
+  /** The policy's name, as `data` has it. The memory store cannot read it there. */
+  readonly policyName?: string;
   /** The names of the policies whose sessions the subject's limit neither counts nor evicts. */
   readonly exemptPolicies?: readonly string[] | undefined;
   /** The longest idle timeout that an update can set, in ms, or undefined for no ceiling. */

@@ -350,6 +350,7 @@ function newRecord(
     clientKey: keyDigest(tenantId, clientId),
     device,
     policy,
+    policyName: command.policyName ?? "",
     labelDigest: command.labelDigest,
     idleTimeoutMs: policy.idleTimeoutMs,
     maxIdleTimeoutMs: command.maxIdleTimeoutMs,

@@ -1,5 +1,4 @@
 import { EXEMPT_MAX, type SessionLimit, STEP_MAX } from "../../session/rules/session-limit.ts";
-import { policyNameIn } from "../codec/session-codec.ts";
 import type { CreateCommand } from "../commands/create-session.ts";
 import type { ListCursor } from "../commands/read-sessions.ts";
 import type { MemoryPartition } from "./partition/memory-partition.ts";
@@ -107,12 +106,9 @@ function classify(
       dead.push({ record, ended: verdict, until });
     }
   }
-  const limited = live.filter((record) => !isExempt(command, record));
+  const { exemptPolicies = [] } = command;
+  const limited = live.filter(({ policyName }) => !exemptPolicies.includes(policyName));
   return { live, limited, dead };
-}
-
-function isExempt({ exemptPolicies }: Creation["command"], { data }: MemoryRecord): boolean {
-  return exemptPolicies?.includes(policyNameIn(data)) ?? false;
 }
 
 /**

@@ -104,10 +104,11 @@ export function describeExemptPolicies(test: ContractCase): void {
   });
 }
 
-function dataOf(policy: string): Buffer {
+function namedAfter(policy: string): { policyName: string; data: Buffer } {
   const authenticatedAt = { seconds: 1_700_000_000n, nanos: 0 };
   const subject = DECOY.repeat(20);
-  return encodeSessionData(Session.create({ subject, authenticatedAt, policy, clientId: DECOY }));
+  const session = Session.create({ subject, authenticatedAt, policy, clientId: DECOY });
+  return { policyName: policy, data: encodeSessionData(session) };
 }
 
 function deviceOf(id: string) {
@@ -116,12 +117,12 @@ function deviceOf(id: string) {
 
 async function createOthers(world: World, count: number, device = "laptop"): Promise<string[]> {
   const policy = { maxSessionsPerSubject: 0 };
-  const session = { policy, data: dataOf(EXEMPT), device: deviceOf(device) };
+  const session = { policy, ...namedAfter(EXEMPT), device: deviceOf(device) };
   return sessionIds(await Promise.all(Array.from({ length: count }, () => world.create(session))));
 }
 
 function loginCommand(world: World, policy: Partial<SessionPolicy>) {
-  return world.createCommand({ policy, data: dataOf("web"), exemptPolicies: ["other", EXEMPT] });
+  return world.createCommand({ policy, ...namedAfter("web"), exemptPolicies: ["other", EXEMPT] });
 }
 
 async function logIn(world: World, policy: Partial<SessionPolicy> = {}) {

@@ -21,6 +21,7 @@ export interface MemoryRecord {
   readonly clientKey: string;
   readonly device: CreateCommand["device"];
   readonly policy: SessionPolicy;
+  readonly policyName: string;
   readonly labelDigest: string | undefined;
   idleTimeoutMs: number;
   /**
