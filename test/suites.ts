@@ -75,7 +75,7 @@ const EXTERNAL = ["compat/", "external/"];
 const HEAVY = [
   ...within("store/redis/", "rpc operator express-session small-redis memory-pressure.redis leaks"),
   ...within("store/redis/", "large-index large-subject malformed import pasted"),
-  ...within("store/redis/", "certificate-renewal provider-logout doctor"),
+  ...within("store/redis/", "certificate-renewal provider-logout doctor init-acl"),
   ...within("store/redis/", "single-node store-state memory-pressure-order"),
   ...within("store/redis/enterprise/", "contract failover"),
   ...within("store/redis/topologies/", "switch-over host-disks"),

@@ -92,8 +92,7 @@ edge:
   enabled: false
   replicas: 2
   # The edge's configuration file. `tenant` and `rules` are required. With `subset_size: 3`, each
-  # pod connects to three authority instances instead of all. Set `refuse_delegation: true`, and
-  # override it only in rules that users cannot reach.
+  # pod connects to three authority instances instead of all.
   config: {}
   tls:
     # mutual: the proxy needs a certificate.
