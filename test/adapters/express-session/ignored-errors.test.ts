@@ -3,7 +3,7 @@ import { expect, it, vi } from "vitest";
 
 import { call, collectWarnings, openMigration, openShop } from "./shop.ts";
 
-const LARGE = "x".repeat(20_000);
+const LARGE = "x".repeat(70_000);
 
 it.for<[string, RegExp, (request: Request, done: () => void) => unknown]>([
   [
@@ -88,7 +88,7 @@ it("reports each cause, however many sizes a visitor tries", async () => {
   await visitor.logIn(7);
   const warnings = collectWarnings();
 
-  for (const size of [20_000, 20_001, 2_000_000, 2_000_001, "bigint"])
+  for (const size of [70_000, 70_001, 2_000_000, 2_000_001, "bigint"])
     await visitor.send(`/careless/${size}`);
 
   expect(warnings).toEqual([

@@ -48,7 +48,7 @@ export function resultOf(
   const partition = Number.parseInt(sessionId.slice(0, 2), 16);
   const value = ValidateSessionResponse.create({
     outcome,
-    session: { sessionId, tenantId: "acme", state: SessionState.ACTIVE },
+    session: { sessionId, tenantId: "acme", subject: "ada", state: SessionState.ACTIVE },
     asOf: toRevision(rev(sequence, 1, partition)),
     issued: toRevision(rev(0, 1, partition)),
     validFor: toDuration(3_600_000),
