@@ -71,8 +71,13 @@ local function survey(subject, max, progress, device)
     end
   end
   local loaded = {}
-  for position, s in ipairs(load_sessions(unread)) do
+  local sessions = load_sessions(unread, true)
+  for position, s in ipairs(sessions) do
     loaded[unread[position]] = { session = s }
+  end
+  -- Large sessions end a step early. The rest matter only if a limit may be reached.
+  if #sessions < #unread and (device or not found.has_room) then
+    found.is_known = false
   end
   for _, id in ipairs(ids) do
     local s = loaded[id] and loaded[id].session

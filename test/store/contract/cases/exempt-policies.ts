@@ -37,6 +37,20 @@ export function describeExemptPolicies(test: ContractCase): void {
       }
     }
 
+    test("applies although one step cannot read all sessions, because they are large", async (world) => {
+      const { data, policyName } = namedAfter(EXEMPT, "x".repeat(60_000));
+      const large = { policy: { maxSessionsPerSubject: 0 }, data, policyName };
+      const others = sessionIds(
+        await Promise.all(Array.from({ length: 40 }, () => world.create(large))),
+      );
+      await world.setTime(1_000);
+      const limit = { maxSessionsPerSubject: 35, limitAction: "deny" } as const;
+      for (let count = 0; count < 35; count += 1) mustBe(await logIn(world, limit), "created");
+
+      expect(await logIn(world, limit)).toMatchObject({ kind: "limit-reached", liveSessions: 35 });
+      expect(await revokedAmong(world, others)).toEqual([]);
+    });
+
     for (const [limitAction, max, left] of [
       ["evict-oldest", 3, 3],
       ["evict-all", 25, 1],
@@ -104,10 +118,16 @@ export function describeExemptPolicies(test: ContractCase): void {
   });
 }
 
-function namedAfter(policy: string): { policyName: string; data: Buffer } {
+function namedAfter(policy: string, cart = ""): { policyName: string; data: Buffer } {
   const authenticatedAt = { seconds: 1_700_000_000n, nanos: 0 };
   const subject = DECOY.repeat(20);
-  const session = Session.create({ subject, authenticatedAt, policy, clientId: DECOY });
+  const session = Session.create({
+    subject,
+    authenticatedAt,
+    policy,
+    clientId: DECOY,
+    attributes: new Map([["cart", cart]]),
+  });
   return { policyName: policy, data: encodeSessionData(session) };
 }
 

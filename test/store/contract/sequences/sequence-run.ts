@@ -1,3 +1,5 @@
+import { encodeSessionData } from "#server/store/codec/session-codec.ts";
+import { Session } from "@coatcheck/proto";
 import { createHash } from "node:crypto";
 
 import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.ts";
@@ -324,6 +326,7 @@ export class SequenceRun {
       subject: pick(SUBJECTS, step.variant),
       tenantId: pick(TENANTS, step.variant >> 2),
     };
+    const policyName = pick(["a", "b"], step.time >> 1);
     const tokenDigest = digest(`token of ${this.#count}`);
     const recoveryDigest = step.variant % 4 === 0 ? undefined : digest(`recovery ${this.#count}`);
     const result = await this.#harness.store.sessions.create({
@@ -338,7 +341,12 @@ export class SequenceRun {
         amr: pick([[], ["pwd"]], step.time),
         authenticationAgeMs: pick([undefined, 5_000], step.token),
       },
-      data: Buffer.from(`facts of ${this.#count}`),
+      // The stores must agree on the sessions that a limit does not count.
+      policyName,
+      exemptPolicies: pick([undefined, ["b"]], step.variant >> 5),
+      data: encodeSessionData(
+        Session.create({ subject: `facts of ${this.#count}`, policy: policyName }),
+      ),
       tokenDigest,
       nonce: digest(`nonce of ${this.#count}`),
       recoveryDigest,
