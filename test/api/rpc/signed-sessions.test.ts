@@ -193,7 +193,7 @@ describe("a token comes alone", () => {
     expect(await results()).toEqual({ signed: 0, failed: 1 });
   });
 
-  it("and the cause is logged once for each failure, however often it comes and goes", async () => {
+  it("and the cause is logged once, however often the failure comes and goes", async () => {
     const encryption = keysSection(deployment, { ids: ["data"], write: "data" });
     const [clock, log] = [new ShiftedClock(), new CollectedLog()];
     const options = { clock, log, configuration: configuration({ encryption }) };
@@ -214,24 +214,13 @@ describe("a token comes alone", () => {
     }
     const why = 'encryption.keys lacks the key "data", or has another with that id';
 
-    await exchangeWith({ encryption });
-    await exchangeWith({});
-    clock.shiftMs += 61_000;
-    await exchangeWith({});
-    expect(logged()).toEqual([["warn", { why }]]);
-
-    await exchangeWith({ encryption });
-    await exchangeWith({});
-    expect(logged().slice(1)).toEqual([
-      ["info", {}],
-      ["warn", { why }],
-    ]);
-
-    for (let round = 0; round < 10; round += 1) {
+    for (let round = 0; round < 3; round += 1) {
       await exchangeWith({ encryption });
       await exchangeWith({});
+      clock.shiftMs += 61_000;
     }
-    expect(logged().length).toBeLessThanOrEqual(6);
+
+    expect(logged()).toEqual([["warn", { why }]]);
   });
 
   it("while caching is stopped", async () => {

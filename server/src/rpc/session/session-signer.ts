@@ -3,10 +3,8 @@ import { hash } from "node:crypto";
 import type { SignedSession } from "@coatcheck/proto";
 import { sealSignedSession } from "@coatcheck/proto/internal/signed-session";
 
-import type { Clock } from "../../base/clock.ts";
 import { safeStackTrace } from "../../base/error-trace.ts";
 import type { Log } from "../../base/log.ts";
-import { StateReporter } from "../../base/state-reporter.ts";
 import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
 import { LOCAL_CALLER, mayAccessTenant } from "../../configuration/callers/caller.ts";
 import type { IncidentTracker } from "../../revocations/log/incident-tracker.ts";
@@ -25,8 +23,10 @@ interface SignerSettings {
   readonly keyring: Keyring;
 }
 
+/** Bounds the log and the memory, if every failure has another cause. */
+const LOGGED_CAUSES_MAX = 32;
+
 interface SignerContext {
-  readonly clock: Clock;
   readonly log: Log;
   readonly deployment: { read(): Promise<string> };
   readonly incidents: Pick<IncidentTracker, "maxStalenessMs">;
@@ -48,7 +48,7 @@ export class SessionSigner {
   readonly keyring: SignedSessionKeyring;
   readonly #settings: () => SignerSettings;
   readonly #context: SignerContext;
-  readonly #failures: StateReporter;
+  readonly #loggedCauses = new Set<string>();
 
   constructor(
     settings: () => SignerSettings,
@@ -58,17 +58,6 @@ export class SessionSigner {
     this.#settings = settings;
     this.keyring = keyring;
     this.#context = context;
-    this.#failures = new StateReporter(context.clock, ({ problem, isFirst, isRepeat }) => {
-      if (isRepeat) return;
-      if (problem !== undefined) {
-        context.log.warn(
-          { why: problem },
-          "could not sign a session, so its receivers validate the delegation token with a call",
-        );
-      } else if (!isFirst) {
-        context.log.info({}, "signing sessions works again");
-      }
-    });
   }
 
   /** Signs a valid session. It never rejects, because the token also works alone. */
@@ -76,15 +65,24 @@ export class SessionSigner {
     if (!this.keyring.isOn()) return undefined;
     // A missing encryption key must fail only the receivers' validations, as it does without this.
     const result = await this.#sign(reply, terms).catch((error: unknown) => {
-      this.#failures.record(causeOf(error));
+      this.#logOnce(causeOf(error));
       return "failed" as const;
     });
     const isSigned = typeof result !== "string";
-    if (isSigned) this.#failures.record(undefined);
     const label = isSigned ? "signed" : result;
     const counts = this.#context.counters.signedSessions;
     counts.set(label, (counts.get(label) ?? 0) + 1);
     return isSigned ? result : undefined;
+  }
+
+  /** Logs each cause once. A success does not end a failure, which may concern only some sessions. */
+  #logOnce(why: string): void {
+    if (this.#loggedCauses.has(why) || this.#loggedCauses.size === LOGGED_CAUSES_MAX) return;
+    this.#loggedCauses.add(why);
+    this.#context.log.warn(
+      { why },
+      "could not sign a session, so its receivers validate the delegation token with a call",
+    );
   }
 
   async #sign(
