@@ -8,6 +8,7 @@ import type { UpdateSessionRequest } from "@coatcheck/proto";
 export function isLeaseWrite(request: UpdateSessionRequest): boolean {
   const { set, remove, setPrivate, removePrivate, invalidateCaches } = request;
   if (set.size + remove.length > 0 || request.idleTimeout !== undefined) return false;
+  if (request.writeEvent === true) return false;
   const keys = setPrivate.size === 1 && !invalidateCaches ? [...setPrivate.keys()] : removePrivate;
   return keys.some((key) => key.endsWith("/heartbeat"));
 }

@@ -73,6 +73,7 @@ describe("admission control", () => {
 
   it.each([
     ["a renewal", true, { setPrivate: new Map([["a/heartbeat", "1"]]) }],
+    ["a forced event", false, { removePrivate: ["a/heartbeat"], writeEvent: true }],
     ["a release", true, { removePrivate: ["a/heartbeat"], invalidateCaches: true }],
     ["a new lease", false, { setPrivate: new Map(Object.entries({ a: "1", "a/heartbeat": "1" })) }],
     ["another private write", false, { setPrivate: new Map([["a", "1"]]) }],
