@@ -133,6 +133,28 @@ describe("a Redis that restarts from a snapshot alone, S-37", () => {
     expect(store.health().failedChecks).toEqual([]);
   });
 
+  it("is refused if it has stopped taking snapshots, but still has one", async () => {
+    const server = await deployment.startRedis();
+    await untilServing(await start(server));
+    await server.admin.save();
+    await expectRefusal("persistence", server);
+
+    await server.kill();
+    await server.start();
+
+    await expectRefusal("persistence", server);
+  });
+
+  it("is not confused with a promoted Redis replica without persistence", async () => {
+    const [primary, replica] = await Promise.all([deployment.startRedis(), deployment.startRedis()]);
+    await untilServing(await start(primary));
+    await replica.admin.replicaof("127.0.0.1", primary.port);
+    await replica.untilReplicaOf(primary);
+    await replica.admin.replicaof("NO", "ONE");
+
+    await untilServing(await start(replica));
+  });
+
   it("is accepted if the setting cannot be read", async () => {
     const server = await deployment.startRedis({ config: SNAPSHOTS });
 

@@ -74,17 +74,27 @@ function checkFiles(
       isConfigDenied,
     );
   }
-  if (save === "") {
+  if (save === "" && !hasSnapshot(info)) {
     return refuse(
       "persistence",
       "appendonly is no and snapshots are off, so a Redis restart loses every session and " +
         `revocation. ${fix}`,
     );
   }
-  const loss = "appendonly is no, so a crash loses the revocations since the last snapshot";
+  const leftover = save === "" ? "save is empty, but Redis has loaded or written a snapshot, and " : "";
+  const loss = `${leftover}appendonly is no, so a crash loses the revocations since the last snapshot`;
   if (hasJournal) return warn("persistence", `${loss}, and only the journals restore them. ${fix}`);
   const detail =
     `${loss}, and those sessions are valid again. ${fix}. If this Redis cannot have an ` +
     "append-only file, set COATCHECK_JOURNAL_DIR on every instance";
   return { ...refuse("persistence", detail), cause: "snapshots-only" };
+}
+
+/**
+ * True if Redis has loaded or written a snapshot, which it loads at a restart whatever `save` is.
+ * Replication does both by itself, and neither a failover nor a new replica may block a restart.
+ */
+function hasSnapshot(info: NodeState["info"]): boolean {
+  if (info.get("repl_backlog_active") === "1") return false;
+  return ["rdb_saves", "rdb_last_load_keys_loaded"].some((name) => Number(info.get(name)) > 0);
 }

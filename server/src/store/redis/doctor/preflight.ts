@@ -15,8 +15,8 @@ import { type InspectedNodes, inspectNodes } from "./inspect-nodes.ts";
  * Redis replica, or a Redis that cannot write its append-only file, rejects writes by itself.
  *
  * An instance uses Redis only after one check has admitted it. If Redis is unreachable at startup,
- * that check comes later, so the order in which the two start makes no difference to safety. A
- * failure after the admission is only logged and counted.
+ * that check comes later, so that starting before Redis does not bypass it. A failure
+ * after the admission is only logged and counted.
  */
 
 /** The interval between checks, in ms. One check costs Redis less than a millisecond. */
