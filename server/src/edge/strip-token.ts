@@ -7,11 +7,11 @@ import type { HeaderReader, ProxyRequest } from "./proxy-request.ts";
 export type Credentials = Readonly<Record<"cookie" | "authorization", string>>;
 
 /*
- * These match a bearer token in any of several headers that were joined with commas. The SDK trims
- * a Latin-1 no-break space before the token, which arrives over ext_authz as `!` or U+FFFD.
+ * These match a token after any scheme or none, because a service may read the header leniently, and
+ * in any of several headers that were joined with commas. They do not match inside base64url text.
  */
-const ANY_TOKEN = /(?:^|,)\s*bearer\s\W*ccd?1_/i;
-const DELEGATION_TOKEN = /(?:^|,)\s*bearer\s\W*ccd1_/i;
+const ANY_TOKEN = /(?<![\w-])ccd?1_/i;
+const DELEGATION_TOKEN = /(?<![\w-])ccd1_/i;
 /** Matches a single header from which the SDK reads a delegation token. */
 const SOLE_DELEGATION_TOKEN = /^bearer \s*ccd1_[^,]*$/i;
 

@@ -15,8 +15,16 @@ const REQUESTS = [
   { "sec-websocket-version": "13", origin: APP },
   { "x-forwarded-method": "OPTIONS", origin: APP, "access-control-request-method": "PUT" },
 ];
-/** The SDK accepts each of these before a token. */
-const SCHEMES = ["Bearer ", "bEARER ", "Bearer  \t ", "Bearer \u00a0"];
+/** The SDK accepts the first four before a token, and a hand-written service may accept the others. */
+const SCHEMES = [
+  "Bearer ",
+  "bEARER ",
+  "Bearer  \t ",
+  "Bearer \u00a0",
+  "",
+  "Token ",
+  "Token token=",
+];
 
 async function start(keys: object) {
   const cors = { cors: true, csrf: { trusted_origins: [APP] } };
