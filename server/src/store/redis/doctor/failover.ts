@@ -9,8 +9,8 @@ const UNBOUNDED =
   "sessions without a time limit";
 
 const SAFEGUARDS =
-  "Let the instances vote (COATCHECK_REQUIRE_VOTES), require the Redis replicas " +
-  "(min-replicas-to-write) or declare them (COATCHECK_REDIS_REPLICAS), as " +
+  "Let three instances with journals vote (COATCHECK_VOTER and COATCHECK_REQUIRE_VOTES), require " +
+  "the Redis replicas (min-replicas-to-write) or declare them (COATCHECK_REDIS_REPLICAS), as " +
   "docs/reference/redis-failover.md describes";
 
 /**
@@ -28,7 +28,7 @@ export async function inspectFailover(
     return [refuse("failover", `${UNBOUNDED}. ${SAFEGUARDS}`)];
   }
   const detail =
-    `${UNBOUNDED}. This deployment has served before, so its instances start. If Redis loses its ` +
+    `${UNBOUNDED}. This deployment is not new, so its instances start. If Redis loses its ` +
     `data, an instance without a journal refuses to start. ${SAFEGUARDS}. Or accept the risk by ` +
     "adding failover to COATCHECK_REDIS_SKIP_CHECKS, which instances of 0.5.0 and earlier reject";
   return [advise("failover", detail)];

@@ -10,12 +10,16 @@ import {
 } from "./finding.ts";
 import type { NodeState } from "./node-state.ts";
 
-/** With `appendonly yes`, Redis ignores its snapshot at a start, even if it has no other file. */
+/**
+ * With `appendonly yes`, Redis ignores its snapshot at a start, even if it has no other file. Without
+ * it, Redis ignores an append-only file, which CONFIG SET then overwrites with the snapshot's data.
+ */
 const ENABLE_APPEND_ONLY =
-  "On every node, run CONFIG SET appendonly yes, wait until INFO persistence shows " +
-  "aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and aof_last_bgrewrite_status:ok, and only " +
-  "then run CONFIG REWRITE or edit redis.conf. Editing the file first and restarting can load an " +
-  "empty database";
+  "If Redis had an append-only file before its last start, restart it with appendonly yes, because " +
+  "that file is newer. Otherwise, on every node, run CONFIG SET appendonly yes, wait until INFO " +
+  "persistence shows aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and " +
+  "aof_last_bgrewrite_status:ok, and only then run CONFIG REWRITE, edit redis.conf or add " +
+  "--appendonly yes to the start command. Doing that first and restarting can load an empty database";
 
 /** Checks how much data a Redis restart would lose, and whether the last write to disk failed. */
 export function checkPersistence(
@@ -81,7 +85,8 @@ function checkFiles(
         `revocation. ${fix}`,
     );
   }
-  const leftover = save === "" ? "save is empty, but Redis has loaded or written a snapshot, and " : "";
+  const leftover =
+    save === "" ? "save is empty, but Redis has loaded or written a snapshot, and " : "";
   const loss = `${leftover}appendonly is no, so a crash loses the revocations since the last snapshot`;
   if (hasJournal) return warn("persistence", `${loss}, and only the journals restore them. ${fix}`);
   const detail =
