@@ -155,8 +155,9 @@ export interface SessionClient extends AsyncDisposable {
   /**
    * Sets or removes attributes in all live and recoverable sessions of a subject, as after a role
    * change, and deletes their `history`. Caches drop the old attributes within the staleness bound,
-   * and logins with an earlier marker fail. If it rejects, some sessions may lack the change.
-   * Requires the `issuer` role.
+   * and logins with an earlier marker fail. The sessions change one by one, so the default deadline
+   * is 30 s longer than the client's. If it rejects, some sessions may lack the change. Requires the
+   * `issuer` role.
    */
   updateSubject(subject: SubjectLike, options: UpdateSubjectOptions): Promise<SubjectUpdate>;
   /**

@@ -24,8 +24,6 @@ export interface RequestOptions {
    * A revocation with `propagation: "everywhere"` has to wait for all caches, so the SDK adds extra
    * time to the default. The extra time is `2 × staleness bound + 5 s`. If an earlier response
    * reported a longer propagation time, the SDK adds that time instead.
-   *
-   * `updateSubject` changes the sessions one by one, so the SDK adds 30 s to its default.
    */
   readonly deadlineMs?: number;
   /** Cancels the call. A change that was already sent may still take effect. */

@@ -146,7 +146,10 @@ describe("a Redis that restarts from a snapshot alone, S-37", () => {
   });
 
   it("is not confused with a promoted Redis replica without persistence", async () => {
-    const [primary, replica] = await Promise.all([deployment.startRedis(), deployment.startRedis()]);
+    const [primary, replica] = await Promise.all([
+      deployment.startRedis(),
+      deployment.startRedis(),
+    ]);
     await untilServing(await start(primary));
     await replica.admin.replicaof("127.0.0.1", primary.port);
     await replica.untilReplicaOf(primary);

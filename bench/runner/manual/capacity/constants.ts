@@ -22,10 +22,7 @@ export const SYMBOLS = {
   validate: ["µs", "Authority CPU for a unary validation that records session activity"],
   create: ["µs", "Authority CPU for a unary creation that evicts an older session"],
   revoke: ["µs", "Authority CPU for a unary revocation"],
-  update: [
-    "µs",
-    "Authority CPU for an SDK's update with `invalidateCaches`, at 64 concurrent calls",
-  ],
+  update: ["µs", "Authority CPU for an SDK's update of an attribute, at 64 concurrent calls"],
   message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
   sync: [
     "µs",
