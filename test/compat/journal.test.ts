@@ -54,6 +54,12 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     return { COATCHECK_REDIS_URL: server.url, COATCHECK_JOURNAL_DIR: copy };
   }
 
+  /** Returns the variables of an instance that shows what `coatcheck restore` alone has applied. */
+  function withoutJournal() {
+    // This Redis has only the backup's snapshot.
+    return { COATCHECK_REDIS_URL: server.url, COATCHECK_REDIS_SKIP_CHECKS: "persistence" };
+  }
+
   async function expectReplayed(env: Record<string, string>): Promise<void> {
     const { address } = await CURRENT.serve(deployment, env);
     await using client = deployment.sdk(address);
@@ -84,7 +90,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     const before = await restore(release);
 
     expect(await restore(CURRENT)).toMatchObject(before);
-    await expectReplayed({ COATCHECK_REDIS_URL: server.url });
+    await expectReplayed(withoutJournal());
   });
 
   /** Has `build` import a session and revoke it, and returns the variables for its journal. */
@@ -149,7 +155,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
         await restoreBackup();
         await outputOf(build.start(["restore"], env));
 
-        const outcome = await importAgain(CURRENT, { COATCHECK_REDIS_URL: server.url });
+        const outcome = await importAgain(CURRENT, withoutJournal());
         expect(outcome, build.name).toBe("ended");
       }
     });
