@@ -1,5 +1,3 @@
-import { encodeSessionData } from "#server/store/codec/session-codec.ts";
-import { Session } from "@coatcheck/proto";
 import { createHash } from "node:crypto";
 
 import type { InitiatingEntity, RevocationReason } from "#server/session/outcome.ts";
@@ -8,12 +6,14 @@ import type { Revision } from "#server/session/revision.ts";
 import { STRICT_LIMIT } from "#server/session/shipped-policies.ts";
 import { mintSessionId } from "#server/session/token.ts";
 import { AUDIT_STREAMS } from "#server/store/audit-trail.ts";
+import { encodeSessionData } from "#server/store/codec/session-codec.ts";
 import type { IdempotentRequest, Precondition } from "#server/store/commands/common.ts";
 import type { ListCursor, SessionFilter } from "#server/store/commands/read-sessions.ts";
 import type { RevocationCause, RevocationScope } from "#server/store/commands/revoke-sessions.ts";
 import type { SessionRecord } from "#server/store/commands/session-record.ts";
 import type { ValidateCommand } from "#server/store/commands/validate-session.ts";
 import { DAY_MS } from "#server/store/statistics.ts";
+import { Session } from "@coatcheck/proto";
 
 import type { StoreHarness } from "../../../kit/store/store-harness.ts";
 import { PARTITION, START_MS, SUBJECT, TENANT } from "../world.ts";
