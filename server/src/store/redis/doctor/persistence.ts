@@ -15,8 +15,8 @@ import type { NodeState } from "./node-state.ts";
  * it, Redis ignores an append-only file, which CONFIG SET then overwrites with the snapshot's data.
  */
 const ENABLE_APPEND_ONLY =
-  "If Redis had an append-only file before its last start, restart it with appendonly yes, because " +
-  "that file is newer. Otherwise, on every node, run CONFIG SET appendonly yes, wait until INFO " +
+  "If Redis lost appendonly yes in its last restart and has stored nothing since, restart it with " +
+  "that setting. Otherwise, on every node, run CONFIG SET appendonly yes, wait until INFO " +
   "persistence shows aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and " +
   "aof_last_bgrewrite_status:ok, and only then run CONFIG REWRITE, edit redis.conf or add " +
   "--appendonly yes to the start command. Doing that first and restarting can load an empty database";
