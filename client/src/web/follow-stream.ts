@@ -1,9 +1,9 @@
-import { setMaxListeners } from "node:events";
 import { Readable } from "node:stream";
 
 import type { Validation } from "../validation/validation.ts";
-import type { GateRequest } from "./gate-context.ts";
 import type { SessionRefusal } from "./refusal.ts";
+import { endOf, onAbort } from "./request-end.ts";
+import { followToken } from "./request-follower.ts";
 import type { RequestSession } from "./request-session.ts";
 import { SessionActions } from "./session-actions.ts";
 
@@ -55,10 +55,11 @@ export function followRequest(coatcheck: RequestSession, ended?: AbortSignal): A
     interrupt(state.refuse());
     return controller;
   }
-  const follow = state.sessions.follow(state.token);
   const removeListener = onAbort(ended ?? endOf(state.request), () => {
     controller.abort(ended?.reason);
   });
+  if (controller.signal.aborted) return controller;
+  const follow = followToken(state);
   onAbort(follow.signal, () => {
     interrupt(state.refuse(follow.signal.reason as Validation));
   });
@@ -67,26 +68,6 @@ export function followRequest(coatcheck: RequestSession, ended?: AbortSignal): A
     removeListener();
   });
   return controller;
-}
-
-const ends = new WeakMap<object, AbortSignal>();
-
-/** `onEnd` cannot remove a listener, so the many streams of a WebSocket share this signal. */
-function endOf(request: GateRequest<unknown>): AbortSignal {
-  const known = ends.get(request);
-  if (known !== undefined) return known;
-  const ended = new AbortController();
-  setMaxListeners(0, ended.signal);
-  request.onEnd(ended.abort.bind(ended, undefined));
-  ends.set(request, ended.signal);
-  return ended.signal;
-}
-
-/** Calls the listener when the signal aborts, or now if it has. The result removes the listener. */
-export function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  if (signal.aborted) listener();
-  else signal.addEventListener("abort", listener);
-  return signal.removeEventListener.bind(signal, "abort", listener);
 }
 
 /** Runs a step, but rejects with the signal's reason as soon as the signal aborts. */

@@ -166,6 +166,11 @@ export interface Rule extends Requirements {
    * `maxStaleOnErrorMs` accepts. A rule with `minAal`, `maxAuthAgeMs` or `requiredAmr` always does.
    */
   readonly allowStale?: boolean;
+  /**
+   * Set this to `false` to keep the route's stream or socket open after its session has ended. By
+   * default, the adapter closes it. The request's last rule that sets `follow` decides.
+   */
+  readonly follow?: boolean;
 }
 
 /** Validates the adapter's `maxStaleOnErrorMs`, or the result of its function (S-22). */
@@ -176,6 +181,7 @@ const RULE: Schema<Rule> = {
   audienceClientIds: VALIDATE.audienceClientIds,
   allowAnonymous: flag,
   allowStale: notUndefined(flag),
+  follow: flag,
 };
 
 /**

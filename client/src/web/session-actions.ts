@@ -19,6 +19,7 @@ import { type Requirements, REQUIREMENTS } from "../validation/validate-options.
 import type { Validation } from "../validation/validation.ts";
 import { isSocket } from "./cookie-reach.ts";
 import { readRule, type Rule } from "./gate-options.ts";
+import { abortedFollow, followToken, setFollowed } from "./request-follower.ts";
 import type {
   Issued,
   LoginOptions,
@@ -26,7 +27,7 @@ import type {
   RequestSession,
   StartOptions,
 } from "./request-session.ts";
-import { type VisitState, abortedFollow, orUnavailable } from "./visit-state.ts";
+import { type VisitState, orUnavailable } from "./visit-state.ts";
 
 const LOGIN: Schema<LoginOptions> = {
   subject: name,
@@ -71,6 +72,7 @@ export class SessionActions<Native> implements RequestSession {
    * client evaluates authentication requirements, so a rule that has one always needs `require`.
    */
   static isKnownToSatisfy(coatcheck: RequestSession, rule: Rule): boolean {
+    if (rule.follow !== undefined) return false;
     const session = #state in coatcheck ? coatcheck.#state.justValidated : undefined;
     return (
       session !== undefined && !hasRequirements(rule) && mismatchOf(session, rule) === undefined
@@ -101,6 +103,10 @@ export class SessionActions<Native> implements RequestSession {
 
   /** Like `require`, but a cache hit does not wait. `rule` must come from `readRule`. */
   check(rule: Rule): Awaitable<Session> {
+    if (rule.follow !== undefined) {
+      setFollowed(this.#state.request, rule.follow);
+      this.#state.closer?.update();
+    }
     const mismatch = mismatchOf(this.#validSession(), rule);
     if (mismatch !== undefined) throw this.#state.refusal(mismatch);
     if (!hasRequirements(rule)) return this.#revalidate({}, rule.allowStale ?? true);
@@ -263,7 +269,7 @@ export class SessionActions<Native> implements RequestSession {
   follow(options?: FollowOptions): Follow {
     // `follow` does not check the binding, so do not follow a token that this request's validation
     // rejected.
-    if (this.session !== undefined) return this.#state.follow(options);
+    if (this.session !== undefined) return followToken(this.#state, options);
     return abortedFollow(this.validation);
   }
 
@@ -277,7 +283,9 @@ export class SessionActions<Native> implements RequestSession {
     const run = (): Promise<Result> => {
       this.#state.expectOwnToken();
       this.#state.expectChecked();
-      return orUnavailable(change(this.#state));
+      const result = orUnavailable(change(this.#state));
+      this.#state.closer?.awaitChange(result);
+      return result;
     };
     return (this.#lastChange = Promise.resolve(this.#lastChange).then(run, run));
   }

@@ -9,6 +9,7 @@ import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.t
 import { type GateOptions, gateOptionSchema, type Rule } from "./gate-options.ts";
 import { SessionRefusal } from "./refusal.ts";
 import { Reporter } from "./reporter.ts";
+import { ConnectionCloser } from "./request-follower.ts";
 import type { RequestSession } from "./request-session.ts";
 import { RotationSchedule } from "./rotation-schedule.ts";
 import { SessionActions } from "./session-actions.ts";
@@ -57,6 +58,12 @@ export interface Visit {
    * are sent, including for error responses.
    */
   writeHeaders(headers: ResponseHeaders): void;
+  /**
+   * Follows the session of a stream or socket until the request ends. When the session ends, `close`
+   * runs after the handler's own listeners, and must close the connection without throwing. Guests
+   * and routes with `follow: false` are not followed. Only a request's first call has an effect.
+   */
+  closeWithSession(close: (refusal: SessionRefusal) => void): void;
 }
 
 /**
@@ -148,6 +155,10 @@ class OpenVisit<Native> implements Visit {
     else if (state.token !== undefined && !headers.has("cache-control"))
       headers.set("cache-control", "no-store");
   };
+
+  closeWithSession(close: (refusal: SessionRefusal) => void): void {
+    this.#state.closer ??= new ConnectionCloser(this.#state, close);
+  }
 }
 
 /**

@@ -7,8 +7,6 @@ import {
 import { ageMs, type Instant, instantOf } from "../base/instant.ts";
 import type { Session } from "../base/session.ts";
 import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.ts";
-import type { FollowOptions } from "../follow/attribute-listener.ts";
-import type { Follow } from "../follow/followers.ts";
 import { untrustedString } from "../options/option-validators.ts";
 import type { TenantSessions } from "../session-client.ts";
 import type { Admission } from "../validation/delegator.ts";
@@ -25,6 +23,7 @@ import { decodeForwarded, FORWARDED_HEADER, SIGNED_SESSION_HEADER } from "./forw
 import type { GateContext, GateRequest } from "./gate-context.ts";
 import { staleLimit } from "./gate-options.ts";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.ts";
+import { type ConnectionCloser, followToken } from "./request-follower.ts";
 import type { Issued } from "./request-session.ts";
 import { ResponseCookies } from "./response-cookies.ts";
 import { readBearer, readBearerToken, readCookie } from "./session-cookies.ts";
@@ -101,6 +100,8 @@ export class VisitState<Native> {
   admitted: Admission | undefined;
   /** Set if the handler has a copy of the session's data, which it may have changed. */
   sessionData: { expectSameUser(): void } | undefined;
+  /** Set if the adapter closes the connection when the session ends. */
+  closer: ConnectionCloser | undefined;
   readonly #cookieHeader: string | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
@@ -143,6 +144,13 @@ export class VisitState<Native> {
     const { validation } = this;
     if (validation.kind === "valid") return validation.session;
     return validation.kind === "stale" && this.staleMaxMs > 0 ? validation.session : undefined;
+  }
+
+  /** The token of the user whom the handler serves, even if that session has ended since. */
+  get userToken(): string | undefined {
+    const { token, admitted } = this;
+    const session = this.session ?? (admitted?.token === token ? admitted?.session : undefined);
+    return session === undefined || session.subject === "" ? undefined : token;
   }
 
   /** Throws a 503 refusal unless the authority's verdict on the token is known, as a change needs. */
@@ -270,7 +278,7 @@ export class VisitState<Native> {
   adopt(issued: Issued, session?: "shared"): void {
     this.token = issued.token.reveal();
     this.#reusable = undefined;
-    this.cookies?.recordIssued(issued, session === "shared" ? this.follow() : undefined);
+    this.cookies?.recordIssued(issued, session === "shared" ? followToken(this) : undefined);
   }
 
   /** Leaves the request without a session, and the cookies as they are. */
@@ -285,18 +293,6 @@ export class VisitState<Native> {
     this.cookies?.recordLogout();
   }
 
-  /** Follows the token until the request ends. If it has ended, the signal is already aborted. */
-  follow(options?: FollowOptions): Follow {
-    const follow = this.sessions.follow(this.token, options);
-    let result = follow;
-    this.request.onEnd(() => {
-      follow.close();
-      // This affects the result only if the listener is called immediately.
-      result = abortedFollow({ kind: "unavailable", reason: "cancelled" });
-    });
-    return result;
-  }
-
   /** Creates a refusal whose challenge says whether a bearer token was rejected. */
   refusal(code: RefusalCode, details?: RefusalDetails): SessionRefusal {
     // A bearer token of another format counts as rejected only if no cookie was used instead.
@@ -309,12 +305,17 @@ export class VisitState<Native> {
   }
 
   /** Creates the refusal for a result that is not valid. */
-  refuse(result: Validation = this.validation): SessionRefusal {
+  refusalFor(result: Validation): SessionRefusal {
     if (result.kind === "unavailable") {
       return new SessionRefusal("unavailable", { ...result, cause: result.reason });
     }
     if (result.kind !== "invalid") return new SessionRefusal("unavailable");
-    const refusal = this.refusal(result.outcome, result);
+    return this.refusal(result.outcome, result);
+  }
+
+  /** Like `refusalFor`, but a result that needs a new login also ends the request's session. */
+  refuse(result: Validation = this.validation): SessionRefusal {
+    const refusal = this.refusalFor(result);
     if (refusal.status !== 401) return refusal;
     this.validation = result;
     if (this.cookies !== undefined && this.token !== undefined) this.cookies.wasRefused = true;
@@ -365,10 +366,6 @@ function readToken<Native>(context: GateContext<Native>, header?: string): strin
   const value = context.cookies.read(header);
   const isShared = context.options.imported?.name === context.cookies.nameOf();
   return isShared && sessionIdOf(value ?? "") === undefined ? undefined : value;
-}
-
-export function abortedFollow(reason: Validation): Follow {
-  return { signal: AbortSignal.abort(reason), close: () => undefined };
 }
 
 /** Awaits a call, and converts a temporary failure to a 503 refusal and a refused login to a 401. */
