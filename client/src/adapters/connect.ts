@@ -36,7 +36,12 @@ export interface ConnectOptions extends GateOptions<UnaryRequest | StreamRequest
   readonly rules?: Readonly<Record<string, Rule | "optional">>;
 }
 
-const CODES = { 401: Code.Unauthenticated, 403: Code.PermissionDenied, 503: Code.Unavailable };
+const CODES = {
+  401: Code.Unauthenticated,
+  403: Code.PermissionDenied,
+  409: Code.Aborted,
+  503: Code.Unavailable,
+};
 
 interface Call {
   readonly visit: Visit;

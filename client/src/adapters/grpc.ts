@@ -49,6 +49,7 @@ export interface GrpcOptions extends GateOptions<IncomingCall> {
 const CODES = {
   401: status.UNAUTHENTICATED,
   403: status.PERMISSION_DENIED,
+  409: status.ABORTED,
   503: status.UNAVAILABLE,
 };
 
@@ -102,8 +103,8 @@ export function coatcheckOf(call: {
 
 /**
  * Converts an error that a handler caught to a gRPC status. A `SessionRefusal` becomes
- * `UNAUTHENTICATED`, `PERMISSION_DENIED` or `UNAVAILABLE`, with its code in the `coatcheck-refusal`
- * metadata. Any other error becomes `INTERNAL` without details.
+ * `UNAUTHENTICATED`, `PERMISSION_DENIED`, `ABORTED` or `UNAVAILABLE`, with its code in the
+ * `coatcheck-refusal` metadata. Any other error becomes `INTERNAL` without details.
  */
 export function toStatus(error: unknown): StatusObject {
   const metadata = new Metadata();

@@ -38,6 +38,7 @@ type AppendAction = "APPEND_IF_EXISTS_OR_ADD" | "ADD_IF_ABSENT" | "OVERWRITE_IF_
 const CODES = {
   401: status.UNAUTHENTICATED,
   403: status.PERMISSION_DENIED,
+  409: status.ABORTED,
   503: status.UNAVAILABLE,
 };
 

@@ -56,7 +56,10 @@ interface Caller {
   feed(headers: SentHeaders, onItem: (item: string) => void, signal: AbortSignal): Promise<void>;
   /** Returns the code that the framework's error carries. */
   codeOf(error: unknown): unknown;
-  readonly codes: Record<"unauthenticated" | "forbidden" | "unavailable" | "internal", unknown>;
+  readonly codes: Record<
+    "unauthenticated" | "forbidden" | "conflict" | "unavailable" | "internal",
+    unknown
+  >;
 }
 
 export type Framework = (application: Application) => Promise<Caller>;

@@ -30,6 +30,7 @@ export const PROTOCOLS = {
 export const GRPC_CODES = {
   unauthenticated: Code.Unauthenticated,
   forbidden: Code.PermissionDenied,
+  conflict: Code.Aborted,
   unavailable: Code.Unavailable,
   internal: Code.Internal,
 };

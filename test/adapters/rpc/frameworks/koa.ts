@@ -24,7 +24,7 @@ export const onKoa: Framework = async (application) => {
     return response;
   }
   return {
-    codes: { unauthenticated: 401, forbidden: 403, unavailable: 503, internal: 500 },
+    codes: { unauthenticated: 401, forbidden: 403, conflict: 409, unavailable: 503, internal: 500 },
     codeOf: (error) => (error as { cause?: { status?: number } }).cause?.status,
     me: async (headers) => await (await request("/me", { method: "POST", headers })).text(),
     async feed(headers, onItem, signal) {

@@ -79,6 +79,7 @@ export const onTrpc: Framework = async (application) => {
     codes: {
       unauthenticated: "UNAUTHORIZED",
       forbidden: "FORBIDDEN",
+      conflict: "CONFLICT",
       unavailable: "SERVICE_UNAVAILABLE",
       internal: "INTERNAL_SERVER_ERROR",
     },

@@ -88,6 +88,7 @@ function onYoga(transport: (url: string) => Send): Framework {
       codes: {
         unauthenticated: "UNAUTHENTICATED",
         forbidden: "FORBIDDEN",
+        conflict: "CONFLICT",
         unavailable: "UNAVAILABLE",
         internal: "INTERNAL_SERVER_ERROR",
       },

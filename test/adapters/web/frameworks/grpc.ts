@@ -25,6 +25,7 @@ const HTTP_STATUS: Partial<Record<status, number>> = {
   [status.OK]: 200,
   [status.UNAUTHENTICATED]: 401,
   [status.PERMISSION_DENIED]: 403,
+  [status.ABORTED]: 409,
   [status.INTERNAL]: 500,
   [status.UNAVAILABLE]: 503,
 };
