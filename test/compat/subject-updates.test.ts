@@ -4,6 +4,7 @@
 import { randomUUID } from "node:crypto";
 
 import type { SessionAuthorityError, SessionClient } from "@coatcheck/client";
+import { coatcheck } from "@coatcheck/client/fetch";
 import { tokenRefresher } from "@coatcheck/client/oidc";
 import { beforeAll, describe, expect, it } from "vitest";
 
@@ -112,6 +113,22 @@ describe.each(SUPPORTED)("release $name beside the current build", ({ name }) =>
       expect(await resultOf(writeBack)).toBe("version-conflict");
     },
   );
+
+  it("keeps a demotion against an adapter's update, if it serves the adapter", async () => {
+    const { subject, token, sessionId } = await logIn(current);
+    const handler = coatcheck(older).wrap(async (_request, caller) => {
+      await current.updateSubject(subject, { set: GUEST });
+      await caller.update({ set: { ...ADMIN, cart: "7" } });
+      return new Response();
+    });
+
+    const headers = { authorization: `Bearer ${token.reveal()}` };
+    const { status } = await handler(new Request("https://shop.example", { headers }));
+
+    expect(status).toBe(409);
+    const { attributes } = await current.get(sessionId);
+    expect(Object.fromEntries(attributes)).toEqual({ ...GUEST, cart: "7" });
+  });
 
   it.each(["revocation", "demotion", "creation"])(
     "rejects an outdated successor, if it handles the %s",

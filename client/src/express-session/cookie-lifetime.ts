@@ -1,5 +1,5 @@
 import { type Clock, systemClock } from "../base/clock.ts";
-import type { Baseline } from "./baseline.ts";
+import type { Baseline } from "../web/baseline.ts";
 
 export function msUntil(expires: Date, clock: Clock): number {
   return expires.getTime() - clock.wallMs();

@@ -169,33 +169,6 @@ function parseSettings(text = "null"): Settings | undefined {
   };
 }
 
-/** The attributes that an update writes and removes. */
-export interface Changes {
-  readonly set: Map<string, string>;
-  readonly remove: string[];
-}
-
-/** Returns the attributes after an update. */
-export function withChanges(
-  before: ReadonlyMap<string, string>,
-  { set, remove }: Changes,
-): Map<string, string> {
-  const after = new Map(before);
-  for (const [key, text] of set) if (!isReserved(key)) after.set(key, text);
-  for (const key of remove) after.delete(key);
-  return after;
-}
-
-/** Returns the update that turns one set of attributes into another. */
-export function difference(
-  before: ReadonlyMap<string, string>,
-  after: ReadonlyMap<string, string>,
-): Changes {
-  const set = new Map<string, string>();
-  for (const [key, text] of after) if (before.get(key) !== text) set.set(key, text);
-  return { set, remove: [...before.keys()].filter((key) => !after.has(key)) };
-}
-
 /** Returns the user that Passport has stored: the value itself, or its `id`, `_id` or `sub`. */
 function passportUser({ passport }: SessionValues): unknown {
   const { user } = Object(passport) as { user?: unknown };

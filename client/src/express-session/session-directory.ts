@@ -4,14 +4,15 @@ import { SessionAuthorityError } from "../base/errors.ts";
 import type { Session } from "../base/session.ts";
 import { isSessionId } from "../base/token.ts";
 import type { TenantSessions } from "../session-client.ts";
+import { difference } from "../web/attribute-changes.ts";
+import { Baseline } from "../web/baseline.ts";
 import { Reporter } from "../web/reporter.ts";
-import { Baseline } from "./baseline.ts";
+import { sessionDataSource } from "./baseline-source.ts";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.ts";
 import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.ts";
 import type { SessionOptions, SessionStoreOptions } from "./options.ts";
 import {
   decodeSettings,
-  difference,
   encodeValues,
   type SessionValues,
   subjectIfKnown,
@@ -114,7 +115,7 @@ export class SessionDirectory {
       const baseline = (each === session ? origin : undefined) ?? new Baseline();
       await baseline.update(
         difference(before, after),
-        { session: each, sessions, options, reporter: this.reporter },
+        { session: each, sessions, ...sessionDataSource(options, this.reporter) },
         (changes) => sessions.update(each.sessionId, changes),
       );
     }

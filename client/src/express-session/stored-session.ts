@@ -3,17 +3,19 @@ import type { Request } from "express";
 import type { Session } from "../base/session.ts";
 import type { Predecessor } from "../mutations/mutation-options.ts";
 import type { UpdatedSession } from "../mutations/mutation-results.ts";
+import { type Changes, difference, withChanges } from "../web/attribute-changes.ts";
+import { Baseline, type BaselineSource } from "../web/baseline.ts";
 import { SessionRefusal } from "../web/refusal.ts";
+import type { Reporter } from "../web/reporter.ts";
 import type { SessionActions } from "../web/session-actions.ts";
 import { orUnavailable, type VisitState } from "../web/visit-state.ts";
-import { Baseline } from "./baseline.ts";
+import { sessionDataSource } from "./baseline-source.ts";
 import { deadlineOf, idleMsOf, limitsOf, maxIdleMsOf } from "./login-limits.ts";
 import { authenticationOf, loginTerms, type LoginTerms, wasReported } from "./login-terms.ts";
 import type { OldSessions } from "./old-store.ts";
 import type { LoginDetails, SessionOptions } from "./options.ts";
 import {
   decodeSettings,
-  difference,
   type Draft,
   idleTimeoutOf,
   isSameDraft,
@@ -23,7 +25,6 @@ import {
   subjectOf,
   textsOf,
   toAttributes,
-  withChanges,
 } from "./session-data.ts";
 import { type EndReason, SessionEnding } from "./session-ending.ts";
 import type { LoadedRequest } from "./session-loader.ts";
@@ -41,8 +42,7 @@ export class StoredSession {
   readonly #state: VisitState<Request>;
   readonly #actions: SessionActions<Request>;
   readonly #options: SessionOptions;
-  /** The arguments of every write through a baseline. */
-  readonly #shared;
+  readonly #reporter: Reporter;
   readonly #oldSessions: OldSessions;
   readonly #ending: SessionEnding;
   /** The draft that the authority has, as far as this request knows. */
@@ -57,7 +57,7 @@ export class StoredSession {
   #login: LoginDetails | undefined;
 
   constructor({ state, actions, options, old, directory }: LoadedRequest) {
-    this.#shared = { options, reporter: directory.reporter };
+    this.#reporter = directory.reporter;
     this.#oldSessions = old;
     this.#state = state;
     this.#actions = actions;
@@ -140,16 +140,18 @@ export class StoredSession {
   }
 
   async #update(draft: Draft, saved: Draft, baseline: Baseline): Promise<void> {
-    const { session, sessions } = this.#state;
+    const { session } = this.#state;
     const changes = difference(saved.values, draft.values);
-    const write = (more?: { readonly idleTimeoutMs: number }): Promise<UpdatedSession> =>
-      session === undefined || session.subject === ""
-        ? this.#actions.updateWithResult({ ...changes, ...more })
-        : baseline.update(changes, { session, sessions, ...this.#shared }, (allowed) =>
-            this.#actions.updateWithResult({ ...allowed, ...more }),
-          );
+    // The adapter's own attributes are no part of the baseline.
+    const reserved = new Map<string, string>();
+    const write = (more?: { readonly idleTimeoutMs: number }): Promise<UpdatedSession> => {
+      const send = ({ set, ...rest }: Changes): Promise<UpdatedSession> =>
+        this.#actions.updateWithResult({ set: new Map([...set, ...reserved]), ...rest, ...more });
+      if (session === undefined || session.subject === "") return send(changes);
+      return baseline.update(changes, this.#sourceOf(session), send);
+    };
     const isOnlyLifetime = changes.set.size + changes.remove.length === 0;
-    if (this.#saved === undefined) changes.set.set("id", draft.id);
+    if (this.#saved === undefined) reserved.set("id", draft.id);
     const settings = decodeSettings(session?.attributes);
     if (session === undefined || settings === undefined || draft.maxAge === saved.maxAge) {
       await write();
@@ -157,7 +159,7 @@ export class StoredSession {
     }
     const maxIdleMs = maxIdleMsOf(session);
     const idleTimeoutMs = Math.min(idleTimeoutOf(draft.maxAge), maxIdleMs);
-    changes.set.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge, maxIdleMs }));
+    reserved.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge, maxIdleMs }));
     try {
       const updated = await write({ idleTimeoutMs });
       // An older SDK gives a session its first timeout as the ceiling, and records no login limits.
@@ -175,6 +177,11 @@ export class StoredSession {
         (await this.#ending.lossOf(this.#state.token)) === "replaced";
       if (!this.#isRedundant) throw error;
     }
+  }
+
+  #sourceOf(session: Session): BaselineSource {
+    const { sessions } = this.#state;
+    return { session, sessions, ...sessionDataSource(this.#options, this.#reporter) };
   }
 
   /**
@@ -303,7 +310,7 @@ export class StoredSession {
       );
       return;
     }
-    const source = { ...replaced, sessions: this.#state.sessions, ...this.#shared };
+    const source = this.#sourceOf(replaced.session);
     // Any other marker may guard data that the handler read before this request's version.
     const continuesLogin = this.#state.login?.onlyFor !== undefined;
     const checks = { ...check, continuesLogin, keepsDeadline: continuesLogin };
@@ -311,6 +318,7 @@ export class StoredSession {
       await this.baseline.succeed(values, source, (merged, baseVersion) =>
         create(merged, { token: replaced.token, baseVersion, ...checks }),
       );
+      this.#actions.keep(this.baseline.kept);
     } catch (error) {
       // The browser may have logged in again since the revocation.
       if (error instanceof SessionRefusal && error.status === 401)

@@ -9,6 +9,8 @@ import type { Validation } from "../validation/validation.ts";
  *   with a delegation token tried to change or delegate its session.
  * - `cross-origin`: a browser sent the request from an untrusted origin.
  * - `csrf-token`: the CSRF token is missing or wrong.
+ * - `conflict`: `update` did not write a key, because `updateSubject` has changed it since the request
+ *   read the session.
  * - `unavailable`: the session could not be checked or changed.
  */
 export type RefusalCode =
@@ -16,11 +18,12 @@ export type RefusalCode =
   | "wrong-client"
   | "cross-origin"
   | "csrf-token"
+  | "conflict"
   | "unavailable";
 
 const LOG_IN = "Please log in.";
 
-const RESPONSES: Readonly<Record<RefusalCode, readonly [401 | 403 | 503, string]>> = {
+const RESPONSES: Readonly<Record<RefusalCode, readonly [SessionRefusal["status"], string]>> = {
   "no-token": [401, LOG_IN],
   anonymous: [401, LOG_IN],
   malformed: [401, LOG_IN],
@@ -35,6 +38,7 @@ const RESPONSES: Readonly<Record<RefusalCode, readonly [401 | 403 | 503, string]
   "wrong-client": [403, "Your session is for another application."],
   "cross-origin": [403, "The request came from another site."],
   "csrf-token": [403, "The page is out of date. Please load it again."],
+  conflict: [409, "Your session has changed in the meantime. Please try again."],
   unavailable: [503, "Your session cannot be checked right now. Please try again."],
 };
 
@@ -60,9 +64,10 @@ export class SessionRefusal extends Error {
   readonly code: RefusalCode;
   /**
    * The HTTP status: 401 if the user must log in, 403 if the session or origin is not sufficient
-   * for this request, and 503 if the session could not be checked.
+   * for this request, 409 if an update would undo `updateSubject`, and 503 if the session could not
+   * be checked.
    */
-  readonly status: 401 | 403 | 503;
+  readonly status: 401 | 403 | 409 | 503;
   /**
    * The response headers for this status, such as `retry-after`, with lower-case names. The adapter
    * adds the cookies separately.
@@ -71,7 +76,7 @@ export class SessionRefusal extends Error {
   /** When and why the session ended, if that is the reason for the refusal. */
   readonly ended: SessionEnd | undefined;
   /** The same as `status`, under the name that NestJS's default exception filter reads. */
-  statusCode: 401 | 403 | 503;
+  statusCode: 401 | 403 | 409 | 503;
   /**
    * Whether `message` may be sent to the client: true below status 500, as in the `http-errors`
    * package. Koa sends the message only with it, and NestJS 12 ignores `statusCode` without it.
@@ -93,7 +98,9 @@ export class SessionRefusal extends Error {
       "cache-control": "no-store",
       ...(status === 401 && { "www-authenticate": "Bearer" }),
       ...(isBearer &&
-        status !== 503 && { "www-authenticate": `Bearer error="${BEARER_ERRORS[status]}"` }),
+        (status === 401 || status === 403) && {
+          "www-authenticate": `Bearer error="${BEARER_ERRORS[status]}"`,
+        }),
       ...(status === 503 && {
         "retry-after": String(Math.max(1, Math.ceil(retryAfterMs / 1_000))),
       }),

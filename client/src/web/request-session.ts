@@ -98,6 +98,10 @@ export interface RequestSession {
    * Changes the session's attributes and returns the updated session. Other processes see the
    * change within the staleness bound, and a short-lived cookie makes sure that the same browser's
    * next request sees it. Requires the `issuer` role.
+   *
+   * If `updateSubject` has changed a key since the request first read the session, that key keeps its
+   * stored value for the whole request. The call then saves the other keys, and rejects with a 409
+   * {@link SessionRefusal}. An `expectedVersion` or `baseVersion` replaces this check.
    */
   update(options: UpdateOptions): Promise<Session>;
   /**

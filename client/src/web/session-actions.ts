@@ -12,11 +12,14 @@ import type {
   UpdateOptions,
 } from "../mutations/mutation-options.ts";
 import type { UpdatedSession } from "../mutations/mutation-results.ts";
-import { ROTATE, SESSION_DATA } from "../mutations/mutation-schemas.ts";
+import { ROTATE, SESSION_DATA, UPDATE } from "../mutations/mutation-schemas.ts";
+import { toMap } from "../mutations/session-data.ts";
 import { name } from "../options/option-validators.ts";
 import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
 import { type Requirements, REQUIREMENTS } from "../validation/validate-options.ts";
 import type { Validation } from "../validation/validation.ts";
+import { withChanges } from "./attribute-changes.ts";
+import { Baseline, type BaselineSource } from "./baseline.ts";
 import { isSocket } from "./cookie-reach.ts";
 import { readRule, type Rule } from "./gate-options.ts";
 import { abortedFollow, followToken, setFollowed } from "./request-follower.ts";
@@ -62,6 +65,8 @@ interface CarriedOver extends Pick<CreateOptions, "predecessor"> {
 export class SessionActions<Native> implements RequestSession {
   readonly #state: VisitState<Native>;
   #lastChange: Promise<unknown> | undefined;
+  /** By session id. A request needs none until it updates its session or sees a second version. */
+  #baselines: Map<string, Baseline> | undefined;
 
   constructor(state: VisitState<Native>) {
     this.#state = state;
@@ -200,7 +205,7 @@ export class SessionActions<Native> implements RequestSession {
 
   async rotate(options: RenewOptions): Promise<Issued> {
     return await this.#change(async ({ sessions, token = "", context }) => {
-      this.#validSession();
+      const session = this.#validSession();
       this.#expectNoResponse();
       // If the token was replaced during a slow request, the authority would take it for stolen.
       await this.#revalidate();
@@ -211,6 +216,7 @@ export class SessionActions<Native> implements RequestSession {
         ...options,
       });
       if (rotation.kind === "invalid") throw this.#state.refuse(rotation);
+      this.#recordRead(session, rotation.session);
       // The report of this request's activity may still be pending, and names the replaced token.
       const touched = sessions.validate(rotation.token, {
         allowAnonymous: true,
@@ -223,29 +229,89 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   async update(options: UpdateOptions): Promise<Session> {
-    return (await this.updateWithResult(options)).session;
+    const updated = await this.#changeAttributes((session) => {
+      const input = readOptions<UpdateOptions>({ ...options }, UPDATE);
+      const hasVersion = input.expectedVersion !== undefined || input.baseVersion !== undefined;
+      return hasVersion ? this.#write(session, input) : this.#writeFromBaseline(session, input);
+    });
+    return updated.session;
   }
 
+  /** Like `update`, for a caller that has its own baseline: it adds no `baseVersion`. */
   updateWithResult(options: UpdateOptions): Promise<UpdatedSession> {
+    return this.#changeAttributes((session) => this.#write(session, options));
+  }
+
+  /** Makes `update` refuse these keys, which the session's predecessor had to keep. */
+  keep(keys: ReadonlySet<string>): void {
+    if (this.session !== undefined) this.#baselineOf(this.session).keep(keys);
+  }
+
+  #changeAttributes(write: (session: Session) => Promise<UpdatedSession>): Promise<UpdatedSession> {
     return this.#change(async (state) => {
       this.#validSession();
       // The update names only the session id, so first check that a rotation has not invalidated
       // this token.
-      const { sessionId } = state.justValidated ?? (await this.#revalidate());
+      const session = state.justValidated ?? (await this.#revalidate());
       try {
-        const updated = await state.sessions.update(sessionId, {
-          invalidateCaches: "any-change",
-          ...options,
-        });
-        state.validation = validationOf(updated.session);
-        state.cookies?.recordUpdate(updated.session);
-        return updated;
+        return await write(session);
       } catch (error) {
         const reason = error instanceof SessionAuthorityError ? error.reason : undefined;
         if (reason !== "session-not-live" && reason !== "session-not-found") throw error;
         throw state.refusal("not-found", { cause: error });
       }
     });
+  }
+
+  /** Writes the keys that `updateSubject` has not changed, and then refuses the others (P-142). */
+  #writeFromBaseline(session: Session, options: UpdateOptions): Promise<UpdatedSession> {
+    const baseline = this.#baselineOf(session);
+    const changes = { set: new Map(toMap(options.set)), remove: [...(options.remove ?? [])] };
+    const source: BaselineSource = {
+      session,
+      sessions: this.#state.sessions,
+      valuesOf: ({ attributes }) => attributes,
+      onDropped: () => {
+        throw this.#state.refusal("conflict");
+      },
+    };
+    return baseline.update(changes, source, async (allowed) => {
+      try {
+        return await this.#write(session, { ...options, ...allowed });
+      } catch (error) {
+        // A demotion may undo this write before the handler repeats it.
+        if (error instanceof SessionAuthorityError && error.applied === "unknown")
+          baseline.recordRead(withChanges(session.attributes, allowed));
+        throw error;
+      }
+    });
+  }
+
+  async #write(session: Session, options: UpdateOptions): Promise<UpdatedSession> {
+    const state = this.#state;
+    const updated = await state.sessions.update(session.sessionId, {
+      invalidateCaches: "any-change",
+      ...options,
+    });
+    this.#recordRead(session, updated.session);
+    state.validation = validationOf(updated.session);
+    state.cookies?.recordUpdate(updated.session);
+    return updated;
+  }
+
+  /** Returns a session's baseline, which starts at the version that is first passed here. */
+  #baselineOf(session: Session): Baseline {
+    this.#baselines ??= new Map();
+    const baseline =
+      this.#baselines.get(session.sessionId) ?? new Baseline().start(session, session.attributes);
+    this.#baselines.set(session.sessionId, baseline);
+    return baseline;
+  }
+
+  /** Call this before the handler gets `next`, so that its updates stay based on the first version. */
+  #recordRead(previous: Session | undefined, next: Session): void {
+    if (previous !== undefined && previous.version !== next.version)
+      this.#baselineOf(previous).recordRead(next.attributes);
   }
 
   async recover(): Promise<Session> {
@@ -298,7 +364,7 @@ export class SessionActions<Native> implements RequestSession {
   /** Validates again, because a slow request body may have arrived since the first validation. */
   #revalidate(requirements: Requirements = {}, allowsStale = false): Awaitable<Session> {
     const state = this.#state;
-    const { validation } = state;
+    const { validation, session } = state;
     return andThen(state.revalidate(requirements, allowsStale), (result) => {
       const isAccepted = result.kind === "valid" || (result.kind === "stale" && allowsStale);
       if (!isAccepted) throw state.refuse(result);
@@ -306,6 +372,7 @@ export class SessionActions<Native> implements RequestSession {
       const isOlder =
         validation.kind === "valid" && result.session.version < validation.session.version;
       const latest = isOlder ? { ...result, session: validation.session } : result;
+      this.#recordRead(session, latest.session);
       // Do not overwrite the result of a change that the handler made in the meantime.
       if (state.validation === validation) state.validation = latest;
       return latest.session;

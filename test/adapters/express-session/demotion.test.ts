@@ -178,6 +178,26 @@ describe("updateSubject during a request", () => {
     },
   );
 
+  it.each<[string, (request: Request) => Promise<unknown>]>([
+    ["at once", () => Promise.resolve()],
+    ["after a save", (request) => call(request, "save")],
+    ["after a reload", (request) => call(request, "reload")],
+    ["after a regeneration", (request) => renew(request).then(() => call(request, "save"))],
+  ])("holds if the handler calls req.coatcheck.update %s", async (_, before) => {
+    let refusal: unknown;
+    const stored = await run(async (request, demote) => {
+      await demote();
+      dataOf(request).cart = "half";
+      await before(request);
+      const set = { user: JSON.stringify(ADMIN), admin: "yes" };
+      await request.coatcheck.update({ set }).catch((error: unknown) => (refusal = error));
+      dataOf(request).cart = "full";
+    });
+
+    expect(stored).toEqual({ user: GUEST, admin: undefined, cart: "full" });
+    expect(refusal).toMatchObject({ status: 409, code: "conflict" });
+  });
+
   async function warningsOf(handler: Handler) {
     const logger = { info: vi.fn(), warn: vi.fn() };
     await run(handler, { logger });

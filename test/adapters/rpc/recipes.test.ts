@@ -75,6 +75,16 @@ describe.for(FRAMEWORKS)("%s", ([, framework]) => {
     expect([await me(bearer), await feed(bearer).outcome]).toEqual(["unavailable", "unavailable"]);
   });
 
+  it("reports an update that would undo a demotion as a conflict", async () => {
+    const { me, bearer, application, admin } = await start(framework);
+    application.during = async (coatcheck) => {
+      await admin.updateSubject("ada", { set: { role: "guest" } });
+      await coatcheck.update({ set: { role: "admin" } });
+    };
+
+    expect(await me(bearer)).toBe("conflict");
+  });
+
   it("converts the refusals of require() in a handler, and no other error", async () => {
     const { me, bearer, application, admin, outage } = await start(framework);
     const other = {

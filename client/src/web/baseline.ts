@@ -1,16 +1,10 @@
 import { SessionAuthorityError } from "../base/errors.ts";
 import type { Session } from "../base/session.ts";
+import type { UpdatedSession } from "../mutations/mutation-results.ts";
 import type { TenantSessions } from "../session-client.ts";
-import { SessionRefusal } from "../web/refusal.ts";
-import type { Reporter } from "../web/reporter.ts";
-import { orUnavailable } from "../web/visit-state.ts";
-import {
-  type Changes,
-  difference,
-  type SubjectOption,
-  textsOf,
-  withChanges,
-} from "./session-data.ts";
+import { type Changes, difference, keysOf, withChanges } from "./attribute-changes.ts";
+import { SessionRefusal } from "./refusal.ts";
+import { orUnavailable } from "./visit-state.ts";
 
 /** The most attempts of one write. Each conflict takes a further `updateSubject`. */
 const ATTEMPTS_MAX = 8;
@@ -21,16 +15,19 @@ const NO_VALUES: Values = new Map();
 const NO_KEYS: ReadonlySet<string> = new Set();
 
 /** The session to write, and what is needed to read it again. */
-interface Source {
+export interface BaselineSource {
   readonly session: Session;
   readonly sessions: TenantSessions;
-  readonly options: SubjectOption;
-  readonly reporter: Reporter;
+  /** Returns the application's data in a session. */
+  readonly valuesOf: (session: Session) => Values;
+  /** Called after a write that left out a change. If it throws, the write rejects. */
+  readonly onDropped: () => void;
 }
 
 /**
  * The version of a session from which the application's data came. If `updateSubject` has changed the
- * session since, each key that has changed keeps its stored value in all writes of that data.
+ * session since, each key that has changed keeps its stored value in all writes of that data
+ * (P-142).
  */
 export class Baseline {
   #sessionId = "";
@@ -39,22 +36,41 @@ export class Baseline {
   #values = NO_VALUES;
   /** The keys that must not be written. */
   #kept = NO_KEYS;
+  /** The keys that the application has also read with another value, since it last wrote them. */
+  #reread = NO_KEYS;
+
+  get kept(): ReadonlySet<string> {
+    return this.#kept;
+  }
 
   /** Declares that the application has this data of a session. */
   start({ sessionId, version }: Pick<Session, "sessionId" | "version">, values: Values): this {
     this.#sessionId = sessionId;
     this.#version = version;
     this.#values = values;
-    this.#kept = NO_KEYS;
+    this.#kept = this.#reread = NO_KEYS;
     return this;
   }
 
+  /** Excludes these keys from all further writes. */
+  keep(keys: ReadonlySet<string>): void {
+    this.#kept = this.#kept.union(keys);
+  }
+
+  /**
+   * Declares that the application also has the data of another version. Otherwise a demotion that
+   * restores a key's first value would look like no change.
+   */
+  recordRead(values: Values): void {
+    this.#reread = this.#reread.union(keysOf(difference(this.#values, values)));
+  }
+
   /** Writes the changes that are allowed. `write` must pass `baseVersion` on to the authority. */
-  update<Result>(
+  update(
     changes: Changes,
-    source: Source,
-    write: (changes: Changes & { readonly baseVersion: number }) => Promise<Result>,
-  ): Promise<Result> {
+    source: BaselineSource,
+    write: (changes: Changes & { readonly baseVersion: number }) => Promise<UpdatedSession>,
+  ): Promise<UpdatedSession> {
     return this.#retry(source, async (kept) => {
       const allowed =
         kept.size === 0
@@ -64,8 +80,10 @@ export class Baseline {
               remove: changes.remove.filter((key) => !kept.has(key)),
             };
       const result = await write({ baseVersion: this.#version, ...allowed });
-      if (kept.size > 0) this.#warnIfDropped(source, changes);
       this.#values = withChanges(this.#values, allowed);
+      this.#reread = this.#reread.difference(keysOf(allowed));
+      if (kept.size > 0 && this.#drops(changes, source.valuesOf(result.session)))
+        source.onDropped();
       return result;
     });
   }
@@ -73,7 +91,7 @@ export class Baseline {
   /** Creates the session's successor from the application's data, and continues with that session. */
   async succeed(
     values: Values,
-    source: Source,
+    source: BaselineSource,
     create: (values: Values, baseVersion: number) => Promise<Session>,
   ): Promise<void> {
     await this.#retry(source, async (kept) => {
@@ -82,26 +100,22 @@ export class Baseline {
       // The response to a retry can show a later version.
       const { sessionId } = await create(merged, this.#version);
       this.start({ sessionId, version: 1 }, merged).#kept = kept;
-      if (kept.size > 0) this.#warnIfDropped(source, difference(merged, values));
+      if (kept.size > 0 && this.#drops(difference(merged, values), merged)) source.onDropped();
     });
   }
 
-  /** The warning names no key, because some applications use secrets as keys. */
-  #warnIfDropped({ reporter }: Source, { set, remove }: Changes): void {
-    const keys = [...this.#kept].filter((key) => set.has(key) || remove.includes(key));
-    if (keys.every((key) => set.get(key) === this.#values.get(key))) return;
-    reporter.warnOnce(
-      "a session value was not saved, because it was read before an updateSubject",
-      "to write that key, first call req.session.reload(), or the store's get",
-    );
+  /** True if the changes would give a kept key another value than the stored one. */
+  #drops(changes: Changes, stored: Values): boolean {
+    const keys = [...this.#kept.intersection(keysOf(changes))];
+    return keys.some((key) => changes.set.get(key) !== stored.get(key));
   }
 
   async #retry<Result>(
-    { session, sessions, options }: Source,
+    { session, sessions, valuesOf }: BaselineSource,
     write: (kept: ReadonlySet<string>) => Promise<Result>,
   ): Promise<Result> {
     // A handler may have started the session itself, through `req.coatcheck`.
-    if (session.sessionId !== this.#sessionId) this.start(session, textsOf(session, options));
+    if (session.sessionId !== this.#sessionId) this.start(session, valuesOf(session));
     for (let attempt = 1; ; attempt += 1) {
       try {
         return await write(this.#kept);
@@ -111,9 +125,9 @@ export class Baseline {
         if (attempt === ATTEMPTS_MAX) throw new SessionRefusal("unavailable", { cause });
       }
       const latest = await orUnavailable(sessions.get(session.sessionId));
-      const values = textsOf(latest, options);
-      const { set, remove } = difference(this.#values, values);
-      this.#kept = new Set([...this.#kept, ...set.keys(), ...remove]);
+      const values = valuesOf(latest);
+      this.recordRead(values);
+      this.keep(this.#reread);
       [this.#version, this.#values] = [latest.version, values];
     }
   }
