@@ -22,6 +22,7 @@ export type {
   ExchangeOptions,
   GetOptions,
   GuardedLogin,
+  LoginStart,
   Predecessor,
   ImportOptions,
   LifetimeOptions,

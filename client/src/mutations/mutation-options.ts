@@ -77,6 +77,18 @@ export interface GuardedLogin {
    * expired, and with `behind` if that cannot be checked. An explicit `undefined` is an error.
    */
   readonly loginMarker?: string;
+  /** Checks the login in the same way without `beginLogin`. The web adapters set it. */
+  readonly loginStart?: LoginStart;
+}
+
+/** What a client knew of the revocation log when a login began. */
+export interface LoginStart {
+  /** For each partition, a revision that the log had reached before the credentials were read. */
+  readonly position: readonly Revision[];
+  /** The time since then, in milliseconds. */
+  readonly ageMs: number;
+  /** The revisions of up to 100 of the login's own calls, whose events do not refuse it. */
+  readonly ownCalls?: readonly Revision[];
 }
 
 /**
@@ -139,7 +151,7 @@ export interface SessionData {
 /** The options of `importSession`. */
 export type ImportOptions = Omit<
   CreateOptions,
-  "privateAttributes" | "provider" | "label" | "loginMarker" | "predecessor"
+  "privateAttributes" | "provider" | "label" | "predecessor" | keyof GuardedLogin
 >;
 
 /** The properties of a new session, apart from its subject. */

@@ -30,9 +30,11 @@ import type {
   DeviceOptions,
   ExchangeOptions,
   GetOptions,
+  GuardedLogin,
   ImportOptions,
   LifetimeOptions,
   ListOptions,
+  LoginStart,
   LookupOptions,
   Predecessor,
   RecoverOptions,
@@ -138,8 +140,6 @@ export const IMPORT: Schema<ImportOptions> = {
   actor: text,
 };
 
-const loginMarker = notUndefined(bytes(1, 1_024));
-
 export const BEGIN_LOGIN: Schema<BeginLoginOptions> = { deadlineMs: REQUEST.deadlineMs, signal };
 
 const position = integer(0, Number.MAX_SAFE_INTEGER);
@@ -148,18 +148,31 @@ const revision = withRequired<Revision>(["partition", "generation", "sequence"],
   generation: position,
   sequence: position,
 });
+const revisions: OptionValidator<readonly Revision[]> = (input, option) =>
+  [input].flat().map((each) => revision(each, option));
 const version = integer(0, Number.MAX_SAFE_INTEGER);
+
+const GUARDED_LOGIN: Schema<GuardedLogin> = {
+  loginMarker: notUndefined(bytes(1, 1_024)),
+  loginStart: notUndefined(
+    withRequired<LoginStart>(["position", "ageMs"], {
+      position: revisions,
+      ageMs: numberInRange(0, Number.MAX_SAFE_INTEGER, "ms"),
+      ownCalls: revisions,
+    }),
+  ),
+};
 
 export const CREATE: Schema<CreateOptions> = {
   ...SESSION_DATA,
   ...IMPORT,
-  loginMarker,
+  ...GUARDED_LOGIN,
   predecessor: withRequired<Predecessor>(["token"], {
     token,
     baseVersion: version,
     continuesLogin: flag,
     replacedAt: revision,
-    ownRevocations: (input, option) => [input].flat().map((each) => revision(each, option)),
+    ownRevocations: revisions,
     keepsDeadline: flag,
   }),
 };
@@ -215,7 +228,7 @@ export const ROTATE: Schema<RotateOptions> = {
   device: nested(DEVICE),
   ...SESSION_DATA,
   removeAttributes: stringList(0, ATTRIBUTES_MAX),
-  loginMarker,
+  ...GUARDED_LOGIN,
 };
 
 export const RECOVER: Schema<RecoverOptions> = {

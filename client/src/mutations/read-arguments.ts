@@ -16,6 +16,7 @@ const LOGIN_DATA = [
   "provider",
   "label",
   "loginMarker",
+  "loginStart",
 ] as const;
 
 /** A session to revoke: its id, and the target to send to the authority. */

@@ -249,7 +249,7 @@ function toSessionData(
   call: SessionDataCall,
 ): Pick<
   wire.CreateSessionRequest,
-  "attributes" | "privateAttributes" | "provider" | "label" | "loginMarker"
+  "attributes" | "privateAttributes" | "provider" | "label" | "loginMarker" | "loginStart"
 > {
   return {
     attributes: new Map(call.attributes),
@@ -257,6 +257,11 @@ function toSessionData(
     provider: call.provider && toProvider(call.provider),
     label: call.label ?? "",
     loginMarker: call.loginMarker ?? "",
+    loginStart: call.loginStart && {
+      position: call.loginStart.position.map(toRevision),
+      age: toDuration(call.loginStart.ageMs),
+      ownCalls: (call.loginStart.ownCalls ?? []).map(toRevision),
+    },
   };
 }
 

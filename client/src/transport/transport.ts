@@ -83,6 +83,13 @@ export interface SessionDataCall {
   readonly provider?: ProviderLogin | undefined;
   readonly label?: string | undefined;
   readonly loginMarker?: string | undefined;
+  readonly loginStart?: LoginStartCall | undefined;
+}
+
+interface LoginStartCall {
+  readonly position: readonly Revision[];
+  readonly ageMs: number;
+  readonly ownCalls?: readonly Revision[];
 }
 
 /** The session that a new one continues. */

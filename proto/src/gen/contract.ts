@@ -551,12 +551,32 @@ export interface CreateSessionRequest {
   loginMarker: string;
   /** The session that this one continues. */
   predecessor: Predecessor | undefined;
+  /** Checks the login as `login_marker` does, but needs no call of BeginLogin. */
+  loginStart: LoginStart | undefined;
 }
 export const CreateSessionRequest = messages.CreateSessionRequest as MessageFns<CreateSessionRequest>;
 
 export { CreateSessionRequest_AttributesEntry } from "./messages.ts";
 
 export { CreateSessionRequest_PrivateAttributesEntry } from "./messages.ts";
+
+/** What a client knew of the revocation log when a login began. It is not compared on a retry. */
+export interface LoginStart {
+  /**
+   * For each partition, a revision that the log had reached before the credentials were read. The
+   * login is "unchecked" if its partition is missing. A `login_marker` takes precedence, and so does
+   * the `replaced_at` of a predecessor that is not ignored.
+   */
+  position: Revision[];
+  /** An upper bound on the time from the login's start until this request arrives. */
+  age: Duration | undefined;
+  /**
+   * Up to 100 revisions from the responses to the login's own calls, such as a password reset. The
+   * events of those calls do not refuse the login, even with a `login_marker`.
+   */
+  ownCalls: Revision[];
+}
+export const LoginStart = messages.LoginStart as MessageFns<LoginStart>;
 
 /**
  * A session of the same tenant and subject that was just revoked with the reason REPLACED and the
@@ -1561,6 +1581,8 @@ export interface RotateSessionRequest {
    * valid. Requires `bind_subject`.
    */
   loginMarker: string;
+  /** As in CreateSession. Requires `bind_subject`. */
+  loginStart: LoginStart | undefined;
 }
 export const RotateSessionRequest = messages.RotateSessionRequest as MessageFns<RotateSessionRequest>;
 
@@ -2119,7 +2141,7 @@ export interface SessionServiceClient extends grpc.Client {
   /**
    * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
-   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * values. Logins of the subject with an earlier marker or start are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
    * If Redis loses a session's change, the authority revokes that session.
    */

@@ -9900,7 +9900,11 @@ export interface CreateSessionRequest {
     | string
     | undefined;
   /** The session that this one continues. */
-  predecessor?: Predecessor | undefined;
+  predecessor?:
+    | Predecessor
+    | undefined;
+  /** Checks the login as `login_marker` does, but needs no call of BeginLogin. */
+  loginStart?: LoginStart | undefined;
 }
 
 export interface CreateSessionRequest_AttributesEntry {
@@ -9911,6 +9915,27 @@ export interface CreateSessionRequest_AttributesEntry {
 export interface CreateSessionRequest_PrivateAttributesEntry {
   key: string;
   value: string;
+}
+
+/** What a client knew of the revocation log when a login began. It is not compared on a retry. */
+export interface LoginStart {
+  /**
+   * For each partition, a revision that the log had reached before the credentials were read. The
+   * login is "unchecked" if its partition is missing. A `login_marker` takes precedence, and so does
+   * the `replaced_at` of a predecessor that is not ignored.
+   */
+  position?:
+    | Revision[]
+    | undefined;
+  /** An upper bound on the time from the login's start until this request arrives. */
+  age?:
+    | Duration
+    | undefined;
+  /**
+   * Up to 100 revisions from the responses to the login's own calls, such as a password reset. The
+   * events of those calls do not refuse the login, even with a `login_marker`.
+   */
+  ownCalls?: Revision[] | undefined;
 }
 
 /**
@@ -11225,7 +11250,11 @@ export interface RotateSessionRequest {
    * A marker from BeginLogin, as in CreateSession. If it is refused, the anonymous session stays
    * valid. Requires `bind_subject`.
    */
-  loginMarker?: string | undefined;
+  loginMarker?:
+    | string
+    | undefined;
+  /** As in CreateSession. Requires `bind_subject`. */
+  loginStart?: LoginStart | undefined;
 }
 
 export interface RotateSessionRequest_AttributesEntry {
@@ -11875,6 +11904,7 @@ function createBaseCreateSessionRequest(): CreateSessionRequest {
     label: "",
     loginMarker: "",
     predecessor: undefined,
+    loginStart: undefined,
   };
 }
 
@@ -11938,6 +11968,9 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     }
     if (message.predecessor !== undefined) {
       Predecessor.encode(message.predecessor, writer.uint32(154).fork()).join();
+    }
+    if (message.loginStart !== undefined) {
+      LoginStart.encode(message.loginStart, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -12116,6 +12149,14 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
             message.predecessor = Predecessor.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.loginStart = LoginStart.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12177,6 +12218,9 @@ export const CreateSessionRequest: MessageFns<CreateSessionRequest> = {
     message.loginMarker = object.loginMarker ?? "";
     message.predecessor = (object.predecessor !== undefined && object.predecessor !== null)
       ? Predecessor.fromPartial(object.predecessor)
+      : undefined;
+    message.loginStart = (object.loginStart !== undefined && object.loginStart !== null)
+      ? LoginStart.fromPartial(object.loginStart)
       : undefined;
     return message;
   },
@@ -12317,6 +12361,95 @@ export const CreateSessionRequest_PrivateAttributesEntry: MessageFns<CreateSessi
     const message = createBaseCreateSessionRequest_PrivateAttributesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseLoginStart(): LoginStart {
+  return { position: [], age: undefined, ownCalls: [] };
+}
+
+export const LoginStart: MessageFns<LoginStart> = {
+  encode(message: LoginStart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.position !== undefined && message.position.length !== 0) {
+      for (const v of message.position) {
+        Revision.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.age !== undefined) {
+      Duration.encode(message.age, writer.uint32(18).fork()).join();
+    }
+    if (message.ownCalls !== undefined && message.ownCalls.length !== 0) {
+      for (const v of message.ownCalls) {
+        Revision.encode(v!, writer.uint32(26).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoginStart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoginStart();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.position!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.age = Duration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.ownCalls!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LoginStart>): LoginStart {
+    return LoginStart.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LoginStart>): LoginStart {
+    const message = createBaseLoginStart();
+    message.position = object.position?.map((e) => Revision.fromPartial(e)) || [];
+    message.age = (object.age !== undefined && object.age !== null) ? Duration.fromPartial(object.age) : undefined;
+    message.ownCalls = object.ownCalls?.map((e) => Revision.fromPartial(e)) || [];
     return message;
   },
 };
@@ -18348,6 +18481,7 @@ function createBaseRotateSessionRequest(): RotateSessionRequest {
     provider: undefined,
     label: "",
     loginMarker: "",
+    loginStart: undefined,
   };
 }
 
@@ -18407,6 +18541,9 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
     }
     if (message.loginMarker !== undefined && message.loginMarker !== "") {
       writer.uint32(138).string(message.loginMarker);
+    }
+    if (message.loginStart !== undefined) {
+      LoginStart.encode(message.loginStart, writer.uint32(146).fork()).join();
     }
     return writer;
   },
@@ -18572,6 +18709,14 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
             message.loginMarker = reader.string();
             continue;
           }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.loginStart = LoginStart.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -18630,6 +18775,9 @@ export const RotateSessionRequest: MessageFns<RotateSessionRequest> = {
       : undefined;
     message.label = object.label ?? "";
     message.loginMarker = object.loginMarker ?? "";
+    message.loginStart = (object.loginStart !== undefined && object.loginStart !== null)
+      ? LoginStart.fromPartial(object.loginStart)
+      : undefined;
     return message;
   },
 };
@@ -21213,7 +21361,7 @@ export const SessionServiceService = {
   /**
    * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
-   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * values. Logins of the subject with an earlier marker or start are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
    * If Redis loses a session's change, the authority revokes that session.
    */
@@ -21438,7 +21586,7 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
   /**
    * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
-   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * values. Logins of the subject with an earlier marker or start are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
    * If Redis loses a session's change, the authority revokes that session.
    */
@@ -21729,7 +21877,7 @@ export interface SessionServiceClient extends Client {
   /**
    * Changes attributes in all active and recoverable sessions of a subject, one session at a time,
    * and notifies caches. It deletes their earlier versions, so that a recovery cannot restore the old
-   * values. Logins of the subject with an earlier `login_marker` are refused. If the error of a
+   * values. Logins of the subject with an earlier marker or start are refused. If the error of a
    * failed call has `updated_count` in its metadata, only that many sessions are known to be changed.
    * If Redis loses a session's change, the authority revokes that session.
    */

@@ -273,6 +273,7 @@ function successorOf(context: SessionContext, login: Login): NewSession {
     },
     label: rotation.request.label,
     loginMarker: rotation.request.loginMarker,
+    loginStart: rotation.request.loginStart,
     privateAttributes,
     policy,
     nonce,

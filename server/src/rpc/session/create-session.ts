@@ -69,6 +69,7 @@ export async function createSession(
     data: sessionDataOf(sessionId, withPolicy, inherited?.succeeds?.sessionId),
     label: request.label,
     loginMarker: request.loginMarker,
+    loginStart: request.loginStart,
     privateAttributes: request.privateAttributes,
     policy,
     nonce,
@@ -149,6 +150,7 @@ function argumentsOf(request: CreateSessionRequest): Buffer {
     retrySecret: Buffer.alloc(0),
     // An older instance must compute the same digest.
     predecessor: undefined,
+    loginStart: undefined,
   };
   return Buffer.from(encodeItem(CreateSessionRequest, comparedFields));
 }

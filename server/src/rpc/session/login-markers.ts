@@ -1,5 +1,8 @@
+import type { LoginStart as WireLoginStart } from "@coatcheck/proto";
+
 import { RpcError } from "../../calls/status.ts";
 import type { RevocationHub } from "../../revocations/log/revocation-hub.ts";
+import { ceilMillis, fromWireRevision } from "../../session/codec/convert.ts";
 import type { RevocationEvent } from "../../session/event.ts";
 import { formatMarker, type LoginStart, parseMarker } from "../../session/login-marker.ts";
 import { keyDigest, partitionOf } from "../../session/partition.ts";
@@ -7,6 +10,7 @@ import { compareRevisions, type Revision } from "../../session/revision.ts";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.ts";
 import { StoreUnavailableError } from "../../store/store-error.ts";
 import type { Store } from "../../store/store.ts";
+import { OwnEvents } from "./own-events.ts";
 
 /*
  * Refuses a login that began before a revocation of its subject (S-65).
@@ -19,7 +23,8 @@ import type { Store } from "../../store/store.ts";
  * follow them, atomically with the creation. If one of those could concern the login, the instance
  * catches up with the log, and refuses the login or tries again.
  *
- * A successor without a marker is checked in the same way, from its predecessor's end (P-144).
+ * A successor without a marker is checked in the same way, from its predecessor's end (P-144). Any
+ * other login may send the position that its client had when the login began (P-170).
  *
  * A marker is valid only in its log generation. A failover can lose the revocation of a subject
  * without sessions, and a replay leaves no trace of it.
@@ -46,6 +51,7 @@ export interface Continued {
 type Login = Pick<CreateCommand, "sessionId" | "tenantId" | "subject" | "clientId"> & {
   /** Matches `LOGIN_MARKER`, or is empty. */
   readonly marker: string;
+  readonly start: WireLoginStart | undefined;
   readonly continued: Continued | undefined;
 };
 
@@ -82,35 +88,50 @@ export class LoginMarkers {
     const start = this.#startOf(login);
     if (start === undefined) return await create();
     const tail = this.#hub.tails[start.revision.partition];
+    const named = login.start?.ownCalls.map(fromWireRevision) ?? [];
+    const own = new OwnEvents([...named, ...(login.continued?.own ?? [])], start.revision);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const known = await tail?.groupEvents?.after(start.revision);
-      const event = known?.events.find((each) => covers(each, login, start));
+      const covering = known?.events.filter((each) => covers(each, login, start)) ?? [];
+      const event = own.firstOther(covering, { isExact: login.marker !== "" });
       // Even a refused login goes to the store, which recognizes a retry of one that succeeded.
       const checked = event && { ...event.revision, sequence: event.revision.sequence - 1 };
       const result = await create(checked ?? known?.through ?? start.revision);
       if (result.kind !== "outdated") return result;
-      if (event !== undefined) throw refusal(causeOf(event, start));
+      if (event !== undefined && !own.hasAfter(known?.through))
+        throw refusal(causeOf(event, start));
       if (known === undefined && attempt > 0) break;
       if ((await tail?.puller.freshHead())?.generation !== start.revision.generation) break;
     }
     throw refusal("unchecked");
   }
 
-  #startOf({ marker, sessionId, continued }: Login): LoginStart | undefined {
-    if (marker === "")
-      return continued?.replacedAt && { atMs: this.#store.now(), revision: continued.replacedAt };
-    const start = parseMarker(marker, partitionOf(sessionId));
-    if (this.#store.now() - start.atMs > MARKER_LIFETIME_MS) throw refusal("expired");
+  #startOf(login: Login): LoginStart | undefined {
+    const nowMs = this.#store.now();
+    const start = startOf(login, nowMs);
+    if (start && nowMs - start.atMs > MARKER_LIFETIME_MS) throw refusal("expired");
     return start;
   }
+}
+
+function startOf(login: Login, nowMs: number): LoginStart | undefined {
+  const { marker, continued, start } = login;
+  const partition = partitionOf(login.sessionId);
+  if (marker !== "") return parseMarker(marker, partition);
+  if (continued?.replacedAt) return { atMs: nowMs, revision: continued.replacedAt };
+  if (start === undefined) return undefined;
+  const known = start.position.find((revision) => revision.partition === partition);
+  return {
+    atMs: nowMs - (start.age ? ceilMillis(start.age) : 0),
+    // No log has generation 0.
+    revision: known ? fromWireRevision(known) : { partition, generation: 0, sequence: 0 },
+  };
 }
 
 /** True if the event leaves the session that the login continues alive. */
 function exempts(event: RevocationEvent, { continued, subject, marker }: Login): boolean {
   if (continued === undefined) return false;
-  const { kind, target, revision, deviceDigest } = event;
-  if (marker === "" && continued.own.some((own) => compareRevisions(own, revision) === 0))
-    return true;
+  const { kind, target, deviceDigest } = event;
   if (deviceDigest !== undefined) return deviceDigest !== keyDigest(subject, continued.deviceId);
   // The predecessor passes UpdateSubjectSessions on (P-143).
   if (kind === "changed") return event.isSubjectWide === true || marker === "";

@@ -41,6 +41,7 @@ export interface NewSession extends Pick<
   readonly label?: string | undefined;
   /** The marker from BeginLogin. Empty or undefined for none. */
   readonly loginMarker?: string | undefined;
+  readonly loginStart?: CreateSessionRequest["loginStart"];
   readonly continued?: Continued | undefined;
   readonly privateAttributes: ReadonlyMap<string, string>;
   readonly nonce: Buffer;
@@ -99,10 +100,10 @@ export async function storeNewSession(
     eventId: randomBase62(22),
     audit: session.audit,
   };
-  const { continued } = session;
-  if (loginMarker === "" && !continued)
+  const { continued, loginStart } = session;
+  if (loginMarker === "" && !continued && !loginStart)
     return await context.store.create(command, () => call.isAwaited());
-  const login = { ...command, marker: loginMarker, continued };
+  const login = { ...command, marker: loginMarker, start: loginStart, continued };
   return await context.loginMarkers.admit(login, (checkedThrough) =>
     context.store.create({ ...command, checkedThrough }, () => call.isAwaited()),
   );
@@ -211,6 +212,7 @@ type ControlField =
   | "privateAttributes"
   | "label"
   | "loginMarker"
+  | "loginStart"
   | "predecessor";
 
 type UnmappedField = Exclude<keyof CreateSessionRequest, keyof SessionData | ControlField>;

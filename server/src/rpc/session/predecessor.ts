@@ -51,7 +51,7 @@ export async function inheritance(
   const hasMarker = request.loginMarker !== "";
   // Revocations still apply after a logout, and after an erasure, which deletes the record.
   if (record === undefined || !awaitsSuccessor(record.end) || presented.outcome === "not-found")
-    return hasMarker ? {} : { continued };
+    return hasMarker || request.loginStart ? {} : { continued };
   const before = privateAttributesOf(record);
   const given = [...request.privateAttributes];
   const set = new Map(given.filter(([key, value]) => !wasReplaced(before, key, value)));

@@ -23,6 +23,7 @@ import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
 import type { AdmittedCall } from "../pipeline/admitted-call.ts";
 import { enforceRules } from "../validation/field-rules.ts";
 import { UPDATE_SUBJECT_RULES } from "../validation/session-rules.ts";
+import { eventIdOfCall } from "./own-events.ts";
 import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.ts";
 import { changeSession } from "./update-session.ts";
 
@@ -45,12 +46,16 @@ const SUCCESSOR_WAIT_MS = 600_000;
 /** The most fields that one script reads to skip sessions: one for each key, and the session's end. */
 const SKIP_READS_MAX = 1024;
 
-type Target = Pick<AnnounceCommand, "tenantId" | "subject" | "request">;
+interface Target extends Pick<AnnounceCommand, "tenantId" | "subject" | "request"> {
+  /** The same in all attempts of a call that has a request id. */
+  readonly callId: string;
+}
 
 /** The progress of one call. */
 interface SubjectUpdate {
   readonly request: UpdateSubjectSessionsRequest;
   readonly call: AdmittedCall;
+  readonly target: Target;
   readonly order: number;
   createdUntilMs: number;
   /** True if a session had ended before its update in this pass, so that a copy of it may exist. */
@@ -72,9 +77,10 @@ export async function updateSubjectSessions(
   await context.rateLimits.admitChange(attempt);
   await context.rateLimits.countChange(attempt);
   call.check();
-  const first = await announce(context, { ...targetOf(request), audit: call.origin });
+  const target = targetOf(request);
+  const first = await announce(context, { ...target, audit: call.origin });
   const { revision, updatedCount } =
-    first.kind === "completed" ? first : await updateAll(context, first, { request, call });
+    first.kind === "completed" ? first : await updateAll(context, first, { request, call, target });
   const committed = { revisions: [revision], leaseMaxMs: first.leaseMaxMs };
   return {
     updatedCount,
@@ -97,11 +103,14 @@ function targetOf({
     effect: [JSON.stringify([[...sortedAttributes(set)], remove.toSorted()])],
     isSalted: true,
   });
-  return { tenantId, subject, request };
+  return { tenantId, subject, request, callId: request?.key ?? randomBase62(22) };
 }
 
-async function announce(context: SessionContext, command: Omit<AnnounceCommand, "eventId">) {
-  const eventId = randomBase62(22);
+async function announce(
+  context: SessionContext,
+  { callId, ...command }: Target & Omit<AnnounceCommand, "eventId">,
+) {
+  const eventId = eventIdOfCall(callId);
   const result = refuseReusedId(await context.store.announceChange({ ...command, eventId }));
   if (result.kind === "announced") context.counters.countEvents(1);
   return result;
@@ -111,14 +120,13 @@ async function announce(context: SessionContext, command: Omit<AnnounceCommand, 
 async function updateAll(
   context: SessionContext,
   { order, createdUntilMs, isRetry }: Announcement,
-  { request, call }: Pick<SubjectUpdate, "request" | "call">,
+  { request, call, target }: Pick<SubjectUpdate, "request" | "call" | "target">,
 ): Promise<CompletedChange> {
   const update: SubjectUpdate = {
     // A first attempt covers every session that is created while it runs.
-    ...{ request, call, order, createdUntilMs: isRetry ? createdUntilMs : Infinity },
+    ...{ request, call, target, order, createdUntilMs: isRetry ? createdUntilMs : Infinity },
     ...{ mayHaveCopies: false, foundIds: new Set(), failures: [], updatedCount: 0 },
   };
-  const target = targetOf(request);
   try {
     await updateNewlyFound(context, update, { countsSkipped: isRetry });
     for (let pass = 0; pass < CONFLICT_ATTEMPTS_MAX; pass += 1) {

@@ -52,6 +52,7 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
     ({ session }) => (session?.label ?? "") === "",
   ),
   mustBe("session.login_marker", "empty", ({ session }) => (session?.loginMarker ?? "") === ""),
+  mustBe("session.login_start", "unset", ({ session }) => session?.loginStart === undefined),
   mustBe("session.predecessor", "unset", ({ session }) => session?.predecessor === undefined),
   instant("session.lifetime.not_after", (m) => m.session?.lifetime?.notAfter),
   instant("idle_expires_at", (m) => m.idleExpiresAt),

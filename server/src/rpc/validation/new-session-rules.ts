@@ -2,13 +2,14 @@ import type {
   CreateSessionRequest,
   Device,
   Duration,
+  LoginStart,
   Predecessor,
   RotateSessionRequest,
   SessionLifetime,
 } from "@coatcheck/proto";
 
 import { LOGIN_MARKER } from "../../session/login-marker.ts";
-import { subjectPartition } from "../../session/partition.ts";
+import { PARTITION_COUNT, subjectPartition } from "../../session/partition.ts";
 import { parseToken } from "../../session/token.ts";
 import {
   duration,
@@ -62,6 +63,25 @@ export const LOGIN_MARKER_RULE: FieldRule<CreateSessionRequest | RotateSessionRe
   ({ loginMarker }) => loginMarker === "" || LOGIN_MARKER.test(loginMarker),
 );
 
+/** The most revisions with which a login names its own calls. */
+const OWN_CALLS_MAX = 100;
+
+/** A revision that no log has matches no event, so only the number of revisions is checked. */
+export const LOGIN_START_RULES: FieldsOf<LoginStart, CreateSessionRequest | RotateSessionRequest> =
+  {
+    position: [
+      mustBe("login_start.position", `at most ${PARTITION_COUNT} revisions`, ({ loginStart }) => {
+        return (loginStart?.position.length ?? 0) <= PARTITION_COUNT;
+      }),
+    ],
+    age: [duration("login_start.age", (req) => req.loginStart?.age)],
+    ownCalls: [
+      mustBe("login_start.own_calls", `at most ${OWN_CALLS_MAX} revisions`, ({ loginStart }) => {
+        return (loginStart?.ownCalls.length ?? 0) <= OWN_CALLS_MAX;
+      }),
+    ],
+  };
+
 /** Allows a field that is fixed at creation only if the rotation creates a new session. */
 export function onlyForNewSession(
   field: string,
@@ -97,8 +117,8 @@ export const PREDECESSOR_RULES: FieldsOf<Predecessor, CreateSessionRequest> = {
     }),
   ],
   ownRevocations: [
-    mustBe("predecessor.own_revocations", "at most 100 revisions", ({ predecessor }) => {
-      return (predecessor?.ownRevocations.length ?? 0) <= 100;
+    mustBe("predecessor.own_revocations", `at most ${OWN_CALLS_MAX} revisions`, (req) => {
+      return (req.predecessor?.ownRevocations.length ?? 0) <= OWN_CALLS_MAX;
     }),
   ],
   // Any values are valid.
