@@ -6,7 +6,6 @@ import { ExpiryTracker, type EndedSession } from "./follow/expiry-tracker.ts";
 import { Followers } from "./follow/followers.ts";
 import type { FollowerState } from "./follow/session-check.ts";
 import { Mutations } from "./mutations/mutations.ts";
-import { RecentRevocations } from "./mutations/recent-revocations.ts";
 import type { ObservedDelay } from "./mutations/revocations.ts";
 import { TenantCalls } from "./mutations/tenant-calls.ts";
 import {
@@ -15,6 +14,7 @@ import {
   type ResolvedOptions,
   STALENESS_MIN_MS,
 } from "./options/client-options.ts";
+import { ARRIVALS, type Arrivals } from "./sync/arrivals.ts";
 import type { CacheSynchronizer } from "./sync/cache-synchronizer.ts";
 import { readStatus, type ClientStatus } from "./telemetry/client-status.ts";
 import { guardListener, Listeners } from "./telemetry/listeners.ts";
@@ -47,7 +47,6 @@ export class ClientCore {
   readonly watchers: Watchers;
   readonly revocationListeners: RevocationListeners;
   readonly observedDelay: ObservedDelay = { effectiveWithinMs: 0 };
-  readonly recentRevocations = new RecentRevocations();
   readonly #options: ResolvedOptions;
   readonly #transport: Transport;
   readonly #cache: ValidationCache;
@@ -81,6 +80,7 @@ export class ClientCore {
       maxStalenessMs: options.maxStalenessMs,
       initialStalenessMs: INITIAL_STALENESS_MS,
       minStalenessMs: STALENESS_MIN_MS,
+      deadlineMs,
       onChanges: this.#onChanges,
       onSynced: () => {
         this.followers.onSynced();
@@ -159,6 +159,8 @@ export class ClientCore {
     return new AttributeListener(guardListener("onAttributes", callback, this.#options.logger));
   }
 
+  readonly getArrivals = (): Arrivals => this.synchronizer.arrivals;
+
   count(counter: AdapterCounter): void {
     this.#counters[counter] += 1;
   }
@@ -176,7 +178,10 @@ export class ClientCore {
       },
       instantOf(this.#options.clock),
     );
-    return Object.defineProperty(status, TARGET, { value: printableTarget(this.#options) });
+    return Object.defineProperties(status, {
+      [TARGET]: { value: printableTarget(this.#options) },
+      [ARRIVALS]: { value: this.getArrivals },
+    });
   }
 
   async close(): Promise<void> {

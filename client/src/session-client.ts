@@ -42,7 +42,6 @@ import type {
 } from "./mutations/mutation-results.ts";
 import { Mutations } from "./mutations/mutations.ts";
 import type { SubjectLike } from "./mutations/owner.ts";
-import { type GroupRevocation, MARK_REVOCATIONS } from "./mutations/recent-revocations.ts";
 import { Revocations } from "./mutations/revocations.ts";
 import type { TenantCalls } from "./mutations/tenant-calls.ts";
 import {
@@ -55,6 +54,7 @@ import {
 import { callable, callback, name } from "./options/option-validators.ts";
 import { readArgument, readOptions } from "./options/read-options.ts";
 import { chooseTenant, isServed } from "./options/tenant-choice.ts";
+import { ARRIVALS } from "./sync/arrivals.ts";
 import type { ClientStatus } from "./telemetry/client-status.ts";
 import { type Network, openNetwork } from "./test-time/network.ts";
 import type { DelegateOptions, Delegation } from "./validation/delegator.ts";
@@ -317,6 +317,7 @@ export function createClient(options: ResolvedOptions, network: Network): Sessio
 
 /** The public client, scoped to all of the core's tenants or to one of them. */
 class AuthorityClient implements SessionClient {
+  readonly [ARRIVALS]: ClientCore["getArrivals"];
   readonly #core: ClientCore;
   readonly #scope: TenantScope;
 
@@ -329,6 +330,7 @@ class AuthorityClient implements SessionClient {
   }
 
   constructor(core: ClientCore, tenantIds: readonly string[]) {
+    this[ARRIVALS] = core.getArrivals;
     this.#core = core;
     this.#scope = { tenantIds };
   }
@@ -352,7 +354,7 @@ class AuthorityClient implements SessionClient {
   }
 
   get #revocations(): Revocations {
-    return new Revocations(this.#calls, this.#core.observedDelay, this.#core.recentRevocations);
+    return new Revocations(this.#calls, this.#core.observedDelay);
   }
 
   tenant(tenantId: string): TenantSessions {
@@ -523,10 +525,6 @@ class AuthorityClient implements SessionClient {
 
   [COUNT](counter: AdapterCounter): void {
     this.#core.count(counter);
-  }
-
-  [MARK_REVOCATIONS](): () => GroupRevocation[] {
-    return this.#core.recentRevocations.mark();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,7 +1,15 @@
 // Login markers while an instance of a release runs beside a current one.
 
-import { expect, it } from "vitest";
+import { promisify } from "node:util";
 
+import type { SessionClient } from "@coatcheck/client";
+import { session, type SessionOptions } from "@coatcheck/client/express-session";
+import { describe, expect, it } from "vitest";
+
+import { startApplication } from "../adapters/express-session/application.ts";
+import { changing, collectWarnings } from "../adapters/express-session/shop.ts";
+import { Visitor } from "../adapters/express-session/visitor.ts";
+import { asAnotherCaller } from "../kit/clients/another-caller.ts";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
 import { eventually } from "../kit/time/eventually.ts";
 import { Build } from "./support/build.ts";
@@ -43,3 +51,62 @@ it.each(SUPPORTED)(
     }
   },
 );
+
+describe.each(SUPPORTED)("with an instance of release $name, a current adapter", ({ name }) => {
+  /** Returns the status of a request that runs `step`, and then logs user 7 in through `sessions`. */
+  async function logInAfter(
+    step: () => Promise<unknown>,
+    sessions: SessionClient,
+    { isLoggedIn = false, ...options }: SessionOptions & { isLoggedIn?: boolean } = {},
+  ): Promise<number> {
+    collectWarnings();
+    const middleware = session(sessions, { saveUninitialized: false, ...options });
+    const server = await startApplication(middleware, (app) => {
+      app.get(
+        "/run",
+        changing(async (request) => {
+          await step();
+          await promisify<object>(request.login.bind(request) as never)({ id: 7 });
+        }),
+      );
+    });
+    const visitor = new Visitor([server]);
+    if (isLoggedIn) await visitor.logIn(7);
+    return (await visitor.send("/run")).status;
+  }
+
+  it("fails no login that works with that release's SDK, and keeps its checks", async () => {
+    const { older } = await startBoth(name);
+    function reset() {
+      return older.revokeSubject(7);
+    }
+    function ban() {
+      return asAnotherCaller(reset);
+    }
+
+    expect([
+      await logInAfter(reset, older),
+      await logInAfter(() => older.updateSubject(7, { remove: ["role"] }), older),
+      await logInAfter(reset, older, { isLoggedIn: true }),
+      await logInAfter(ban, older, { guardLogin: () => true }),
+      await logInAfter(() => ban().then(reset), older, { isLoggedIn: true }),
+    ]).toEqual([302, 302, 302, 401, 401]);
+  });
+
+  it("logs in at a current instance after its own updateSubject at the older one", async () => {
+    const { older, current } = await startBoth(name);
+    function change() {
+      return older.updateSubject(7, { remove: ["role"] });
+    }
+
+    expect([
+      await logInAfter(change, current),
+      await logInAfter(() => asAnotherCaller(() => older.revokeSubject(7)).then(change), current),
+      await logInAfter(() => change().then(() => asAnotherCaller(change)), current),
+      // The events of that release do not show which call wrote them.
+      await logInAfter(() => asAnotherCaller(change).then(change), current, {
+        guardLogin: () => true,
+      }),
+    ]).toEqual([302, 401, 401, 401]);
+  });
+});

@@ -20,6 +20,7 @@ import { SessionRefusal } from "../web/refusal.ts";
 import { onAbort } from "../web/request-end.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.ts";
+import { runHandler } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
 export * from "./common.ts";
@@ -108,15 +109,15 @@ export function coatcheck(
       const isFollowed = request.stream && visit.coatcheck.session !== undefined;
       const followed = isFollowed ? follow(request, visit.coatcheck, rule) : undefined;
       const response = await (followed === undefined
-        ? next(request)
-        : unlessAborted(followed.signal, () => next(followed)));
+        ? runHandler(visit.coatcheck, next, request)
+        : unlessAborted(followed.signal, () => runHandler(visit.coatcheck, next, followed)));
       if (!response.stream) {
         writeHeaders(call, response.header);
         return response;
       }
       call.header ??= response.header;
       const messages = followed ? abortable(response.message, followed.signal) : response.message;
-      return { ...response, message: respond(call, messages) };
+      return { ...response, message: inHandler(visit.coatcheck, respond(call, messages)) };
     } catch (error) {
       throw failure(call, error);
     }
@@ -150,7 +151,7 @@ function follow(request: StreamRequest, caller: RequestSession, rule?: Rule): St
 async function* respond<Message>(
   call: Call,
   messages: AsyncIterable<Message>,
-): AsyncIterable<Message> {
+): AsyncGenerator<Message> {
   try {
     for await (const message of messages) {
       writeHeaders(call, call.header);
@@ -160,6 +161,15 @@ async function* respond<Message>(
   } catch (error) {
     throw failure(call, error);
   }
+}
+
+/** A streaming handler runs only when Connect asks for a message. */
+function inHandler<Message>(
+  caller: RequestSession,
+  messages: AsyncGenerator<Message>,
+): AsyncGenerator<Message> {
+  const next = messages.next.bind(messages);
+  return Object.assign(messages, { next: () => runHandler(caller, next) });
 }
 
 function writeHeaders(call: Call, header: Headers | undefined): void {

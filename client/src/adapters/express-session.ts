@@ -12,12 +12,14 @@ import { unavailableSession } from "../express-session/session-object.ts";
 import { directoryOf, storeFor, storeOfTenant } from "../express-session/session-store.ts";
 import { SessionTracker } from "../express-session/session-tracker.ts";
 import type { SessionClient } from "../session-client.ts";
+import { runBodyEventsInHandler } from "../web/body-events.ts";
 import {
   isHttpResponse,
   missingResponse,
   NodeHeaders,
   writeHeadersInTime,
 } from "../web/node-http.ts";
+import { runHandler } from "../web/session-actions.ts";
 
 export type {
   LoginDetails,
@@ -64,6 +66,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
       visit.writeHeaders(headers);
       headers.repeat(state.context.cookies.nameOf());
     });
+    runBodyEventsInHandler(visit.coatcheck, request);
     HeldResponse.install(response, tracker, onError);
   }
 
@@ -75,7 +78,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     try {
       await endOfTurn();
       attach(await loader.load(request, response), response, fail);
-      next();
+      runHandler(request.coatcheck, next);
     } catch (error) {
       // express-socket.io-session ignores the error, and throws later if there is no session.
       if (!("socket" in (request as object)))

@@ -2,11 +2,13 @@ import type { NextFunction, Request, Response } from "express";
 
 import { andThen, attempt, type Awaitable } from "../base/awaitable.ts";
 import type { SessionClient } from "../session-client.ts";
+import { runBodyEventsInHandler } from "../web/body-events.ts";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
 import { describeRoutedRequest, refuseRequest, writeHeadersInTime } from "../web/node-http.ts";
 import { SessionRefusal } from "../web/refusal.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
+import { runHandler } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
 export { relayFormPost } from "../web/node-http.ts";
@@ -66,6 +68,7 @@ export function coatcheck(
   function open(request: Request, response: Response): Awaitable<Visit> {
     return andThen(openVisit(gate, describeRoutedRequest(request, request, response)), (visit) => {
       writeHeadersInTime(visit, response);
+      runBodyEventsInHandler(visit.coatcheck, request);
       return visits.set(request, visit);
     });
   }
@@ -84,7 +87,7 @@ export function coatcheck(
       });
       return andThen(checked, (refusal) => {
         if (refusal !== undefined) return refuse(refusal, request, response);
-        next();
+        runHandler<[], void>(request.coatcheck, next);
         return undefined;
       });
     }

@@ -13,6 +13,7 @@ import {
 } from "../web/node-http.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
+import { runHandler } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
 export * from "./common.ts";
@@ -78,10 +79,11 @@ export function coatcheck(
     if (!app.hasRequestDecorator("coatcheck")) app.decorateRequest("coatcheck");
     app.addHook("preValidation", (request, reply, next) => {
       const enforced = enforce(request, reply);
-      // Fastify accepts either a promise or a call of `next`.
-      if (isPending(enforced)) return enforced;
-      next();
-      return undefined;
+      function proceed(): void {
+        runHandler(request.coatcheck, next);
+      }
+      if (isPending(enforced)) enforced.then(proceed, next);
+      else proceed();
     });
     done();
   };

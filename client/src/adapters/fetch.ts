@@ -9,7 +9,7 @@ import { type NextHeaders, type NextSessions, nextSessions } from "../web/next-s
 import { SessionRefusal } from "../web/refusal.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
-import { SessionActions } from "../web/session-actions.ts";
+import { runHandler, SessionActions } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
 export type { NextCall, NextHeaders, NextSessions } from "../web/next-sessions.ts";
@@ -107,7 +107,7 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
       context.set("coatcheck", visit.coatcheck);
       const checked = refusalOf(visit, rule);
       const refusal = isPending(checked) ? await checked : checked;
-      if (refusal === undefined) await next();
+      if (refusal === undefined) await runHandler(visit.coatcheck, next);
       else context.res = await onRefusal(refusal, context.req.raw);
     }
     async function open(context: Context, next: () => Promise<void>): Promise<void> {
@@ -143,7 +143,9 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
       const visit = await openVisit(gate, incoming);
       const { refusal, coatcheck } = visit;
       try {
-        const answer = refusal ? onRefusal(refusal, request) : handler(request, coatcheck, ...rest);
+        const answer = refusal
+          ? onRefusal(refusal, request)
+          : runHandler(coatcheck, handler, request, coatcheck, ...rest);
         return incoming.deliver(visit, await answer);
       } catch (error) {
         return incoming.deliver(visit, await responseFor(error, incoming, visit));

@@ -22,6 +22,7 @@ import { RequestEnd } from "../web/request-end.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.ts";
+import { runHandler } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
 export * from "./common.ts";
@@ -153,7 +154,7 @@ export function coatcheck(
         caller = coatcheck;
         attach(metadata, caller);
         if (responseStream) unwatched.set(caller, fail);
-        next(metadata);
+        runHandler(caller, next, metadata);
       });
     }
 
@@ -172,8 +173,9 @@ export function coatcheck(
           onReceiveMetadata: (metadata, next) => {
             attempt(() => admit(metadata, next), fail);
           },
-          onReceiveHalfClose: (next) => {
+          onReceiveHalfClose: (callHandler) => {
             const known = caller;
+            const next = known ? runHandler.bind(undefined, known, callHandler) : callHandler;
             if (requestStream || known?.session === undefined) next();
             else attempt(() => andThen(requireAgain(known, rule), next), fail);
           },

@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 
 import { errorClassOf } from "../base/errors.ts";
 import type { SessionClient } from "../session-client.ts";
+import { runBodyEventsInHandler } from "../web/body-events.ts";
 import type { GateRequest } from "../web/gate-context.ts";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
 import {
@@ -12,7 +13,7 @@ import {
   writeHeadersInTime,
 } from "../web/node-http.ts";
 import type { RequestSession } from "../web/request-session.ts";
-import { createGate, openVisit, refusalOf } from "../web/session-gate.ts";
+import { createGate, enterVisit, openVisit, refusalOf } from "../web/session-gate.ts";
 
 export type { GateRequest } from "../web/gate-context.ts";
 export { relayFormPost, sendRefusal } from "../web/node-http.ts";
@@ -68,14 +69,16 @@ export function coatcheck(
     async check(request, response, rule) {
       const description = described.get(request) ?? describeRequest(request, response);
       described.set(request, description);
-      const visit = await openVisit(gate, description);
+      const visit = await enterVisit(gate, description);
+      runBodyEventsInHandler(visit.coatcheck, request);
       writeHeadersInTime(visit, response as ServerResponse);
       const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal !== undefined) throw refusal;
       return visit.coatcheck;
     },
     async open(request, response, rule) {
-      const visit = await openVisit(gate, describeRequest(request, response));
+      const visit = await enterVisit(gate, describeRequest(request, response));
+      runBodyEventsInHandler(visit.coatcheck, request);
       writeHeadersInTime(visit, response);
       const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal === undefined) return visit.coatcheck;

@@ -56,6 +56,12 @@ export class PartitionState {
     return this.#position.state === "reached" ? this.#position.appliedRevision : undefined;
   }
 
+  /** The latest revision that the log is known to have reached. */
+  get highestKnown(): Revision | undefined {
+    const head = this.#highestHead;
+    return head === undefined ? this.appliedRevision : laterRevision(this.appliedRevision, head);
+  }
+
   get lease(): Lease | undefined {
     return this.#position.state === "reached" ? this.#position.lease : undefined;
   }

@@ -35,7 +35,7 @@ export async function loginTerms(
   request: LoginRequest,
 ): Promise<LoginTerms> {
   const { state, options, ending } = request;
-  const input = await ending.own.run(() =>
+  const input = await state.ownCalls.run(() =>
     options.login?.(decodeValues(draft.values), state.request.native),
   );
   const { policy, provider, ...rest } = input ?? {};
@@ -111,7 +111,7 @@ function isAuthentication(
   { state: { login }, options, ending }: LoginRequest,
 ): boolean {
   const isSuccessor = ending.predecessorOf(previous.subject) !== undefined;
-  // Only the marker that a replacement takes by itself is limited to one subject.
+  // `guardLogin` has not selected the request, and the handler has taken no marker.
   if (isSuccessor && login?.onlyFor !== undefined) return false;
   if (given.authenticatedAtMs !== undefined || given.aal !== undefined) return true;
   if (isSuccessor && wasReported(previous, options)) return false;

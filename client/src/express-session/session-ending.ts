@@ -1,13 +1,12 @@
 import type { Request } from "express";
 
-import type { Revision } from "../base/revision.ts";
+import { isSameRevision, type Revision } from "../base/revision.ts";
 import type { Session } from "../base/session.ts";
 import type { Predecessor } from "../mutations/mutation-options.ts";
 import { RECHECK } from "../validation/validate-options.ts";
 import { orUnavailable, type VisitState } from "../web/visit-state.ts";
 import { revokeMoved } from "./old-records.ts";
 import type { OldSessions } from "./old-store.ts";
-import { OwnRevocations } from "./own-revocations.ts";
 import { findSuccessor } from "./successor.ts";
 
 export type EndReason = "user-logout" | "replaced";
@@ -32,7 +31,8 @@ export class SessionEnding {
   #endedAt: Revision | undefined;
   /** The token of `previous`, if this request has ended that session with a logout. */
   #loggedOutToken: string | undefined;
-  #own: OwnRevocations | undefined;
+  /** The token of `previous`. */
+  #previousToken: string | undefined;
   readonly #state: VisitState<Request>;
   readonly #oldSessions: OldSessions;
   /** The request's token, if it failed the binding check. It can still end its session. */
@@ -44,11 +44,6 @@ export class SessionEnding {
     this.#state = state;
     this.#oldSessions = old;
     this.#mismatchedToken = hasOutcome(state, "binding-mismatch") ? state.token : undefined;
-  }
-
-  /** The handler's own revocations, which do not refuse a successor. */
-  get own(): OwnRevocations {
-    return (this.#own ??= new OwnRevocations(this.#state.sessions));
   }
 
   /**
@@ -79,7 +74,6 @@ export class SessionEnding {
       this.#oldSessions.idOf(session),
       endsOldCookie ? state.readOldCookie() : undefined,
     );
-    if (isLogout) this.own.afterEnd();
   }
 
   /**
@@ -89,8 +83,21 @@ export class SessionEnding {
   async revocationCheck(subject: string): Promise<Predecessor | undefined> {
     const [token, replacedAt] = [this.#replacedToken ?? this.#loggedOutToken, this.#endedAt];
     if (this.previous?.subject !== subject || token === undefined) return undefined;
-    const ownRevocations = await this.own.revisionsFor(subject, replacedAt?.partition);
-    return { token, replacedAt, ownRevocations };
+    return { token, replacedAt, ownRevocations: await this.#state.ownCalls.revisionsFor(subject) };
+  }
+
+  /**
+   * Like `revocationCheck`, if the handler's own revocation has ended `subject`'s session, as in a
+   * password change. A 0.5.0 instance would not check the request's position by itself.
+   */
+  async checkAfterOwnEnd(subject: string): Promise<Predecessor | undefined> {
+    const { ownCalls, arrival } = this.#state;
+    const [token, endedAt] = [this.#previousToken, this.#endedAt];
+    const ownRevocations = await ownCalls.revisionsFor(subject);
+    const isOwn = ownRevocations.some((revision) => isSameRevision(revision, endedAt));
+    const replacedAt = arrival?.position.find(({ partition }) => partition === endedAt?.partition);
+    if (!isOwn || this.previous?.subject !== subject || token === undefined) return undefined;
+    return replacedAt && { token, replacedAt, ownRevocations };
   }
 
   /** Returns the session of `subject` that this request has replaced, if there is one. */
@@ -123,13 +130,14 @@ export class SessionEnding {
   async #endLoaded(session: Session, reason: EndReason): Promise<void> {
     const state = this.#state;
     const { token = "" } = state;
-    // Until its successor exists, a replaced login has no session that a revocation could end.
+    // `guardLogin` lets any request continue its user's login, which `revocationCheck` guards.
     const isGuarded = state.context.options.guardLogin !== undefined && session.subject !== "";
     if (isGuarded && reason === "replaced")
-      await (state.login?.marker ?? state.beginLogin({ onlyFor: session.subject }));
+      await (state.login ??= { onlyFor: session.subject }).marker;
     const loss = await this.#revoke(session, token, reason);
     if (session.subject !== "") {
       this.previous = session;
+      this.#previousToken = token;
       this.#replacedToken = loss === undefined ? token : undefined;
       this.#loggedOutToken = reason === "user-logout" ? token : undefined;
       this.loss ??= loss;

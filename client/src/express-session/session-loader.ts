@@ -2,16 +2,17 @@ import type { ServerResponse } from "node:http";
 
 import type { Request } from "express";
 
+import type { Awaitable } from "../base/awaitable.ts";
 import { BoundedMap } from "../base/bounded-map.ts";
 import type { Session } from "../base/session.ts";
 import { tokenDigest } from "../base/token.ts";
 import type { SessionClient } from "../session-client.ts";
-import type { GateRequest } from "../web/gate-context.ts";
+import type { GateContext, GateRequest } from "../web/gate-context.ts";
 import type { GateOptions } from "../web/gate-options.ts";
 import { describeRoutedRequest } from "../web/node-http.ts";
 import { SessionActions } from "../web/session-actions.ts";
 import { forPlainHttp, SessionCookies } from "../web/session-cookies.ts";
-import { SessionGate, type Visit } from "../web/session-gate.ts";
+import { createGate, openVisit, type Visit } from "../web/session-gate.ts";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.ts";
 import {
   expectNewerCookie,
@@ -45,9 +46,9 @@ export interface LoadedRequest {
 /** Finds the session of a request, in Coatcheck or in express-session's old store. */
 export class SessionLoader {
   readonly #options: SessionOptions;
-  readonly #gate: SessionGate<Request>;
+  readonly #gate: GateContext<Request>;
   /** The gate for requests without HTTPS, if `cookie.secure` is `"auto"`. */
-  readonly #plainGate: SessionGate<Request> | undefined;
+  readonly #plainGate: GateContext<Request> | undefined;
   readonly #plainCookies: SessionCookies | undefined;
   readonly #directory: SessionDirectory;
   readonly #oldSessions: OldSessions;
@@ -70,9 +71,9 @@ export class SessionLoader {
       options,
       directory.reporter,
     );
-    this.#gate = new SessionGate(sessions, this.#gateOptions(secure !== false));
+    this.#gate = createGate(sessions, this.#gateOptions(secure !== false));
     if (secure !== "auto") return;
-    this.#plainGate = forPlainHttp(() => new SessionGate(sessions, this.#gateOptions(false)));
+    this.#plainGate = forPlainHttp(() => createGate(sessions, this.#gateOptions(false)));
     this.#plainCookies = forPlainHttp(() => new SessionCookies(gateCookie(options, false)));
   }
 
@@ -110,12 +111,12 @@ export class SessionLoader {
     return moved;
   }
 
-  #open(request: GateRequest<Request>): Promise<Visit> {
+  #open(request: GateRequest<Request>): Awaitable<Visit> {
     const gate = this.#plainGate && !this.#isHttps(request) ? this.#plainGate : this.#gate;
     // With "auto", each protocol has its own cookie.
     const hasOtherCookie =
       gate === this.#plainGate || this.#plainCookies?.read(request.header("cookie")) !== undefined;
-    return gate.open(hasOtherCookie ? { ...request, hasOtherCookie } : request);
+    return openVisit(gate, hasOtherCookie ? { ...request, hasOtherCookie } : request);
   }
 
   #accept(visit: Visit): LoadedRequest {

@@ -6,6 +6,7 @@ import type { Session } from "../base/session.ts";
 import { countOn } from "../validation/validation-counters.ts";
 import { Baseline } from "../web/baseline.ts";
 import { isBrowser, reachBySite } from "../web/cookie-reach.ts";
+import { warnOfRevokedLogin } from "../web/login-check.ts";
 import { SessionRefusal } from "../web/refusal.ts";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.ts";
 import type { VisitState } from "../web/visit-state.ts";
@@ -13,7 +14,6 @@ import { CookieLifetime, msUntil } from "./cookie-lifetime.ts";
 import { causeOf, explainOutage, isPermanent, outageOf } from "./failures.ts";
 import type { OldSessions } from "./old-store.ts";
 import type { SessionOptions } from "./options.ts";
-import { passportCheck } from "./own-revocations.ts";
 import type { SharedValues } from "./request-values.ts";
 import {
   decodeSettings,
@@ -114,14 +114,8 @@ export class SessionTracker implements Operations {
   }
 
   regenerate(done?: Done): void {
-    const { own } = this.#stored;
-    const isLogin = passportCheck(this.#request, done);
-    function resume(...error: [unknown?]): void {
-      own.run(() => done?.(...error));
-    }
-    this.#run(done && resume, async () => {
+    this.#run(done, async () => {
       await this.#end("replaced");
-      own.afterEnd(isLogin);
       this.#generate();
       this.#uninitialized = undefined;
     });
@@ -339,11 +333,7 @@ export class SessionTracker implements Operations {
     try {
       await (isExpired ? this.#stored.end("user-logout") : this.#stored.save(draft, baseline));
     } catch (error) {
-      if (this.#isRevokedLogin(error))
-        this.#reporter.warnOnce(
-          "refused to log a user in again, because the user's session was revoked during the request",
-          "if the handler caused that, as through another service, call coatcheck.beginLogin() after the revocation",
-        );
+      if (this.#isRevokedLogin(error)) warnOfRevokedLogin(this.#state.context.reporter);
       throw error;
     }
     this.#lastDraft = draft;
@@ -361,8 +351,11 @@ export class SessionTracker implements Operations {
     const finish = (...error: [unknown?]): void => {
       if (this.#lastOperation === running) this.#lastOperation = undefined;
       if (!done) return;
-      if (error.length === 0) callBack(done);
-      else process.nextTick(done, ...error);
+      // The caller may have lost the request's context, as in the callback of a connection pool.
+      this.#state.ownCalls.run(() => {
+        if (error.length === 0) callBack(done);
+        else process.nextTick(done, ...error);
+      });
     };
     const running: Promise<void> = Promise.resolve(this.#lastOperation)
       .then(operation)

@@ -5,6 +5,7 @@ import type { Predecessor } from "../mutations/mutation-options.ts";
 import type { UpdatedSession } from "../mutations/mutation-results.ts";
 import { type Changes, difference, withChanges } from "../web/attribute-changes.ts";
 import { Baseline, type BaselineSource } from "../web/baseline.ts";
+import { markerOf } from "../web/login-check.ts";
 import { SessionRefusal } from "../web/refusal.ts";
 import type { Reporter } from "../web/reporter.ts";
 import type { SessionActions } from "../web/session-actions.ts";
@@ -72,10 +73,6 @@ export class StoredSession {
   /** True if this request has ended a user's session. */
   get hasEndedLogin(): boolean {
     return this.#ending.previous !== undefined;
-  }
-
-  get own(): SessionEnding["own"] {
-    return this.#ending.own;
   }
 
   /** Records what was read from the authority, so that only changes are written. */
@@ -233,7 +230,7 @@ export class StoredSession {
     } else {
       // A login that must fail for lack of a marker should not end another user's session.
       if (subject !== session?.subject && session !== undefined)
-        await this.#actions.marker(subject);
+        await markerOf(this.#state, subject);
       await this.#ending.endHidden();
       if (!isBinding) await this.end("replaced");
       const terms = await loginTerms(draft, subject, {
@@ -284,7 +281,9 @@ export class StoredSession {
       await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
       return;
     }
-    const isForgiven = this.#ending.loss === "revoked" && this.#state.login?.isExplicit;
+    const isRevoked = this.#ending.loss === "revoked";
+    const afterOwnEnd = isRevoked ? await this.#ending.checkAfterOwnEnd(subject) : undefined;
+    const isForgiven = afterOwnEnd !== undefined || (isRevoked && this.#state.login?.isExplicit);
     if (this.#ending.loss !== undefined && isForgiven !== true) {
       // No session is created, so data that was copied from an ended session logs nobody in.
       this.#isRedundant = (await this.#ending.findSuccessor(subject)) !== undefined;
@@ -302,7 +301,7 @@ export class StoredSession {
     };
     const { values } = this.#withLateChanges(draft, subject);
     const replaced = this.#ending.predecessorOf(subject);
-    const check = await this.#ending.revocationCheck(subject);
+    const check = afterOwnEnd ?? (await this.#ending.revocationCheck(subject));
     if (replaced === undefined) {
       this.baseline.start(
         { sessionId: (await create(values, check)).sessionId, version: 1 },

@@ -1,4 +1,5 @@
 import { toSessionAuthorityError } from "../base/errors.ts";
+import type { Revision } from "../base/revision.ts";
 import type { ProviderLogin, SessionEnd } from "../base/session.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type { CallOptions, RevocationWords } from "../transport/transport.ts";
@@ -31,8 +32,8 @@ import {
   REVOKE_TENANT,
   UPDATE_SUBJECT,
 } from "./mutation-schemas.ts";
+import { OwnCalls } from "./own-calls.ts";
 import { readScope, readSubject, readTarget } from "./read-arguments.ts";
-import type { RecentRevocations } from "./recent-revocations.ts";
 import { toMap } from "./session-data.ts";
 import type { TenantCalls } from "./tenant-calls.ts";
 
@@ -69,10 +70,8 @@ export interface ObservedDelay {
 export class Revocations {
   readonly #calls: TenantCalls;
   readonly #observed: ObservedDelay;
-  readonly #recent: RecentRevocations;
 
-  constructor(calls: TenantCalls, observed: ObservedDelay, recent: RecentRevocations) {
-    this.#recent = recent;
+  constructor(calls: TenantCalls, observed: ObservedDelay) {
     this.#calls = calls;
     this.#observed = observed;
   }
@@ -113,7 +112,7 @@ export class Revocations {
     const sent = this.#trackPropagation(
       this.#calls.transport.revokeSubject(call, this.#callOptions(options)),
     );
-    this.#recent.add({ subject, revisions: sent.then(({ revision }) => [revision]) });
+    this.#recordGroupCall(sent.then(revisionsOf), { subject });
     const reply = await this.#calls.invalidateIfUncertain(sent, {
       kind: "subject-uncertain",
       tenantId,
@@ -134,6 +133,7 @@ export class Revocations {
       call,
       this.#callOptions(options, SUBJECT_UPDATE_MS),
     );
+    this.#recordGroupCall(sent.then(revisionsOf), owner);
     const reply = await this.#calls.invalidateIfUncertain(
       this.#trackPropagation(sent).catch(explainPartialUpdate),
       { kind: "subject-uncertain", ...owner, revision: undefined },
@@ -169,7 +169,7 @@ export class Revocations {
     const sent = this.#trackPropagation(
       this.#calls.transport.revokeTenant(call, this.#callOptions(options)),
     );
-    this.#recent.add({ revisions: sent.then(({ revisions }) => revisions) });
+    if (!call.dryRun) this.#recordGroupCall(sent.then(({ revisions }) => revisions));
     const reply = await this.#calls.invalidateIfUncertain(sent, {
       kind: "tenant-uncertain",
       tenantId,
@@ -177,6 +177,18 @@ export class Revocations {
     });
     this.#calls.apply(updatesAfterRevokeTenant(call, reply));
     return reply;
+  }
+
+  /** Keeps a call from refusing the login of its own handler, or any login that begins after it. */
+  #recordGroupCall(sent: Promise<readonly Revision[]>, target?: { subject: string }): void {
+    const revisions = sent.then(
+      (written) => {
+        this.#calls.synchronizer.arrivals.recordWritten(written);
+        return written;
+      },
+      () => [],
+    );
+    OwnCalls.record({ ...target, revisions });
   }
 
   /**
@@ -218,6 +230,10 @@ export class Revocations {
       requestId: this.#calls.requestId(options),
     };
   }
+}
+
+function revisionsOf({ revision }: { readonly revision: Revision | undefined }): Revision[] {
+  return revision === undefined ? [] : [revision];
 }
 
 /** Adds the remedies to the timeout of an `updateSubject`, and throws it. */

@@ -9,6 +9,7 @@ import { leaseHolds, type PartitionState } from "../cache/partition-state.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
 import { inBackground } from "../tracing/background.ts";
 import type { Transport, WatchCall } from "../transport/transport.ts";
+import { Arrivals } from "./arrivals.ts";
 import { Coverage } from "./coverage.ts";
 import { FailureTracker, type NotedFailure } from "./failure-tracker.ts";
 import { StreamLoop } from "./stream-loop.ts";
@@ -34,6 +35,8 @@ interface CacheSynchronizerOptions {
    * lease.
    */
   readonly minStalenessMs: number;
+  /** The client's default deadline, in ms. */
+  readonly deadlineMs: number;
   readonly onChanges: (changes: LogChanges) => void;
   /** Called when a Sync was applied or failed. */
   readonly onSynced: () => void;
@@ -57,6 +60,7 @@ export class CacheSynchronizer {
     resets: {},
   };
   readonly coverage: Coverage;
+  readonly arrivals: Arrivals;
   readonly #options: CacheSynchronizerOptions;
   readonly #sync: SyncLoop;
   readonly #stream: StreamLoop;
@@ -76,6 +80,16 @@ export class CacheSynchronizer {
     this.coverage = new Coverage(options.identity.tenantIds);
     this.#boundMs = Math.min(options.initialStalenessMs, options.maxStalenessMs);
     this.#failures = new FailureTracker(options.clock, options.logger);
+    this.arrivals = new Arrivals({
+      clock: options.clock,
+      deadlineMs: options.deadlineMs,
+      partitions: () => options.cache.partitions,
+      boundMs: () => this.#boundMs,
+      syncNow: () => {
+        this.start();
+        return this.#sync.hurry();
+      },
+    });
     const context = this.#context();
     this.#stream = new StreamLoop(context);
     this.#sync = new SyncLoop(context, {
@@ -86,7 +100,8 @@ export class CacheSynchronizer {
       onEventsMissed: () => {
         this.#stream.expectMessage();
       },
-      onSyncFinished: () => {
+      onSyncFinished: (sentAt, failure) => {
+        this.arrivals.onSyncFinished(sentAt, failure);
         this.#reportState();
         options.onSynced();
       },
@@ -138,6 +153,7 @@ export class CacheSynchronizer {
     this.#lifecycle = "closed";
     this.#sync.close();
     this.#stream.close();
+    this.arrivals.stopWaiting();
     this.#wakeAll();
   }
 
@@ -315,6 +331,7 @@ export class CacheSynchronizer {
     );
     this.#deploymentId = "";
     this.coverage.forget();
+    this.arrivals.onStartOver();
     this.#options.cache.clear();
     this.#sync.restart();
     this.#stream.restart();
@@ -327,6 +344,7 @@ export class CacheSynchronizer {
   }
 
   #report(changes: LogChanges): void {
+    this.arrivals.onAdvanced();
     const { resets } = this.counters;
     for (const { cause } of changes.resets) resets[cause] = (resets[cause] ?? 0) + 1;
     if (changes.events.length > 0 || changes.resets.length > 0) this.#options.onChanges(changes);

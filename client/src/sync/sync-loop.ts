@@ -1,14 +1,22 @@
 import type { Timer } from "../base/clock.ts";
-import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.ts";
+import {
+  type FailureReason,
+  retryAfterMsOf,
+  SessionAuthorityError,
+  toSessionAuthorityError,
+} from "../base/errors.ts";
 import type { SyncReply } from "../base/event.ts";
-import { instantOf } from "../base/instant.ts";
+import { ageMs, type Instant, instantOf } from "../base/instant.ts";
 import type { Revision } from "../base/revision.ts";
 import type { PendingSync } from "../cache/log-follower.ts";
+import { inBackground } from "../tracing/background.ts";
 import { Backoff, startOverPauseMs } from "./backoff.ts";
 import { isPositionRefused, type SyncContext } from "./sync-context.ts";
 
 const INTERVAL_JITTER_FRACTION = 0.1;
 const DEADLINE_MIN_MS = 200;
+/** The shortest time from one Sync to a hurried one, in ms. */
+const HURRY_SPACING_MS = 100;
 
 /** The use of stale results, as reported with each Sync. */
 export interface StaleAcceptReport {
@@ -27,7 +35,7 @@ interface SyncLoopHooks {
   /** Called when a Sync has delivered events before the watch stream did. */
   onEventsMissed(): void;
   /** Called when a Sync was applied or failed. */
-  onSyncFinished(): void;
+  onSyncFinished(sentAt: Instant, failure: FailureReason | undefined): void;
 }
 
 /** A Sync's response is ignored if a restart or close has replaced the state object meanwhile. */
@@ -49,6 +57,8 @@ export class SyncLoop {
   #state: SyncState = { state: "idle" };
   /** False if the next Sync is the first, a retry or part of catching up (P-40). */
   #isRoutine = false;
+  /** When `hurry` may send the next Sync. */
+  #hurryAllowedAt: { readonly since: Instant; readonly afterMs: number } | undefined;
 
   constructor(context: SyncContext, hooks: SyncLoopHooks) {
     this.#context = context;
@@ -58,6 +68,21 @@ export class SyncLoop {
 
   start(): void {
     this.#scheduleSync(0);
+  }
+
+  /**
+   * Sends the next Sync now, unless the last one was too recent or the authority has asked for a
+   * delay. Returns true if a Sync is in flight.
+   */
+  hurry(): boolean {
+    const pause = this.#hurryAllowedAt;
+    const isPaused = pause && ageMs(pause.since, instantOf(this.#context.clock)) < pause.afterMs;
+    if (this.#state.state === "waiting" && isPaused !== true) {
+      this.#cancelTimer();
+      this.#isRoutine = false;
+      inBackground(this.#run);
+    }
+    return this.#state.state === "in-flight";
   }
 
   /** Ignores any Sync in flight, and sends the next one after a delay. */
@@ -74,13 +99,15 @@ export class SyncLoop {
     if (this.#state.state === "closed") return;
     this.#isRoutine = isRoutine;
     this.#cancelTimer();
-    const timer = this.#context.clock.setTimer(Math.max(0, delayMs), () => {
-      this.#sync().catch((thrown: unknown) => {
-        this.#rescheduleAfterError(thrown);
-      });
-    });
+    const timer = this.#context.clock.setTimer(Math.max(0, delayMs), this.#run);
     this.#state = { state: "waiting", timer };
   }
+
+  readonly #run = (): void => {
+    this.#sync().catch((thrown: unknown) => {
+      this.#rescheduleAfterError(thrown);
+    });
+  };
 
   #cancelTimer(): void {
     if (this.#state.state === "waiting") this.#state.timer.cancel();
@@ -93,11 +120,14 @@ export class SyncLoop {
     const staleReport = this.#hooks.takeStaleReport();
     this.#context.counters.syncs += 1;
     const response = await this.#send(request, staleReport);
-    if (response instanceof SessionAuthorityError) this.#hooks.restoreStaleReport(staleReport);
+    const hasFailed = response instanceof SessionAuthorityError;
+    if (hasFailed) this.#hooks.restoreStaleReport(staleReport);
     if (this.#state !== inFlightState) return;
-    if (response instanceof SessionAuthorityError) this.#onSyncFailure(request, response);
+    const afterMs = Math.max(HURRY_SPACING_MS, hasFailed ? retryAfterMsOf(response) : 0);
+    this.#hurryAllowedAt = { since: instantOf(this.#context.clock), afterMs };
+    if (hasFailed) this.#onSyncFailure(request, response);
     else this.#applyReply(request, response);
-    this.#hooks.onSyncFinished();
+    this.#hooks.onSyncFinished(request.sentAt, hasFailed ? response.reason : undefined);
   }
 
   async #send(

@@ -8,7 +8,7 @@ import { SessionRefusal } from "./refusal.ts";
 import { NO_TOKEN, type VisitState } from "./visit-state.ts";
 
 /**
- * Runs the steps before a handler: origin check, login marker, exchange of an imported cookie,
+ * Runs the steps before a handler: origin check, log position, exchange of an imported cookie,
  * validation, CSRF token check and periodic rotation. Returns a refusal if the request must stop. A
  * request without a valid session is let through, because each route decides whether it needs one.
  */
@@ -40,9 +40,12 @@ export function admit<Native>(state: VisitState<Native>): Awaitable<SessionRefus
 
 /** Finds the request's session. */
 function identify<Native>(state: VisitState<Native>, isHandshake: boolean): Awaitable<void> {
-  // Any truthy value selects the request, such as the result of `match`.
-  const isLogin = Boolean(state.context.options.guardLogin?.(state.request.native));
-  const marked = isLogin ? takeMarker(state) : undefined;
+  const marked = andThen(state.context.arrivals?.arrive(), (arrival) => {
+    state.arrival = arrival;
+    // Any truthy value selects the request, such as the result of `match`.
+    const isLogin = Boolean(state.context.options.guardLogin?.(state.request.native));
+    return isLogin ? takeMarker(state) : undefined;
+  });
   const exchanged = andThen(marked, () => {
     const { importedId } = state;
     return importedId === undefined || isHandshake ? undefined : exchange(state, importedId);
@@ -78,7 +81,10 @@ function submittedCsrfToken<Native>({ request }: VisitState<Native>): Awaitable<
   );
 }
 
-/** If this fails, the handler still runs, and only its login is refused. */
+/**
+ * A 0.5.0 instance checks a marker, but not the request's position. If this fails, the handler still
+ * runs, and only its login is refused.
+ */
 async function takeMarker<Native>(state: VisitState<Native>): Promise<void> {
   await state.beginLogin().catch((refusal: unknown) => {
     const { reason } = toSessionAuthorityError((refusal as SessionRefusal).cause);

@@ -1,5 +1,6 @@
 import type { Clock } from "../base/clock.ts";
 import type { SessionClient } from "../session-client.ts";
+import type { Arrivals } from "../sync/arrivals.ts";
 import type { CsrfTokens } from "./csrf.ts";
 import type { GateOptions } from "./gate-options.ts";
 import type { Reporter } from "./reporter.ts";
@@ -62,6 +63,7 @@ export interface ResponseHeaders {
 /** The parts that all requests of a gate share. */
 export interface GateContext<Native> {
   readonly sessions: SessionClient;
+  readonly arrivals: Arrivals | undefined;
   readonly options: GateOptions<Native>;
   readonly clock: Clock;
   readonly cookies: SessionCookies;

@@ -55,10 +55,10 @@ export interface GateOptions<Native> {
    */
   readonly passive?: (request: Native) => boolean;
   /**
-   * Selects the first step of every login, sign-up, provider callback and impersonation. The adapter
-   * takes a login marker when such a request arrives, so that its login fails with 401 if a password
-   * reset revokes the user's sessions meanwhile. A login without a marker then fails with an error,
-   * even if it checks no password. Requires the `issuer` role.
+   * Makes a later step of a login fail with an error unless it has the first step's marker from
+   * `continueLogin`. It must select the first step of every login, sign-up, provider callback and
+   * impersonation, each of which costs a call. A login in one request needs no option. Requires the
+   * `issuer` role.
    */
   readonly guardLogin?: (request: Native) => boolean;
   /**

@@ -3,6 +3,7 @@ import { parseSetCookie } from "cookie";
 import type { Awaitable } from "../base/awaitable.ts";
 import { FetchRequest } from "./fetch-request.ts";
 import type { RequestSession } from "./request-session.ts";
+import { runHandler } from "./session-actions.ts";
 import type { Visit } from "./session-gate.ts";
 
 /** The functions of `next/headers`. */
@@ -47,7 +48,7 @@ export function nextSessions(
       const visit = await open(request);
       try {
         if (visit.refusal !== undefined) throw visit.refusal;
-        return await body(visit.coatcheck);
+        return await runHandler(visit.coatcheck, body, visit.coatcheck);
       } finally {
         // From here on, the session's methods refuse to issue a token.
         const response = new Headers();

@@ -80,8 +80,9 @@ export interface RequestSession {
   /**
    * Starts a session for an authenticated user and sets the cookie. If the request has an anonymous
    * session with the adapter's `clientId`, the new session inherits its attributes. If the request
-   * has any other valid session, that session is revoked first. Requires the `issuer` and `revoker`
-   * roles.
+   * has any other valid session, that session is revoked first. The login fails with 401 if another
+   * caller has revoked or changed the user's sessions since the request arrived. Requires the
+   * `issuer` and `revoker` roles.
    */
   login(options: LoginOptions): Promise<Issued>;
   /**
@@ -121,10 +122,10 @@ export interface RequestSession {
    */
   csrfToken(): string;
   /**
-   * Takes a new marker for this request's login, and returns it. Call it after the handler has
-   * itself revoked the user's sessions, or to guard a login that takes several requests. No
-   * earlier revocation then stops the login, so check the credentials after this call, unless you
-   * have just reset them. Requires the `issuer` role.
+   * Takes a new marker for this request's login, and returns it. Call it to guard a login that
+   * takes several requests, or after the handler has revoked the user's sessions through another
+   * service. No earlier revocation then stops the login, so check the credentials after this call,
+   * unless you have just reset them. Requires the `issuer` role.
    */
   beginLogin(): Promise<string>;
   /**

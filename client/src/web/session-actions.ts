@@ -7,7 +7,6 @@ import type { Follow } from "../follow/followers.ts";
 import type {
   CreateOptions,
   DeviceOptions,
-  GuardedLogin,
   RevocationOptions,
   UpdateOptions,
 } from "../mutations/mutation-options.ts";
@@ -22,6 +21,7 @@ import { withChanges } from "./attribute-changes.ts";
 import { Baseline, type BaselineSource } from "./baseline.ts";
 import { isSocket } from "./cookie-reach.ts";
 import { readRule, type Rule } from "./gate-options.ts";
+import { explainRefusal, loginCheck } from "./login-check.ts";
 import { abortedFollow, followToken, setFollowed } from "./request-follower.ts";
 import type {
   Issued,
@@ -56,6 +56,15 @@ interface CarriedOver extends Pick<CreateOptions, "predecessor"> {
   readonly attributes: ReadonlyMap<string, string>;
   /** Set if the login is no new authentication. */
   readonly authentication?: Authentication | undefined;
+}
+
+/** Runs a request's handler, so that its own revocations do not refuse its login (P-171). */
+export function runHandler<Args extends unknown[], Result>(
+  coatcheck: RequestSession,
+  handler: (...args: Args) => Result,
+  ...args: Args
+): Result {
+  return SessionActions.stateOf(coatcheck).ownCalls.run(handler, ...args);
 }
 
 /**
@@ -143,53 +152,61 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   async login(options: LoginOptions, carried?: CarriedOver): Promise<Issued> {
-    const { attributes: unchanged, authentication, predecessor } = carried ?? {};
     // Validate the options first, so that an invalid login never revokes the current session.
-    const { subject, removeAttributes = [], ...input } = readOptions(options, LOGIN);
-    readArgument(subject, "subject", name);
-    return await this.#change(async ({ sessions, session, token = "", context }) => {
-      this.#expectNoResponse();
-      const details = {
-        authenticatedAtMs: context.clock.wallMs(),
-        ...this.#label(),
-        ...(await this.marker(subject)),
-        ...input,
-        ...authentication,
-        device: this.#deviceOf(input),
-      };
-      const createOptions = {
+    const checked = readOptions(options, LOGIN);
+    readArgument(checked.subject, "subject", name);
+    return await this.#change((state) =>
+      this.#logIn(checked, carried).catch(async (error: unknown) => {
+        throw await explainRefusal(state, error);
+      }),
+    );
+  }
+
+  async #logIn(options: LoginOptions, carried: CarriedOver | undefined): Promise<Issued> {
+    const { subject, removeAttributes = [], ...input } = options;
+    const { attributes: unchanged, authentication, predecessor } = carried ?? {};
+    const { sessions, session, token = "", context } = this.#state;
+    this.#expectNoResponse();
+    const details = {
+      authenticatedAtMs: context.clock.wallMs(),
+      ...this.#label(),
+      ...(await loginCheck(this.#state, subject)),
+      ...input,
+      ...authentication,
+      device: this.#deviceOf(input),
+    };
+    const createOptions = {
+      ...details,
+      ...(unchanged && { attributes: new Map([...unchanged, ...entriesOf(input.attributes)]) }),
+      ...(predecessor && { predecessor }),
+      subject,
+    };
+    if (session === undefined) return await this.#create(createOptions);
+    // A session keeps its client id, so only carry over an anonymous session of this adapter's
+    // client.
+    if (session.subject === "" && session.clientId === (context.options.clientId ?? "")) {
+      const bound = await sessions.rotate(token, {
         ...details,
-        ...(unchanged && { attributes: new Map([...unchanged, ...entriesOf(input.attributes)]) }),
-        ...(predecessor && { predecessor }),
-        subject,
-      };
-      if (session === undefined) return await this.#create(createOptions);
-      // A session keeps its client id, so only carry over an anonymous session of this adapter's
-      // client.
-      if (session.subject === "" && session.clientId === (context.options.clientId ?? "")) {
-        const bound = await sessions.rotate(token, {
-          ...details,
-          trigger: "login",
-          bindSubject: subject,
-          removeAttributes,
-        });
-        if (bound.kind === "rotated") return this.#adopt(bound);
-        // A revoked session's data, such as a half-finished login, must not reach a new session.
-        if (unchanged !== undefined && bound.outcome === "revoked") throw this.#state.refuse(bound);
-      } else {
-        // The reason `replaced` keeps requests in flight with the old token from clearing the new
-        // cookie.
-        await sessions.revoke({ token }, { reason: "replaced" });
-      }
-      try {
-        return await this.#create(createOptions);
-      } catch (error) {
-        // The old token is revoked but validates as `rotated`, which never clears a cookie, so
-        // clear it here.
-        this.#state.forget();
-        throw error;
-      }
-    });
+        trigger: "login",
+        bindSubject: subject,
+        removeAttributes,
+      });
+      if (bound.kind === "rotated") return this.#adopt(bound);
+      // A revoked session's data, such as a half-finished login, must not reach a new session.
+      if (unchanged !== undefined && bound.outcome === "revoked") throw this.#state.refuse(bound);
+    } else {
+      // The reason `replaced` keeps requests in flight with the old token from clearing the new
+      // cookie.
+      await sessions.revoke({ token }, { reason: "replaced" });
+    }
+    try {
+      return await this.#create(createOptions);
+    } catch (error) {
+      // The old token is revoked but validates as `rotated`, which never clears a cookie, so
+      // clear it here.
+      this.#state.forget();
+      throw error;
+    }
   }
 
   async logout(options: RevocationOptions = {}): Promise<void> {
@@ -392,20 +409,6 @@ export class SessionActions<Native> implements RequestSession {
   #label(): Pick<StartOptions, "label"> {
     const { label = "" } = this.#state;
     return label !== "" && Buffer.byteLength(label) <= 1_024 ? { label } : {};
-  }
-
-  /**
-   * Throws if the login should have a marker and has none. Otherwise an attacker could avoid the
-   * marker with a spelling of the path that the router accepts and `guardLogin` does not.
-   */
-  async marker(subject: string): Promise<GuardedLogin> {
-    const { login, context } = this.#state;
-    if (login !== undefined && (login.onlyFor ?? subject) === subject)
-      return { loginMarker: await login.marker };
-    if (context.options.guardLogin === undefined) return {};
-    throw new Error(
-      "Cannot log the user in: guardLogin does not select this request. Select the first step of every login, sign-up, provider callback and impersonation, or call coatcheck.beginLogin() before you check the credential. A later step calls coatcheck.continueLogin() with the first step's marker",
-    );
   }
 
   #deviceOf({ device }: Pick<StartOptions, "device">): DeviceOptions {

@@ -3,6 +3,7 @@ import { systemClock } from "../base/clock.ts";
 import { withMethods } from "../options/option-validators.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type { SessionClient } from "../session-client.ts";
+import { arrivalsOf } from "../sync/arrivals.ts";
 import { admit } from "./admit.ts";
 import { CsrfTokens } from "./csrf.ts";
 import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.ts";
@@ -80,10 +81,11 @@ export class SessionGate<Native> {
 
   /**
    * Runs the CSRF checks on a request and validates its token. It rejects only if an option
-   * callback throws or returns an invalid value.
+   * callback throws or returns an invalid value. The function that calls this must go on to run the
+   * handler, because the revocations that it starts count as the request's own.
    */
   async open(request: GateRequest<Native>): Promise<Visit> {
-    return await openVisit(this.#gate, request);
+    return await enterVisit(this.#gate, request);
   }
 }
 
@@ -104,6 +106,7 @@ export function createGate<Native>(
   const clock = options.clock ?? systemClock;
   return {
     sessions,
+    arrivals: arrivalsOf(sessions),
     options,
     clock,
     cookies: new SessionCookies(options.cookie),
@@ -114,14 +117,34 @@ export function createGate<Native>(
 }
 
 /** Like {@link SessionGate.open}, but a cache hit does not wait, and an error may be thrown. */
+export function enterVisit<Native>(
+  gate: GateContext<Native>,
+  request: GateRequest<Native>,
+): Awaitable<Visit> {
+  const state = createState(gate, request);
+  state.ownCalls.enter();
+  return open(state);
+}
+
+/** Like `enterVisit`, for an adapter that calls the handler, which it must do in `runHandler`. */
 export function openVisit<Native>(
   gate: GateContext<Native>,
   request: GateRequest<Native>,
 ): Awaitable<Visit> {
+  return open(createState(gate, request));
+}
+
+function createState<Native>(
+  gate: GateContext<Native>,
+  request: GateRequest<Native>,
+): VisitState<Native> {
   const { tenantId } = gate.options;
   const sessions =
     tenantId === undefined ? gate.sessions : gate.sessions.tenant(tenantId(request.native));
-  const state = new VisitState(gate, request, sessions);
+  return new VisitState(gate, request, sessions);
+}
+
+function open<Native>(state: VisitState<Native>): Awaitable<Visit> {
   return andThen(admit(state), (refusal) => new OpenVisit(state, refusal));
 }
 

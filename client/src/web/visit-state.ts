@@ -7,8 +7,10 @@ import {
 import { ageMs, type Instant, instantOf } from "../base/instant.ts";
 import type { Session } from "../base/session.ts";
 import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.ts";
+import { OwnCalls } from "../mutations/own-calls.ts";
 import { untrustedString } from "../options/option-validators.ts";
 import type { TenantSessions } from "../session-client.ts";
+import type { Arrival } from "../sync/arrivals.ts";
 import type { Admission } from "../validation/delegator.ts";
 import {
   type AdapterValidateOptions,
@@ -61,8 +63,8 @@ type OwnOptions = {
 /** The marker for a request's login. */
 interface RequestLogin {
   /** Rejects with a 503 refusal if no marker could be taken. */
-  readonly marker: Promise<string>;
-  /** The only subject that the marker may log in, if there is one. */
+  readonly marker?: Promise<string>;
+  /** Set instead if the request may only continue the login of this subject. */
   readonly onlyFor?: string;
   /** True if the handler took the marker, perhaps after it revoked the request's own session. */
   readonly isExplicit?: true;
@@ -96,6 +98,9 @@ export class VisitState<Native> {
   /** The label of the sessions that this request starts. */
   label: string | undefined;
   login: RequestLogin | undefined;
+  /** Undefined if the adapter has a fake of the client. */
+  arrival: Arrival | undefined;
+  readonly ownCalls = new OwnCalls();
   /** Set once the request's token has been found valid (P-154). */
   admitted: Admission | undefined;
   /** Set if the handler has a copy of the session's data, which it may have changed. */
@@ -262,7 +267,7 @@ export class VisitState<Native> {
   }
 
   /** Takes a new marker for this request's login. */
-  beginLogin(terms?: Omit<RequestLogin, "marker">): Promise<string> {
+  beginLogin(terms?: Pick<RequestLogin, "isExplicit">): Promise<string> {
     const marker = this.sessions.beginLogin().catch((thrown: unknown) => {
       const cause = toSessionAuthorityError(thrown);
       throw new SessionRefusal("unavailable", { retryAfterMs: cause.retryAfterMs, cause });

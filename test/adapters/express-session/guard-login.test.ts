@@ -8,6 +8,7 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { ROOT } from "../../kit/process/child.ts";
 import { recipe, runModule } from "../web/manual.ts";
 import { call, changing, openShop, pause, renew } from "./shop.ts";
@@ -27,7 +28,7 @@ async function start() {
       changing(async (request) => {
         const { passport } = request.session as { passport?: unknown };
         await call(request, "regenerate");
-        if ("reset" in request.query) await shop.sessions.revokeSubject(7);
+        if ("reset" in request.query) await asAnotherCaller(() => shop.sessions.revokeSubject(7));
         if ("own" in request.query) await request.coatcheck.beginLogin();
         Object.assign(request.session, { passport });
       }),
@@ -64,7 +65,7 @@ it("cannot use the marker of its own regeneration to log another user in", async
 
 it("logs users in by sign-up, a provider and impersonation, with the manual's selection", async () => {
   const manual = readFileSync(`${ROOT}docs/sdk/guard-login.md`, "utf8");
-  const example = /```js\n([\s\S]*?)```/.exec(manual)?.[1];
+  const example = /```js\n(const LOGINS[\s\S]*?)```/.exec(manual)?.[1];
   let guarded: SessionOptions = {};
   await runModule(example ?? "", {
     sessions: undefined,
@@ -162,12 +163,12 @@ it("applies a key that updateSubject has added to a regeneration that copies onl
 it.each([
   ["/reset?own", "302", 1],
   ["/reset", "401", 0],
-])("at %s, a login after its own session's revocation gives %s", async (path, status, count) => {
+])("at %s, a login after another service's revocation gives %s", async (path, status, count) => {
   const shop = await openShop(GUARDED, (app) => {
     app.get(
       "/reset",
       changing(async (request) => {
-        await shop.sessions.revokeSubject(7);
+        await asAnotherCaller(() => shop.sessions.revokeSubject(7));
         if ("own" in request.query) await request.coatcheck.beginLogin();
         await logIn(request);
       }),

@@ -7,8 +7,9 @@ import { promisify } from "node:util";
 import type { SessionClient } from "@coatcheck/client";
 import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { connect } from "../web/site.ts";
 import { call, changing, collectWarnings, openShop, pause, renew } from "./shop.ts";
 
@@ -21,7 +22,8 @@ function logIn(request: Request): Promise<void> {
 interface Clients {
   /** The middleware's client. */
   readonly own: SessionClient;
-  readonly other: SessionClient;
+  /** The same client, as another request uses it. */
+  readonly other: Pick<SessionClient, "revokeSubject">;
 }
 
 interface Program {
@@ -57,7 +59,7 @@ async function run(
   });
   const clients: Clients = {
     own: wrap(connect(shop.authority.address, shop.clock)),
-    other: shop.sessions,
+    other: { revokeSubject: (user) => asAnotherCaller(() => clients.own.revokeSubject(user)) },
   };
   shop.visitor.instances = [await shop.start({}, clients.own)];
   await shop.visitor.logIn(7);
@@ -70,13 +72,16 @@ const STOPPED = [401, 0];
 const LOGGED_IN = [302, 1];
 
 describe.each(["serialize", "login"])("req.login(req.user), during its %s callback", (callback) => {
-  it.each(["own", "other"] as const)("is stopped by a revocation of the %s client", async (by) => {
+  it.each([
+    ["is stopped by another caller's revocation", "other", STOPPED],
+    ["passes a revocation that the callback makes later", "own", LOGGED_IN],
+  ] as const)("%s", async (_, by, expected) => {
     async function meanwhile(clients: Clients) {
       await nextTurn();
       await clients[by].revokeSubject(7);
     }
 
-    expect(await run({ handler: logIn, [callback]: meanwhile })).toEqual(STOPPED);
+    expect(await run({ handler: logIn, [callback]: meanwhile })).toEqual(expected);
   });
 
   it("passes a revocation that the callback starts synchronously", async () => {
@@ -107,7 +112,7 @@ describe("a hand-written regenerate", () => {
       (request, { own }) => Promise.all([own.revokeSubject(7), call(request, "save")]),
     ],
     [
-      "revokes through another client, and takes a marker",
+      "revokes through another service, and takes a marker",
       (request, { other }) => other.revokeSubject(7).then(() => request.coatcheck.beginLogin()),
     ],
   ])("stays logged in if it %s", async (_, step) => {
@@ -133,7 +138,7 @@ describe("a hand-written regenerate", () => {
         await logIn(request);
       },
     ],
-  ])("is stopped by another client's revocation %s", async (_, step) => {
+  ])("is stopped by another caller's revocation %s", async (_, step) => {
     expect(await around(step)).toEqual(STOPPED);
   });
 });
@@ -147,7 +152,7 @@ it("stops req.login if a middleware has wrapped the callback of regenerate", asy
       });
       return logIn(request);
     },
-    serialize: ({ own }) => nextTurn().then(() => own.revokeSubject(7)),
+    serialize: ({ other }) => nextTurn().then(() => other.revokeSubject(7)),
   });
 
   expect(result).toEqual(STOPPED);
@@ -172,7 +177,7 @@ it.each([
   ["other", STOPPED],
   ["own", LOGGED_IN],
 ] as const)(
-  "treats a logout and a login like a regenerate, if the %s client revokes between them",
+  "treats a logout and a login like a regenerate, if the %s caller revokes between them",
   async (by, expected) => {
     const result = await run({
       handler: async (request, clients) => {
@@ -216,7 +221,7 @@ it.each(["automatic", "explicit", "req.login"])(
         "/run",
         changing(async (request) => {
           await renew(request);
-          await sessions.revokeSubject(7);
+          await asAnotherCaller(() => sessions.revokeSubject(7));
           if (save === "explicit") await call(request, "save");
           if (save === "req.login") await logIn(request);
         }),
@@ -234,22 +239,54 @@ it.each(["automatic", "explicit", "req.login"])(
   },
 );
 
-it("formats no stack trace for a hand-written regenerate, unless a revocation needs it", async () => {
-  const traces: string[] = [];
-  const original: unknown = Reflect.get(Error, "prepareStackTrace");
-  onTestFinished(() => {
-    Reflect.set(Error, "prepareStackTrace", original);
+it("passes the revocation of a regenerate callback whose caller has lost its context", async () => {
+  const result = await run({
+    handler: (request, { own }) =>
+      asAnotherCaller(async () => {
+        const { passport } = request.session as { passport?: unknown };
+        await new Promise((resolve) => {
+          request.session.regenerate(() => {
+            resolve(nextTurn().then(() => own.revokeSubject(7)));
+          });
+        });
+        Object.assign(request.session, { passport });
+      }),
   });
-  Error.prepareStackTrace = (_, frames) => {
-    traces.push(frames.map((frame) => frame.getFunctionName()).join());
-  };
-  function count() {
-    return traces.filter((trace) => trace.includes("regenerate")).length;
-  }
 
-  expect([await run({ handler: renew }), count()]).toEqual([LOGGED_IN, 0]);
-  const revoking = await run({
-    handler: (request, { own }) => renew(request).then(() => own.revokeSubject(7)),
+  expect(result).toEqual(LOGGED_IN);
+});
+
+describe("a password change, whose revocation ends the request's own session", () => {
+  it.each<[string, Program["handler"], number[]]>([
+    ["logs in again", (_, { own }) => own.revokeSubject(7), LOGGED_IN],
+    [
+      "is stopped if the revocation is another's",
+      (_, { other }) => other.revokeSubject(7),
+      STOPPED,
+    ],
+    [
+      "is stopped by an earlier ban",
+      (_, { own, other }) => other.revokeSubject(7).then(() => own.revokeSubject(7)),
+      STOPPED,
+    ],
+    [
+      "is stopped by a later ban",
+      (_, { own, other }) => own.revokeSubject(7).then(() => other.revokeSubject(7)),
+      STOPPED,
+    ],
+    [
+      "is stopped if the session was revoked by its id before",
+      async ({ coatcheck }, { own }) => {
+        await own.revoke({ sessionId: coatcheck.session?.sessionId ?? "" });
+        await own.revokeSubject(7);
+      },
+      STOPPED,
+    ],
+  ])("%s", async (_, step, expected) => {
+    const result = await run({
+      handler: (request, clients) => step(request, clients).then(() => logIn(request)),
+    });
+
+    expect(result).toEqual(expected);
   });
-  expect([revoking, count()]).toEqual([LOGGED_IN, 1]);
 });

@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { deployment } from "../../kit/deployment/vitest.ts";
 import { freePort } from "../../kit/process/free-port.ts";
 import { onNode } from "./frameworks/http.ts";
@@ -15,7 +16,7 @@ describe.each(FRAMEWORKS)("guardLogin on %s", (_name, framework) => {
       if (wasVisitor) await browser.post((c) => c.ensure());
 
       const { is } = await browser.post(async (c) => {
-        await sessions.revokeSubject("ada");
+        await asAnotherCaller(() => sessions.revokeSubject("ada"));
         await c.login({ subject: "ada" });
       });
 
@@ -27,11 +28,11 @@ describe.each(FRAMEWORKS)("guardLogin on %s", (_name, framework) => {
 });
 
 describe("a guarded login", () => {
-  it("succeeds with a marker that the handler took after its own revocation", async () => {
+  it("succeeds with a marker that the handler took after another service's revocation", async () => {
     const { browser, sessions } = await openSite(onNode, GUARDED);
 
     const { is } = await browser.post(async (c) => {
-      await sessions.revokeSubject("ada");
+      await asAnotherCaller(() => sessions.revokeSubject("ada"));
       await c.beginLogin();
       await c.login({ subject: "ada" });
     });

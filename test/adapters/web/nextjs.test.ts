@@ -4,6 +4,7 @@ import { coatcheck, type FetchOptions, type LoginOptions } from "@coatcheck/clie
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
 import { describe, expect, it, vi } from "vitest";
 
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { deployment } from "../../kit/deployment/vitest.ts";
 import { connect } from "./site.ts";
 
@@ -88,7 +89,7 @@ describe("a server action", () => {
 
     const acting = withSession(
       async (action) => {
-        await sessions.revokeSubject("ada");
+        await asAnotherCaller(() => sessions.revokeSubject("ada"));
         await action.login({ subject: "ada" });
       },
       { path: "/login" },

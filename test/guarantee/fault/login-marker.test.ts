@@ -3,13 +3,14 @@
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { SessionClient } from "@coatcheck/client";
+import type { Revision, SessionClient } from "@coatcheck/client";
 import { session } from "@coatcheck/client/express-session";
 import express, { type RequestHandler } from "express";
 import passports from "passport";
 import { Strategy as LocalStrategy } from "passport-local";
 import { describe, expect, it } from "vitest";
 
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
 import { listenDuringTest } from "../../kit/network/listen.ts";
 import { repetitions } from "../../kit/random/scale.ts";
@@ -26,6 +27,14 @@ async function startInstance(redisUrl: string, env: Record<string, string> = {})
   const sessions = deployment.sdk(instance, { deadlineMs: 30_000 });
   await eventually(() => sessions.list("ada"));
   return { ...instance, sessions };
+}
+
+async function untilHeard(sessions: SessionClient | undefined, revision: Revision | undefined) {
+  const { partition, generation, sequence } = revision ?? expect.fail();
+  await eventually(() => {
+    const applied = sessions?.status().partitions[partition]?.applied;
+    return applied?.generation === generation && applied.sequence >= sequence;
+  });
 }
 
 /** A user, whose `onRead` runs between the read of the password and the end of its check. */
@@ -63,6 +72,13 @@ async function startApplication(sessions: SessionClient, users: User[], isGuarde
   return `http://127.0.0.1:${await listenDuringTest(createServer(app))}`;
 }
 
+async function logInAt(origin = "", ...[id, password, headers = {}]: [number, string, object?]) {
+  const init = { method: "POST", redirect: "manual", headers: { ...headers } } as const;
+  const response = await fetch(`${origin}/login?username=${id}&password=${password}`, init);
+  await response.text();
+  return response.status;
+}
+
 /** Races a login with the old password against a reset, once for each user. */
 async function race(count: number, isGuarded: boolean) {
   const { url } = await deployment.startRedis();
@@ -76,39 +92,34 @@ async function race(count: number, isGuarded: boolean) {
   const random = seededRandom(SEED);
   const totals = { survivors: 0, refusedDuringReset: 0, refusedAfterReset: 0 };
 
-  async function logIn(id: number, password: string, cookie = ""): Promise<number> {
-    const path = `/login?username=${id}&password=${password}`;
-    const init = { method: "POST", redirect: "manual", headers: { cookie } } as const;
-    const response = await fetch(`${origins[id % 2] ?? ""}${path}`, init);
-    await response.text();
-    return response.status;
-  }
-
   async function raceOnce(user: User, id: number): Promise<void> {
     // A reset goes through the other instance than the login.
     const { sessions } = instances[(id + 1) % 2] ?? expect.fail();
-    async function reset(): Promise<void> {
+    async function reset(): Promise<Revision | undefined> {
       user.password = "new";
-      await sessions.revokeSubject(String(id), { reason: "credential-change" });
+      const revoking = asAnotherCaller(() => sessions.revokeSubject(String(id)));
+      return (await revoking).revision;
     }
     const visit = id % 4 < 2 ? await fetch(origins[0] ?? "") : undefined;
-    const cookie = visit?.headers.getSetCookie()[0]?.split(";")[0];
-    let resetting: Promise<void> | undefined;
+    const cookie = visit?.headers.getSetCookie()[0]?.split(";")[0] ?? "";
+    let resetting: Promise<unknown> | undefined;
     // The reset ends before the login goes on, or starts at about the time of its creation.
     user.onRead = async () => {
       resetting = id % 3 === 0 ? reset() : sleep(random() * 40).then(reset);
       await (id % 3 === 0 ? resetting : sleep(random() * 20));
     };
 
-    const status = await logIn(id, "old", cookie);
+    const status = await logInAt(origins[id % 2], id, "old", { cookie });
     await resetting;
 
     expect([200, 401]).toContain(status);
     if (status === 401) totals.refusedDuringReset += 1;
     totals.survivors += (await sessions.list(String(id))).sessions.length;
     user.onRead = undefined;
-    await reset();
-    if ((await logIn(id, "new")) !== 200) totals.refusedAfterReset += 1;
+    const revision = await reset();
+    // Without a marker, a login is checked from the position that its client has heard of.
+    if (!isGuarded) await untilHeard(instances[id % 2]?.sessions, revision);
+    if ((await logInAt(origins[id % 2], id, "new")) !== 200) totals.refusedAfterReset += 1;
   }
 
   const pending = users.entries();
@@ -120,17 +131,74 @@ async function race(count: number, isGuarded: boolean) {
   return totals;
 }
 
-describe("a slow Passport login that races a reset on two instances", () => {
-  it("never survives a race, and no later login is refused", async () => {
-    const races = repetitions(1_000, 30);
-    const totals = await race(races, true);
+describe("a slow Passport login on two instances", () => {
+  it.each([false, true])(
+    "never survives a race with a reset, and no later login is refused (guardLogin: %s)",
+    async (isGuarded) => {
+      const races = repetitions(1_000, 30);
+      const totals = await race(races, isGuarded);
 
-    expect(totals).toMatchObject({ survivors: 0, refusedAfterReset: 0 });
-    expect(totals.refusedDuringReset).toBeGreaterThanOrEqual(races / 3);
+      expect(totals).toMatchObject({ survivors: 0, refusedAfterReset: 0 });
+      expect(totals.refusedDuringReset).toBeGreaterThanOrEqual(races / 3);
+    },
+    240_000,
+  );
+
+  it("is never refused for the resets and role changes of other users", async () => {
+    const { url } = await deployment.startRedis();
+    const env = { COATCHECK_MAX_STALENESS: "30s" };
+    const instances = await Promise.all([startInstance(url, env), startInstance(url, env)]);
+    const count = repetitions(2_000, 60);
+    /** During each check of a password, both instances write events for other users. */
+    function userOf(id: number): User {
+      const changes = instances.flatMap(({ sessions }, index) => [
+        () => sessions.revokeSubject(`reset-${id}-${index}`),
+        () => sessions.updateSubject(`demoted-${id}-${index}`, { set: { role: "guest" } }),
+      ]);
+      return {
+        password: "right",
+        onRead: () => Promise.all(changes.map((change) => asAnotherCaller(change))),
+      };
+    }
+    const users = Array.from({ length: count }, (_, id) => userOf(id));
+    const origins = await Promise.all(
+      instances.map(({ sessions }) => startApplication(sessions, users, false)),
+    );
+    const statuses: number[] = [];
+
+    const pending = users.keys();
+    await Promise.all(
+      Array.from({ length: 8 }, async () => {
+        for (const id of pending) statuses.push(await logInAt(origins[id % 2], id, "right"));
+      }),
+    );
+
+    expect(statuses).toEqual(Array(count).fill(200));
   }, 240_000);
 
-  it("survives without guardLogin", async () => {
-    expect((await race(30, false)).survivors).toBeGreaterThanOrEqual(10);
+  it("is unavailable if a failover overtakes it, and works as soon as that is over", async () => {
+    const redis = await deployment.startRedis({ topology: "replicated" });
+    const { sessions } = await startInstance(redis.url, { COATCHECK_MAX_STALENESS: "30s" });
+    const user: User = { password: "old" };
+    const origin = await startApplication(sessions, [user], false);
+    await sessions.ready();
+    for (const replica of redis.replicas) await replica.untilReplicaOf(redis.primary);
+    user.onRead = async () => {
+      user.onRead = undefined;
+      await redis.failOverLosingWrites(async () => {
+        user.password = "new";
+        await asAnotherCaller(() => sessions.revokeSubject("0"));
+      });
+      redis.redirectEndpoint();
+      await eventually(() => sessions.list("0"));
+      // This reads the new log. Until then, the instance still knows of the reset.
+      await sessions.beginLogin();
+    };
+
+    expect(await logInAt(origin, 0, "old")).toBe(503);
+
+    expect((await sessions.list("0")).sessions).toEqual([]);
+    expect(await logInAt(origin, 0, "new")).toBe(200);
   });
 });
 

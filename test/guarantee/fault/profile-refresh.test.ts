@@ -8,6 +8,7 @@ import passports from "passport";
 import { expect, it } from "vitest";
 
 import { Visitor } from "../../adapters/express-session/visitor.ts";
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { productionDeployment as deployment } from "../../kit/deployment/vitest.ts";
 import { listenDuringTest } from "../../kit/network/listen.ts";
 import { repetitions } from "../../kit/random/scale.ts";
@@ -63,9 +64,9 @@ it("leaves no user logged in after races of revokeSubject against req.login(req.
     expect(await browser.read(`/?id=${id}`)).toBe("200 ");
     const revocation = { isDone: false, call: undefined as Promise<unknown> | undefined };
     function revoke() {
-      return (revocation.call ??= sessions
-        .revokeSubject(id)
-        .finally(() => (revocation.isDone = true)));
+      return (revocation.call ??= asAnotherCaller(() => sessions.revokeSubject(id)).finally(
+        () => (revocation.isDone = true),
+      ));
     }
     // The revocation ends before the creation, starts with it, or starts at any time.
     if (id % 3 === 0) hooks.set(id, revoke);

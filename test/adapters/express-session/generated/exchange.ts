@@ -12,6 +12,7 @@ import { text } from "node:stream/consumers";
 
 import type { Follow, Session, Validation } from "@coatcheck/client";
 
+import { asAnotherCaller } from "../../../kit/clients/another-caller.ts";
 import type { SharedContext } from "./context.ts";
 import { type Jar, tokenIn } from "./jar.ts";
 import {
@@ -248,7 +249,8 @@ export class Exchange {
     const made = this.calls++;
     if (made === this.#revocation?.afterCalls) {
       if (made > 0 && this.first === undefined) this.#observer.stalled(this);
-      this.#revoking = this.#revoker.interrupt(this, this.#revocation.scope);
+      const { scope } = this.#revocation;
+      this.#revoking = asAnotherCaller(() => this.#revoker.interrupt(this, scope));
     }
     return this.#revoking;
   }

@@ -41,8 +41,6 @@ export class Login {
   predecessors: readonly Login[] = [];
   /** The same user's login from which its request has derived it, without a logout in between. */
   source: Login | undefined;
-  /** True if `req.login` has replaced the source, and no `regenerate` of the handler came first. */
-  isRegeneratedByPassport = false;
   /** Set once a revocation between two calls covers it, even if it had been replaced by then. */
   revokedBy: Scope | undefined;
   sessionId: string | undefined;

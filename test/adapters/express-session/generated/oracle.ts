@@ -237,10 +237,6 @@ export class Oracle implements Observer {
       const hasCredential = "user" in operation && operation.user !== "same";
       const repeated = copied ? copied.reported : refreshTermsFor(exchange.options);
       made.reported = hasCredential ? termsFor(exchange.options, made.user) : repeated;
-      made.isRegeneratedByPassport =
-        operation.do === "login" &&
-        this.#program.userKey === "passport" &&
-        !exchange.did("regenerate");
       this.#continueLogin(exchange, made, view);
     }
     if (copied?.hasSubject === true && !copied.isPending) {

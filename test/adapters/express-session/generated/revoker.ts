@@ -82,14 +82,7 @@ export class Revoker {
       await client.revokeSubject(subject, hasDevice ? { deviceId: DEVICE_ID } : {});
     }
     this.#oracle.revokedSubject(id);
-    const logins = this.#loginsOf(id);
-    if (scope !== "own-client") {
-      this.#record(scope, logins);
-      return;
-    }
-    // A handler may revoke between its own `regenerate` and save, but not within `req.login`.
-    for (const login of logins)
-      if (login.isRegeneratedByPassport && login.source?.isPending === false) login.revoke(scope);
+    this.#record(scope, this.#loginsOf(id));
   }
 
   async #revokeOthers(current: Login, { subject, sessionId }: Session): Promise<void> {

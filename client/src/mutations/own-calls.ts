@@ -1,0 +1,52 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+
+import type { Revision } from "../base/revision.ts";
+
+/** The authority's limit on the revisions with which a login names its own calls. */
+const OWN_CALLS_MAX = 100;
+
+/** The most calls that one request remembers. */
+const REMEMBERED_MAX = 1_000;
+
+/** A call that revokes or changes a subject's sessions, or a tenant's if it has no `subject`. */
+interface GroupCall {
+  readonly subject?: string;
+  /** Its positions in the log. There are none if the call fails. */
+  readonly revisions: Promise<readonly Revision[]>;
+}
+
+const CURRENT = new AsyncLocalStorage<OwnCalls | undefined>();
+
+/**
+ * The calls that a request's handler has made through any client, which must not refuse its login
+ * (P-171). Every timer and socket that the handler creates retains this object, so it must not refer
+ * to the request.
+ */
+export class OwnCalls {
+  #calls: GroupCall[] | undefined;
+
+  /** Adds a call to the request whose handler is running, if there is one. */
+  static record(call: GroupCall): void {
+    const own = CURRENT.getStore();
+    if (own === undefined) return;
+    own.#calls ??= [];
+    if (own.#calls.push(call) > REMEMBERED_MAX) own.#calls.shift();
+  }
+
+  /** Runs the handler's code. The calls of all that it starts belong to this request. */
+  run<Args extends unknown[], Result>(code: (...args: Args) => Result, ...args: Args): Result {
+    return CURRENT.run(this, code, ...args);
+  }
+
+  /** Like `run`, for the rest of the calling function, if that is the handler. */
+  enter(): void {
+    CURRENT.enterWith(this);
+  }
+
+  /** Waits for the calls that can concern a subject, and returns their latest revisions. */
+  async revisionsFor(subject: string): Promise<Revision[]> {
+    const calls = this.#calls?.filter((call) => (call.subject ?? subject) === subject) ?? [];
+    const all = await Promise.all(calls.map(({ revisions }) => revisions));
+    return all.flat().slice(-OWN_CALLS_MAX);
+  }
+}
