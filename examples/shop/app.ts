@@ -35,8 +35,6 @@ export function createShop(sessions: SessionClient, options: ShopOptions): Expre
   const { users, csrfSecret, queueReminder } = options;
   const auth = coatcheck(sessions, {
     csrf: { secrets: [csrfSecret] },
-    // A password change then also stops a login that is still checking the old password.
-    guardLogin: (req) => req.method === "POST" && req.path === "/login",
     onRefusal,
   });
 
