@@ -1,3 +1,4 @@
+import { ARRIVALS, type Arrivals } from "./base/arrival.ts";
 import { instantOf } from "./base/instant.ts";
 import type { LogChanges } from "./cache/log-follower.ts";
 import { ValidationCache } from "./cache/validation-cache.ts";
@@ -14,7 +15,6 @@ import {
   type ResolvedOptions,
   STALENESS_MIN_MS,
 } from "./options/client-options.ts";
-import { ARRIVALS, type Arrivals } from "./sync/arrivals.ts";
 import type { CacheSynchronizer } from "./sync/cache-synchronizer.ts";
 import { readStatus, type ClientStatus } from "./telemetry/client-status.ts";
 import { guardListener, Listeners } from "./telemetry/listeners.ts";
@@ -159,7 +159,7 @@ export class ClientCore {
     return new AttributeListener(guardListener("onAttributes", callback, this.#options.logger));
   }
 
-  readonly getArrivals = (): Arrivals => this.synchronizer.arrivals;
+  readonly getArrivals = (): Arrivals => this.synchronizer.knownPosition;
 
   count(counter: AdapterCounter): void {
     this.#counters[counter] += 1;

@@ -1,3 +1,4 @@
+import { ARRIVALS } from "./base/arrival.ts";
 import { type Awaitable, isPending } from "./base/awaitable.ts";
 import { SessionAuthorityError } from "./base/errors.ts";
 import type { RevocationEvent } from "./base/event.ts";
@@ -54,7 +55,6 @@ import {
 import { callable, callback, name } from "./options/option-validators.ts";
 import { readArgument, readOptions } from "./options/read-options.ts";
 import { chooseTenant, isServed } from "./options/tenant-choice.ts";
-import { ARRIVALS } from "./sync/arrivals.ts";
 import type { ClientStatus } from "./telemetry/client-status.ts";
 import { type Network, openNetwork } from "./test-time/network.ts";
 import type { DelegateOptions, Delegation } from "./validation/delegator.ts";

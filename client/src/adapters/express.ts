@@ -87,7 +87,7 @@ export function coatcheck(
       });
       return andThen(checked, (refusal) => {
         if (refusal !== undefined) return refuse(refusal, request, response);
-        runHandler<[], void>(request.coatcheck, next);
+        runHandler(request.coatcheck, next as () => void);
         return undefined;
       });
     }

@@ -183,7 +183,7 @@ export class Revocations {
   #recordGroupCall(sent: Promise<readonly Revision[]>, target?: { subject: string }): void {
     const revisions = sent.then(
       (written) => {
-        this.#calls.synchronizer.arrivals.recordWritten(written);
+        this.#calls.synchronizer.knownPosition.recordWritten(written);
         return written;
       },
       () => [],

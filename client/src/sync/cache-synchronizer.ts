@@ -9,9 +9,9 @@ import { leaseHolds, type PartitionState } from "../cache/partition-state.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
 import { inBackground } from "../tracing/background.ts";
 import type { Transport, WatchCall } from "../transport/transport.ts";
-import { Arrivals } from "./arrivals.ts";
 import { Coverage } from "./coverage.ts";
 import { FailureTracker, type NotedFailure } from "./failure-tracker.ts";
+import { KnownPosition } from "./known-position.ts";
 import { StreamLoop } from "./stream-loop.ts";
 import type { SyncContext, SyncCounters, LogSource } from "./sync-context.ts";
 import { SyncLoop, type StaleAcceptReport } from "./sync-loop.ts";
@@ -60,7 +60,7 @@ export class CacheSynchronizer {
     resets: {},
   };
   readonly coverage: Coverage;
-  readonly arrivals: Arrivals;
+  readonly knownPosition: KnownPosition;
   readonly #options: CacheSynchronizerOptions;
   readonly #sync: SyncLoop;
   readonly #stream: StreamLoop;
@@ -80,7 +80,7 @@ export class CacheSynchronizer {
     this.coverage = new Coverage(options.identity.tenantIds);
     this.#boundMs = Math.min(options.initialStalenessMs, options.maxStalenessMs);
     this.#failures = new FailureTracker(options.clock, options.logger);
-    this.arrivals = new Arrivals({
+    this.knownPosition = new KnownPosition({
       clock: options.clock,
       deadlineMs: options.deadlineMs,
       partitions: () => options.cache.partitions,
@@ -101,7 +101,7 @@ export class CacheSynchronizer {
         this.#stream.expectMessage();
       },
       onSyncFinished: (sentAt, failure) => {
-        this.arrivals.onSyncFinished(sentAt, failure);
+        this.knownPosition.onSyncFinished(sentAt, failure);
         this.#reportState();
         options.onSynced();
       },
@@ -153,7 +153,7 @@ export class CacheSynchronizer {
     this.#lifecycle = "closed";
     this.#sync.close();
     this.#stream.close();
-    this.arrivals.stopWaiting();
+    this.knownPosition.stopWaiting();
     this.#wakeAll();
   }
 
@@ -331,7 +331,7 @@ export class CacheSynchronizer {
     );
     this.#deploymentId = "";
     this.coverage.forget();
-    this.arrivals.onStartOver();
+    this.knownPosition.onStartOver();
     this.#options.cache.clear();
     this.#sync.restart();
     this.#stream.restart();
@@ -344,7 +344,7 @@ export class CacheSynchronizer {
   }
 
   #report(changes: LogChanges): void {
-    this.arrivals.onAdvanced();
+    this.knownPosition.onAdvanced();
     const { resets } = this.counters;
     for (const { cause } of changes.resets) resets[cause] = (resets[cause] ?? 0) + 1;
     if (changes.events.length > 0 || changes.resets.length > 0) this.#options.onChanges(changes);

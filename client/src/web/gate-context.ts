@@ -1,6 +1,6 @@
+import type { Arrivals } from "../base/arrival.ts";
 import type { Clock } from "../base/clock.ts";
 import type { SessionClient } from "../session-client.ts";
-import type { Arrivals } from "../sync/arrivals.ts";
 import type { CsrfTokens } from "./csrf.ts";
 import type { GateOptions } from "./gate-options.ts";
 import type { Reporter } from "./reporter.ts";

@@ -1,9 +1,9 @@
+import { arrivalsOf } from "../base/arrival.ts";
 import { andThen, type Awaitable, recover } from "../base/awaitable.ts";
 import { systemClock } from "../base/clock.ts";
 import { withMethods } from "../options/option-validators.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type { SessionClient } from "../session-client.ts";
-import { arrivalsOf } from "../sync/arrivals.ts";
 import { admit } from "./admit.ts";
 import { CsrfTokens } from "./csrf.ts";
 import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.ts";

@@ -1,3 +1,4 @@
+import type { Arrival } from "../base/arrival.ts";
 import { andThen, type Awaitable } from "../base/awaitable.ts";
 import {
   type FailureReason,
@@ -10,7 +11,6 @@ import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.ts";
 import { OwnCalls } from "../mutations/own-calls.ts";
 import { untrustedString } from "../options/option-validators.ts";
 import type { TenantSessions } from "../session-client.ts";
-import type { Arrival } from "../sync/arrivals.ts";
 import type { Admission } from "../validation/delegator.ts";
 import {
   type AdapterValidateOptions,

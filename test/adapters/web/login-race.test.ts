@@ -4,6 +4,7 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
 import { connect as connectTcp } from "node:net";
+import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import type { SessionClient } from "@coatcheck/client";
@@ -286,7 +287,7 @@ describe("reset, then log in", () => {
       { router: { interceptors } },
     );
 
-    const messages = await Array.fromAsync(createClient(Account, transport).feed({}));
+    const messages = await Readable.from(createClient(Account, transport).feed({})).toArray();
 
     expect(messages).toMatchObject([{ value: "ada" }]);
   });

@@ -1,3 +1,4 @@
+import type { Arrival, Arrivals } from "../base/arrival.ts";
 import type { Awaitable } from "../base/awaitable.ts";
 import type { Clock, Timer } from "../base/clock.ts";
 import type { FailureReason } from "../base/errors.ts";
@@ -8,16 +9,7 @@ import type { PartitionState } from "../cache/partition-state.ts";
 /** The most Syncs that requests wait for before the client's first position. */
 const FIRST_ATTEMPTS = 3;
 
-/** What the client knew of the log when a request arrived. */
-export interface Arrival {
-  /** The log had reached these revisions. A partition is missing until the client has heard of it. */
-  readonly position: readonly Revision[];
-  readonly at: Instant;
-  /** True if the position may be older than the staleness bound. */
-  readonly isStale: boolean;
-}
-
-interface ArrivalsOptions {
+interface KnownPositionOptions {
   readonly clock: Clock;
   /** The longest wait for a Sync, in ms. */
   readonly deadlineMs: number;
@@ -32,8 +24,8 @@ interface ArrivalsOptions {
  * Gives each request of a web adapter a position in the log, from which the authority checks the
  * request's login (P-170). An older position only refuses more logins, so any known one is safe.
  */
-export class Arrivals {
-  readonly #options: ArrivalsOptions;
+export class KnownPosition implements Arrivals {
+  readonly #options: KnownPositionOptions;
   /** The revisions of this client's own calls, which the stream may not have delivered yet. */
   readonly #written = new Map<number, Revision>();
   /** The position before the client started over, which is still right in the same deployment. */
@@ -48,11 +40,10 @@ export class Arrivals {
   #refusals = 0;
   #wait: (PromiseWithResolvers<void> & { readonly timer: Timer }) | undefined;
 
-  constructor(options: ArrivalsOptions) {
+  constructor(options: KnownPositionOptions) {
     this.#options = options;
   }
 
-  /** Waits for a Sync if none has finished lately, as at the start or after the process was frozen. */
   arrive(): Awaitable<Arrival> {
     const arrival = this.#now();
     if (!arrival.isStale || this.#isFailing) return arrival;
@@ -60,12 +51,10 @@ export class Arrivals {
     return this.#nextSync().then(() => this.#now());
   }
 
-  /** Sends a Sync if one may be sent, and waits for it for up to the deadline. */
   async refresh(): Promise<void> {
     if (this.#options.syncNow()) await this.#nextSync();
   }
 
-  /** Returns the time since an arrival, in ms. */
   ageOf({ at }: Arrival): number {
     return Math.max(0, elapsedMs(at, instantOf(this.#options.clock)));
   }
@@ -130,14 +119,3 @@ export class Arrivals {
   }
 }
 
-/** The key, in a client and in its status, of a function that returns its `Arrivals`. */
-export const ARRIVALS = Symbol("arrivals");
-
-interface HasArrivals {
-  readonly [ARRIVALS]?: () => Arrivals;
-}
-
-/** An application's wrapper hides its client, but passes its status on. A fake has no `Arrivals`. */
-export function arrivalsOf(client: HasArrivals & { status?(): object }): Arrivals | undefined {
-  return (client[ARRIVALS] ?? (client.status?.() as HasArrivals | undefined)?.[ARRIVALS])?.();
-}
