@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Request } from "express";
 import onHeaders from "on-headers";
 
-import { endOfTurn } from "../express-session/end-of-turn.ts";
+import { endOfTurn } from "../base/end-of-turn.ts";
 import { explainOutage } from "../express-session/failures.ts";
 import { HeldResponse } from "../express-session/held-response.ts";
 import { readSessionOptions, type SessionOptions } from "../express-session/options.ts";
@@ -19,6 +19,7 @@ import {
   NodeHeaders,
   writeHeadersInTime,
 } from "../web/node-http.ts";
+import { followConnection, followEventStream } from "../web/node-streams.ts";
 import { runHandler } from "../web/session-actions.ts";
 
 export type {
@@ -56,6 +57,8 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     request.coatcheck = visit.coatcheck;
     request.sessionStore = options.tenantId ? storeOfTenant(store, state.sessions) : store;
     const tracker = new SessionTracker(loaded);
+    // express-socket.io-session passes a copy of the handshake, which leads to no connection.
+    if ("socket" in (request as object)) followConnection(visit, request, response);
     if (!isHttpResponse(response)) {
       // A WebSocket handshake has no response to hold, so its handlers must call `save`.
       writeHeadersInTime(visit, response);
@@ -65,6 +68,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
       const headers = new ExpiringHeaders(response, tracker.finishCookie());
       visit.writeHeaders(headers);
       headers.repeat(state.context.cookies.nameOf());
+      followEventStream(visit, response);
     });
     runBodyEventsInHandler(visit.coatcheck, request);
     HeldResponse.install(response, tracker, onError);

@@ -5,6 +5,7 @@ import type { SessionClient } from "../session-client.ts";
 import { runBodyEventsInHandler } from "../web/body-events.ts";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
 import { describeRoutedRequest, refuseRequest, writeHeadersInTime } from "../web/node-http.ts";
+import { followConnection } from "../web/node-streams.ts";
 import { SessionRefusal } from "../web/refusal.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
@@ -68,6 +69,7 @@ export function coatcheck(
   function open(request: Request, response: Response): Awaitable<Visit> {
     return andThen(openVisit(gate, describeRoutedRequest(request, request, response)), (visit) => {
       writeHeadersInTime(visit, response);
+      followConnection(visit, request, response);
       runBodyEventsInHandler(visit.coatcheck, request);
       return visits.set(request, visit);
     });

@@ -5,12 +5,13 @@ import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastif
 import { andThen, type Awaitable, isPending } from "../base/awaitable.ts";
 import type { SessionClient } from "../session-client.ts";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
-import { isHeaderRecord, withHeadersOf } from "../web/header-record.ts";
+import { headerOf, isHeaderRecord, withHeadersOf } from "../web/header-record.ts";
 import {
   describeRoutedRequest,
   relayFormPost as relayRaw,
   writeHeadersInTime,
 } from "../web/node-http.ts";
+import { followConnection, followEventStream } from "../web/node-streams.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
 import { runHandler } from "../web/session-actions.ts";
@@ -57,6 +58,7 @@ export function coatcheck(
     return andThen(openVisit(gate, described), (visit) => {
       // `onSend` would miss event streams, which are written directly to the raw response.
       addHeaders(visit, reply);
+      followConnection(visit, request.raw, reply.raw);
       return checks.set(request, new Checks(visit));
     });
   }
@@ -121,6 +123,7 @@ function addHeaders(visit: Visit, reply: FastifyReply): void {
     const isPlain = args.length === 2 && isHeaderRecord(given) && !this.hasHeader("cache-control");
     const headers = isPlain ? withHeadersOf(visit, given) : undefined;
     if (headers === undefined) return general.apply(this, args);
+    followEventStream(visit, this, headerOf(headers, "content-type"));
     // Later hooks can read it there.
     if ("cache-control" in headers) reply.header("cache-control", headers["cache-control"]);
     return original.call(this, status, headers);

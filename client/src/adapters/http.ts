@@ -12,6 +12,7 @@ import {
   refuseRequest,
   writeHeadersInTime,
 } from "../web/node-http.ts";
+import { followConnection } from "../web/node-streams.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { createGate, enterVisit, openVisit, refusalOf } from "../web/session-gate.ts";
 
@@ -22,7 +23,8 @@ export * from "./common.ts";
 
 /**
  * The adapter for a plain `node:http` server. If `open` or `upgrade` refuses a request, it sends
- * the response itself and resolves with `undefined`.
+ * the response itself and resolves with `undefined`. It closes a user's event stream or upgraded
+ * socket when the session ends.
  */
 export interface HttpSessions {
   /**
@@ -72,6 +74,7 @@ export function coatcheck(
       const visit = await enterVisit(gate, description);
       runBodyEventsInHandler(visit.coatcheck, request);
       writeHeadersInTime(visit, response as ServerResponse);
+      followConnection(visit, request, response);
       const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal !== undefined) throw refusal;
       return visit.coatcheck;
@@ -80,6 +83,7 @@ export function coatcheck(
       const visit = await enterVisit(gate, describeRequest(request, response));
       runBodyEventsInHandler(visit.coatcheck, request);
       writeHeadersInTime(visit, response);
+      followConnection(visit, request, response);
       const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
       if (refusal === undefined) return visit.coatcheck;
       refuseRequest(refusal, request, response);
@@ -90,6 +94,7 @@ export function coatcheck(
         const visit = await openVisit(gate, describeRequest(request, socket));
         // The WebSocket library writes the response, so no cookie can be set after this point.
         visit.writeHeaders(new Headers());
+        followConnection(visit, request, socket);
         const refusal = await refusalOf(visit, readRule(rule));
         if (refusal === undefined) return visit.coatcheck;
         refuseHandshake(socket, refusal.status, refusal.headers);

@@ -8,10 +8,15 @@ export function isHeaderRecord(headers: unknown): headers is HeaderRecord {
 }
 
 export function hasHeader(headers: HeaderRecord, lowerCaseName: string): boolean {
+  return headerOf(headers, lowerCaseName) !== undefined;
+}
+
+export function headerOf(headers: HeaderRecord, lowerCaseName: string): unknown {
   for (const name in headers) {
-    if (name.length === lowerCaseName.length && name.toLowerCase() === lowerCaseName) return true;
+    if (name.length === lowerCaseName.length && name.toLowerCase() === lowerCaseName)
+      return headers[name];
   }
-  return false;
+  return undefined;
 }
 
 /** Returns a copy with the visit's headers, or undefined if those include a cookie. */

@@ -8,6 +8,8 @@ import onHeaders from "on-headers";
 import { wrongValue } from "../base/invalid-argument.ts";
 import { needsRelay, relayResponse } from "./form-post.ts";
 import type { GateRequest, ResponseHeaders } from "./gate-context.ts";
+import { followEventStream } from "./node-streams.ts";
+import { PollingConnection } from "./polling-connection.ts";
 import type { SessionRefusal } from "./refusal.ts";
 import type { Visit } from "./session-gate.ts";
 
@@ -19,6 +21,7 @@ class NodeRequest<Native> implements GateRequest<Native> {
   readonly isTransport: boolean;
   readonly isEncrypted: boolean;
   declare form?: () => unknown;
+  readonly #request: IncomingMessage;
   readonly #socket: Duplex;
   readonly #headers: IncomingMessage["headers"];
   readonly #end: ServerResponse | Duplex;
@@ -33,6 +36,7 @@ class NodeRequest<Native> implements GateRequest<Native> {
     // Engine.IO, the transport of Socket.IO, adds this property before it runs its middleware.
     this.isTransport = typeof (request as { _query?: unknown })._query === "object";
     this.isEncrypted = (socket as { encrypted?: unknown }).encrypted === true;
+    this.#request = request;
     this.#socket = socket;
     this.#headers = request.headers;
     this.#end = end;
@@ -45,7 +49,9 @@ class NodeRequest<Native> implements GateRequest<Native> {
 
   readonly onEnd = (listener: () => void): void => {
     // A connection that starts with long polling outlives its first request.
-    if (this.isTransport && this.#headers.upgrade === undefined) return;
+    const polling = this.isTransport ? PollingConnection.startedBy(this.#request) : undefined;
+    polling?.ending.onEnd(listener);
+    if (polling !== undefined || (this.isTransport && this.#headers.upgrade === undefined)) return;
     const socket = this.#socket;
     const watched = this.#end instanceof EventEmitter ? this.#end : socket;
     // Watch the socket as well as the response. An HTTP/2 response is never `destroyed`, and a
@@ -116,7 +122,10 @@ export function missingResponse(input: unknown): Error {
   return wrongValue("response", expected, input);
 }
 
-/** Adds the cookies just before the headers are sent, so that no handler can overwrite them. */
+/**
+ * Adds the cookies just before the headers are sent, so that no handler can overwrite them. It then
+ * follows the session if the response is an event stream.
+ */
 export function writeHeadersInTime(visit: Visit, response: ServerResponse): void {
   if (!isHttpResponse(response)) {
     // The WebSocket library writes the response, so no cookie can be set.
@@ -125,6 +134,7 @@ export function writeHeadersInTime(visit: Visit, response: ServerResponse): void
   }
   onHeaders(response, () => {
     visit.writeHeaders(new NodeHeaders(response));
+    followEventStream(visit, response);
   });
 }
 

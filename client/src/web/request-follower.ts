@@ -1,7 +1,8 @@
 // Follows a request's session for its handler and its adapter, with one follower at the client (P-169).
 
-import { setImmediate } from "node:timers/promises";
+import { getEventListeners } from "node:events";
 
+import { endOfTurn } from "../base/end-of-turn.ts";
 import type { Session } from "../base/session.ts";
 import { AttributeListener, type FollowOptions } from "../follow/attribute-listener.ts";
 import type { Follow } from "../follow/followers.ts";
@@ -9,6 +10,7 @@ import { callback } from "../options/option-validators.ts";
 import { readOptions } from "../options/read-options.ts";
 import type { TenantSessions } from "../session-client.ts";
 import type { Validation } from "../validation/validation.ts";
+import { isSocket } from "./cookie-reach.ts";
 import type { GateRequest } from "./gate-context.ts";
 import type { SessionRefusal } from "./refusal.ts";
 import { endOf, onAbort } from "./request-end.ts";
@@ -27,8 +29,12 @@ interface FollowedRequest {
 /** What all checks of one request share, such as those of a WebSocket's operations. */
 class Connection {
   readonly followers = new Map<string | undefined, SharedFollower>();
+  /** One closer for each user's token. */
+  readonly closers = new Set<ConnectionCloser>();
   /** False once a rule has set `follow: false`. */
   isFollowed = true;
+  /** True once a handler that can react to the session's end has been notified of it. */
+  isHandlerNotified = false;
 }
 
 const connections = new WeakMap<object, Connection>();
@@ -93,7 +99,26 @@ class SharedFollower {
 /** Follows the request's token until the request ends. If it has ended, the signal is aborted. */
 export function followToken(state: FollowedRequest, options: FollowOptions = {}): Follow {
   const { onAttributes } = readOptions<FollowOptions>(options, { onAttributes: callback() });
-  const { request, sessions, token } = state;
+  const follow = subscribe(state, state.token, onAttributes);
+  const connection = connectionOf(state.request);
+  onAbort(follow.signal, () => {
+    // A handler that wants only the attributes has no listener beside this one.
+    if (onAttributes === undefined || getEventListeners(follow.signal, "abort").length > 1)
+      connection.isHandlerNotified = true;
+  });
+  return follow;
+}
+
+/** True if the handler has seen the session's end through a signal, and may send a last message. */
+export function isHandlerNotified(request: GateRequest<unknown>): boolean {
+  return connectionOf(request).isHandlerNotified;
+}
+
+function subscribe(
+  { request, sessions }: FollowedRequest,
+  token: string | undefined,
+  onAttributes?: AttributeCallback,
+): Follow {
   const ended = endOf(request);
   if (ended.aborted) return abortedFollow({ kind: "unavailable", reason: "cancelled" });
   const { followers } = connectionOf(request);
@@ -131,7 +156,9 @@ export function abortedFollow(reason: Validation): Follow {
 
 /** Records a rule's `follow` for the request's connection. */
 export function setFollowed(request: GateRequest<unknown>, isFollowed: boolean): void {
-  connectionOf(request).isFollowed = isFollowed;
+  const connection = connectionOf(request);
+  connection.isFollowed = isFollowed;
+  for (const closer of connection.closers) closer.update();
 }
 
 /** Closes a connection when the session of its user ends, unless its route has opted out. */
@@ -144,39 +171,67 @@ export class ConnectionCloser {
   /** The handler's latest change of its session, which may replace or revoke the token. */
   #change: Promise<void> | undefined;
 
-  constructor(state: FollowedRequest, close: (refusal: SessionRefusal) => void) {
-    this.#state = state;
-    this.#close = close;
-    this.update();
+  /** Starts a closer, unless an earlier check of the connection has started one for this user. */
+  static start(state: FollowedRequest, close: (refusal: SessionRefusal) => void): ConnectionCloser {
+    const { closers } = connectionOf(state.request);
+    const closer =
+      closers.values().find((known) => known.#hasCurrentUserOf(state)) ??
+      new ConnectionCloser(state, close);
+    closers.add(closer);
+    closer.update();
+    return closer;
   }
 
-  /** Follows the request's current user, or stops if it has none or has opted out. */
+  private constructor(state: FollowedRequest, close: (refusal: SessionRefusal) => void) {
+    this.#state = state;
+    this.#close = close;
+    this.#token = state.userToken;
+  }
+
+  /** Starts or stops following, as the route's rules require. */
   update(): void {
-    const state = this.#state;
-    const token = connectionOf(state.request).isFollowed ? state.userToken : undefined;
-    if (token === this.#token) return;
-    this.#follow?.close();
-    this.#token = token;
-    const follow = (this.#follow = token === undefined ? undefined : followToken(state));
-    if (follow !== undefined) onAbort(follow.signal, () => void this.#closeAfterHandler(follow));
+    if (this.#token === undefined || !connectionOf(this.#state.request).isFollowed) {
+      this.#stop();
+    } else if (this.#follow === undefined) {
+      const follow = (this.#follow = subscribe(this.#state, this.#token));
+      onAbort(follow.signal, () => {
+        // oxlint-disable-next-line typescript/no-floating-promises -- `close` must not throw
+        this.#closeAfterHandler(follow);
+      });
+    }
   }
 
   /**
-   * Lets the handler log in, rotate or log out before it responds. The event of that change can
-   * arrive before its result, and must not close the connection.
+   * Delays the closing until the handler has the result of its own change, whose event can arrive
+   * first. If it logs in, rotates or logs out before its stream begins, the new token is followed.
    */
   awaitChange(change: Promise<unknown>): void {
-    if (!this.#state.hasResponded)
-      this.#change = change.then(this.update.bind(this), () => undefined);
+    const state = this.#state;
+    const hasBegun = state.hasResponded || isSocket(state.request);
+    const onChanged = (): void => {
+      if (hasBegun || this.#hasCurrentUserOf(state)) return;
+      this.#stop();
+      this.#token = state.userToken;
+      this.update();
+    };
+    this.#change = change.then(onChanged, () => undefined);
+  }
+
+  #hasCurrentUserOf({ userToken }: FollowedRequest): boolean {
+    // eslint-disable-next-line no-restricted-syntax -- Both tokens belong to this connection's peer
+    return userToken === this.#token;
+  }
+
+  #stop(): void {
+    this.#follow?.close();
+    this.#follow = undefined;
   }
 
   async #closeAfterHandler(follow: Follow): Promise<void> {
     await this.#change;
     // The handler's listeners, and the promise callbacks that they cause, may send a last message.
-    await setImmediate();
-    const { request } = this.#state;
-    if (follow !== this.#follow || endOf(request).aborted) return;
-    if (connectionOf(request).isFollowed)
-      this.#close(this.#state.refusalFor(follow.signal.reason as Validation));
+    await endOfTurn();
+    if (follow !== this.#follow || endOf(this.#state.request).aborted) return;
+    this.#close(this.#state.refusalFor(follow.signal.reason as Validation));
   }
 }

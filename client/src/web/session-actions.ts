@@ -117,10 +117,7 @@ export class SessionActions<Native> implements RequestSession {
 
   /** Like `require`, but a cache hit does not wait. `rule` must come from `readRule`. */
   check(rule: Rule): Awaitable<Session> {
-    if (rule.follow !== undefined) {
-      setFollowed(this.#state.request, rule.follow);
-      this.#state.closer?.update();
-    }
+    if (rule.follow !== undefined) setFollowed(this.#state.request, rule.follow);
     const mismatch = mismatchOf(this.#validSession(), rule);
     if (mismatch !== undefined) throw this.#state.refusal(mismatch);
     if (!hasRequirements(rule)) return this.#revalidate({}, rule.allowStale ?? true);

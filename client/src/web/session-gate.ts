@@ -180,7 +180,7 @@ class OpenVisit<Native> implements Visit {
   };
 
   closeWithSession(close: (refusal: SessionRefusal) => void): void {
-    this.#state.closer ??= new ConnectionCloser(this.#state, close);
+    this.#state.closer ??= ConnectionCloser.start(this.#state, close);
   }
 }
 

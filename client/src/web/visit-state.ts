@@ -154,6 +154,7 @@ export class VisitState<Native> {
   /** The token of the user whom the handler serves, even if that session has ended since. */
   get userToken(): string | undefined {
     const { token, admitted } = this;
+    // eslint-disable-next-line no-restricted-syntax -- Both tokens belong to this request
     const session = this.session ?? (admitted?.token === token ? admitted?.session : undefined);
     return session === undefined || session.subject === "" ? undefined : token;
   }

@@ -1,4 +1,4 @@
-// eslint-disable-next-line no-restricted-imports -- this waits for no time, and fake timers in an application's tests replace the global
+// Fake timers in an application's tests replace the global function.
 import { setImmediate } from "node:timers";
 
 let pending: Promise<void> | undefined;
