@@ -1,8 +1,7 @@
 import type { Request, Response } from "express";
 
-/** Sends server-sent events until the session ends, even if another shop instance revokes it. */
-export function feed(req: Request, res: Response): void {
-  const { signal } = req.coatcheck.follow();
+/** Sends server-sent events. The adapter closes them when the session ends, on any shop instance. */
+export function feed(_req: Request, res: Response): void {
   res.set("cache-control", "no-store, no-transform"); // Compression would hold the events back.
   res.writeHead(200, { "content-type": "text/event-stream" });
 
@@ -11,14 +10,11 @@ export function feed(req: Request, res: Response): void {
     if (res.writableNeedDrain) return;
     res.write(`data: The shop's clock says ${new Date().toISOString().slice(11, 19)} UTC.\n\n`);
   }
-  function stop(): void {
-    clearInterval(timer);
-    res.end();
-  }
 
+  if (res.destroyed) return;
   const timer = setInterval(send, 1_000);
-  signal.addEventListener("abort", stop);
-  res.on("close", stop);
-  if (signal.aborted || res.destroyed) stop();
-  else send();
+  res.on("close", () => {
+    clearInterval(timer);
+  });
+  send();
 }

@@ -45,6 +45,8 @@ export class PollingConnection {
   #timer: Timer | undefined;
   /** True while the peer may still fetch messages, but not send any. */
   #isClosing = false;
+  /** Engine.IO's listener for a broken poll, which closes the connection on its side. */
+  #reportBrokenPoll: (() => void) | undefined;
 
   /** Returns the connection that this request has started, if it is tracked. */
   static startedBy(request: IncomingMessage): PollingConnection | undefined {
@@ -60,7 +62,11 @@ export class PollingConnection {
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     byFirstRequest.set(request, this);
-    // The response must be readable here.
+    request.on("newListener", (event: string, listener: () => void) => {
+      // Engine.IO sets `cleanup` just before it adds that listener.
+      if (event === "close" && "cleanup" in request) this.#reportBrokenPoll ??= listener;
+    });
+    // A compressed response would hide the connection's id.
     delete request.headers["accept-encoding"];
     onBody(response, (body) => {
       const open = readOpenPacket(body);
@@ -78,6 +84,8 @@ export class PollingConnection {
     for (const exchange of this.#exchanges.values())
       if (!exchange.output.writableEnded) disconnect(exchange);
     this.#forgetLater();
+    // Between two polls, Engine.IO would notice nothing until its ping times out.
+    this.#reportBrokenPoll?.();
   }
 
   /** Stops the peer's messages at once, but first lets it fetch the handler's last message. */

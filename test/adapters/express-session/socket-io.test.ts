@@ -21,6 +21,12 @@ it.each(["polling", "websocket"])(
     const server = await startApplication(middleware);
     const io = new Server(server);
     io.engine.use(middleware);
+    // The socket must outlive its session, to show that a save cannot restore that.
+    io.use((socket, next) => {
+      (socket.request as Request).coatcheck.require({ follow: false }).then(() => {
+        next();
+      }, next);
+    });
     io.on("connection", (socket) => {
       const request = socket.request as Request;
       socket.on("add", (cart: string, reply: (failure: string) => void) => {

@@ -211,12 +211,13 @@ describe("Yoga", () => {
     const { application, bearer, followers } = await startApplication();
     const { server, url } = await serveYoga(application);
     const connected = once(server, "connection") as Promise<[Socket]>;
-    const client = socketClient(url, bearer);
+    const client = socketClient(url, bearer, { lazyCloseTimeout: 120_000 });
     async function subscribe(): Promise<number[]> {
       const results = client.iterate({ query: "subscription { feed }" });
-      await eventually(() => followers() === 1);
+      await eventually(() => application.subscribers === 1);
       await results.return?.();
-      await eventually(() => followers() === 0);
+      await eventually(() => application.subscribers === 0);
+      expect(followers()).toBe(1);
       const [socket] = await connected;
       return ["close", "error"].map((name) => socket.listenerCount(name));
     }

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 
 import { coatcheck, type ExpressOptions } from "@coatcheck/client/express";
 import { session } from "@coatcheck/client/express-session";
-import type { Request, RequestHandler } from "express";
+import type { Request } from "express";
 import { Server } from "socket.io";
 import { io, type ManagerOptions, type Socket } from "socket.io-client";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -12,7 +12,6 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { eventually } from "../../kit/time/eventually.ts";
 import { serve } from "./frameworks/framework.ts";
 import { onNode } from "./frameworks/http.ts";
-import { recipe, runModule } from "./manual.ts";
 import { openSite } from "./site.ts";
 
 type Transports = NonNullable<ManagerOptions["transports"]>;
@@ -23,10 +22,6 @@ const TRANSPORTS: [string, string[]][] = [
   ["WebSocket", ["websocket"]],
 ];
 
-const { useSessions } = (await runModule(recipe("sockets.ts", "socket-io.md"))) as {
-  useSessions: (server: Server, middleware: RequestHandler) => void;
-};
-
 async function start({
   use = "required",
   ...options
@@ -36,7 +31,7 @@ async function start({
   const replacement = session(sessions, { policy: "default", cookie: { secure: true } });
   const server = createServer();
   const sockets = new Server(server);
-  useSessions(sockets, { required: auth.require(), optional: auth, replacement }[use]);
+  sockets.engine.use({ required: auth.require(), optional: auth, replacement }[use]);
   for (const namespace of ["/", "/chat"]) {
     sockets.of(namespace).on("connection", (socket) => {
       socket.on("who", (reply: (who: string) => void) => {

@@ -6,10 +6,14 @@ import Koa from "koa";
 import { eventsOf, type Framework, listen, runRecipe } from "../application.ts";
 
 export const onKoa: Framework = async (application) => {
-  const { withSession, sendEvents } = await runRecipe<{
-    withSession: Koa.Middleware;
+  const { withSession } = await runRecipe<{ withSession: Koa.Middleware }>(
+    "koa.ts",
+    { sessions: application.sessions },
+    "koa.md",
+  );
+  const { sendEvents } = await runRecipe<{
     sendEvents: (ctx: unknown, source: (signal: AbortSignal) => AsyncIterable<unknown>) => void;
-  }>("koa.ts", { sessions: application.sessions }, "koa.md");
+  }>("events.ts", {}, "koa.md");
   const app = new Koa<{ coatcheck: RequestSession }>();
   app.silent = true;
   app.use(withSession).use(async (ctx) => {

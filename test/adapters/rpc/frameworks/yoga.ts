@@ -59,9 +59,9 @@ export function socketClient(
 ): Client {
   const client = createClient({
     url: url.replace("http", "ws"),
-    retryAttempts: 0,
-    // The socket stays open, so that only the end of an operation can release its follower.
-    lazyCloseTimeout: 120_000,
+    // If the adapter closes the socket of an ended session, the next socket reports the refusal.
+    retryAttempts: 1,
+    retryWait: () => Promise.resolve(),
     webSocketImpl: class extends WebSocket {
       constructor(address: string, protocol: string) {
         super(address, protocol, { headers });
