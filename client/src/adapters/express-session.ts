@@ -57,8 +57,7 @@ export function session(sessions: SessionClient, given: SessionOptions = {}): Se
     request.coatcheck = visit.coatcheck;
     request.sessionStore = options.tenantId ? storeOfTenant(store, state.sessions) : store;
     const tracker = new SessionTracker(loaded);
-    // express-socket.io-session passes a copy of the handshake, which leads to no connection.
-    if ("socket" in (request as object)) followConnection(visit, request, response);
+    followConnection(visit, request, response);
     if (!isHttpResponse(response)) {
       // A WebSocket handshake has no response to hold, so its handlers must call `save`.
       writeHeadersInTime(visit, response);

@@ -11,6 +11,9 @@ import type { Visit } from "./session-gate.ts";
 
 const EVENT_STREAM = /^\s*text\/event-stream\b/i;
 
+/** The headers of the followed Socket.IO handshakes. Socket.IO's copy of a handshake shares them. */
+const handshakes = new WeakSet<IncomingMessage["headers"]>();
+
 /** Follows an upgraded socket or a Socket.IO connection. `end` is as for `describeRequest`. */
 export function followConnection(
   visit: Visit,
@@ -21,9 +24,15 @@ export function followConnection(
   const { isTransport, method, header } = SessionActions.stateOf(visit.coatcheck).request;
   if (isTransport === true && request._query?.transport === "polling" && "hasHeader" in end) {
     followPolling(visit, request, end);
-  } else if (method === "CONNECT" || isUpgrade(request, header("upgrade"))) {
+  } else if (
+    (method === "CONNECT" || isUpgrade(request, header("upgrade"))) &&
+    "socket" in request
+  ) {
     const exchange = { request, output: end instanceof Duplex ? end : socketOf(request) };
+    if (isTransport === true) handshakes.add(request.headers);
     if (!PollingConnection.join(exchange)) follow(visit, exchange);
+  } else if (isTransport === true) {
+    warnIfUnseen(visit, request);
   } else if ((end as Partial<ServerResponse>).headersSent === true) {
     // The stream began before its session was checked, and its content type may be unreadable.
     follow(visit, { request, output: end });
@@ -38,6 +47,16 @@ export function followEventStream(
 ): void {
   if (EVENT_STREAM.test(String(contentType)))
     follow(visit, { request: response.req, output: response });
+}
+
+/** A middleware in `io.use` may get only a finished request or a copy, which leads to no socket. */
+function warnIfUnseen({ coatcheck }: Visit, { headers }: IncomingMessage): void {
+  const { userToken, context } = SessionActions.stateOf(coatcheck);
+  if (userToken === undefined || handshakes.has(headers)) return;
+  context.reporter.warnOnce(
+    "cannot close a Socket.IO connection when its session ends",
+    "register the middleware with io.engine.use",
+  );
 }
 
 /** Node sets `upgrade` only if the server listens for upgrades, and a route can take the socket too. */
@@ -62,6 +81,7 @@ function followPolling(visit: Visit, request: EngineRequest, response: ServerRes
   const isFirst = (request._query?.sid ?? "") === "";
   if (!isFirst) PollingConnection.join({ request, output: response });
   if (!isFirst || visit.coatcheck.session === undefined) return;
+  handshakes.add(request.headers);
   const connection =
     PollingConnection.startedBy(request) ?? new PollingConnection(request, response);
   visit.closeWithSession((refusal) => {

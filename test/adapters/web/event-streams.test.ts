@@ -32,6 +32,7 @@ import { afterEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { eventually } from "../../kit/time/eventually.ts";
 import { keepSending, listen, startUser, stopSending } from "./long-lived.ts";
+import { prepareOutage } from "./outage.ts";
 
 const EVENTS = { "content-type": "text/event-stream" };
 
@@ -388,7 +389,8 @@ describe("a stream that the framework pipes is closed, and its source too", () =
     (sessions: SessionClient, source: Readable) => Server | Promise<Server>
   > = {
     Fastify: async (sessions, source) => {
-      const app = await fastify().register(forFastify(sessions));
+      const app = fastify();
+      await app.register(forFastify(sessions));
       app.get("/", (_request, reply) => reply.type("text/event-stream").send(source));
       await app.ready();
       return app.server;
@@ -474,6 +476,26 @@ it("closes a stream whose headers an earlier middleware has sent", async () => {
   await ban();
 
   expect(await untilClosed(received)).toContain("open");
+});
+
+it("follows a stale session, and closes its stream if the outage lasts", async () => {
+  const { sessions, clock, begin } = await prepareOutage();
+  const token = (await sessions.create({ subject: "ada" })).token.reveal();
+  await begin(token);
+  const serve = onExpress(() => [
+    forExpress(sessions, { clock, maxStaleOnErrorMs: 300_000 }).require(),
+  ]);
+  const received = (
+    await open(serve(sessions, plain), { authorization: `Bearer ${token}` })
+  ).read();
+  expect(sessions.status().followers).toBe(1);
+
+  await eventually(async () => {
+    await clock.advance(5_000);
+    return received.isClosed;
+  });
+
+  expect(received.text).toContain("open");
 });
 
 it("closes a stream that a closed client cannot follow", async () => {

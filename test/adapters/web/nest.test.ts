@@ -16,7 +16,9 @@ import supertest from "supertest";
 import { expect, it, onTestFinished } from "vitest";
 
 import { freePort } from "../../kit/process/free-port.ts";
+import { eventually } from "../../kit/time/eventually.ts";
 import { onNode } from "./frameworks/http.ts";
+import { listen, startUser } from "./long-lived.ts";
 import { recipe, runModule } from "./manual.ts";
 import { openSite } from "./site.ts";
 
@@ -88,6 +90,31 @@ it.each([
     expect(response.body).toEqual({ statusCode, message });
   },
 );
+
+it("closes an @Sse() route at a ban, and unsubscribes from its source (P-169)", async () => {
+  const { sessions, headers, ban } = await startUser();
+  const events = new rxjs.BehaviorSubject({ data: "open" });
+  const source = `
+    import { Controller, Module, Sse } from "@nestjs/common";
+    import { NestFactory } from "@nestjs/core";
+    @Controller() class Feed { @Sse() feed() { return events; } }
+    @Module({ controllers: [Feed] }) class AppModule {}
+    export const app = await NestFactory.create(AppModule, { logger: false });
+  `;
+  const { app } = (await runModule(source, {
+    events,
+    require: (name: string) => MODULES[name],
+  })) as { app: common.INestApplication<Server> };
+  await app.use(forExpress.coatcheck(sessions).require()).init();
+  const response = await fetch(`http://127.0.0.1:${await listen(app.getHttpServer())}`, {
+    headers,
+  });
+
+  await ban();
+
+  await expect(response.text()).rejects.toThrow("terminated");
+  await eventually(() => !events.observed);
+});
 
 it("refuses with the right HTTP and gRPC statuses in NestJS, as the manual sets it up", async () => {
   const { sessions } = await openSite(onNode);

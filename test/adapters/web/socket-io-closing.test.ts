@@ -1,6 +1,7 @@
 // The middleware closes a user's Socket.IO connection, of which it sees only the requests (P-169).
 
 import { createServer } from "node:http";
+import { createRequire } from "node:module";
 
 import type { SessionClient } from "@coatcheck/client";
 import { coatcheck } from "@coatcheck/client/express";
@@ -42,9 +43,7 @@ async function start(mount: Mount, options?: Partial<ServerOptions>) {
   return { ...user, sockets, origin };
 }
 
-async function connect(mount: Mount, transports: Transports) {
-  const site = await start(mount);
-  const accepted = new Promise<Socket>((resolve) => site.sockets.on("connection", resolve));
+function dial(site: { origin: string; headers: Record<string, string> }, transports: Transports) {
   const client = io(site.origin, {
     transports,
     extraHeaders: site.headers,
@@ -54,6 +53,17 @@ async function connect(mount: Mount, transports: Transports) {
   onTestFinished(() => {
     client.close();
   });
+  return client;
+}
+
+function passOn(_request: unknown, _response: unknown, next: () => void): void {
+  next();
+}
+
+async function connect(mount: Mount, transports: Transports) {
+  const site = await start(mount);
+  const accepted = new Promise<Socket>((resolve) => site.sockets.on("connection", resolve));
+  const client = dial(site, transports);
   const socket = await accepted;
   await eventually(() => client.connected && socket.conn.transport.name === transports.at(-1));
   return { ...site, client, socket };
@@ -73,6 +83,26 @@ describe.for(TRANSPORTS)("over %s", ([, transports]) => {
     await eventually(() => !client.connected && !socket.connected);
     expect(followers()).toBe(0);
   });
+
+  it.for([true, false])(
+    "warns of express-socket.io-session unless the engine has the middleware: %s",
+    async (isOnEngine) => {
+      const warnings: string[] = [];
+      const logger = { info: () => undefined, warn: (message: string) => warnings.push(message) };
+      const site = await start(isOnEngine ? MOUNTS["the replacement"] : () => passOn);
+      const share = createRequire(import.meta.url)("express-socket.io-session") as (
+        middleware: unknown,
+      ) => () => void;
+      site.sockets.use(share(session(site.sessions, { cookie: { secure: true }, logger })));
+
+      const client = dial(site, transports);
+      await eventually(() => client.connected);
+
+      expect([warnings, site.followers()]).toEqual(
+        isOnEngine ? [[], 1] : [["cannot close a Socket.IO connection when its session ends"], 0],
+      );
+    },
+  );
 
   it("keeps the farewell of the recipe of 0.5.0", async () => {
     const { client, socket, ban, followers } = await connect(MOUNTS.auth, transports);
@@ -102,7 +132,10 @@ describe.for(TRANSPORTS)("over %s", ([, transports]) => {
       .follow()
       .signal.addEventListener("abort", () => socket.emit("bye"));
     socket.on("reply", () => seen.push("reply"));
-    client.on("bye", () => seen.push("bye") && client.emit("reply"));
+    client.on("bye", () => {
+      seen.push("bye");
+      client.emit("reply");
+    });
 
     await ban();
 

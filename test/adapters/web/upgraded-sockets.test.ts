@@ -82,7 +82,7 @@ const SERVERS = {
     const [app, auth] = [fastify(), forFastify(sessions)];
     await app.register(websocket, { options: { ...OPTIONS } }).register(auth);
     app.get("/", { websocket: true, preHandler: auth.require(rule) }, (ws, request) => {
-      handler(ws, request.coatcheck);
+      handler(ws as never, request.coatcheck);
     });
     await app.ready();
     return app.server;
