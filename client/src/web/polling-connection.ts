@@ -5,6 +5,7 @@
  * whichever cookie the later ones have, so this file groups them by the connection's id.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Server } from "node:net";
 
 import { systemClock, type Timer } from "../base/clock.ts";
 import { inBackground } from "../tracing/background.ts";
@@ -31,6 +32,7 @@ const PACKET_SEPARATOR = "\u001e";
 
 const byFirstRequest = new WeakMap<IncomingMessage, PollingConnection>();
 const byId = new Map<string | undefined, PollingConnection>();
+const observed = new WeakSet<Server>();
 
 /**
  * The requests of one connection. Its end can only be inferred, so it is also enforced: once the
@@ -62,6 +64,7 @@ export class PollingConnection {
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     byFirstRequest.set(request, this);
+    observe(request.socket.server ?? undefined);
     request.on("newListener", (event: string, listener: () => void) => {
       // Engine.IO sets `cleanup` just before it adds that listener.
       if (event === "close" && "cleanup" in request) this.#reportBrokenPoll ??= listener;
@@ -147,6 +150,21 @@ export class PollingConnection {
     this.#timer?.cancel();
     this.#timer = inBackground(() => systemClock.setTimer(delayMs, run));
   }
+}
+
+/**
+ * Also finds a connection's requests if the application runs the middleware only on handshakes. The
+ * listeners run after those of Engine.IO, which has then parsed the query but has read no message.
+ */
+function observe(server: Server | undefined): void {
+  if (server === undefined || observed.has(server)) return;
+  observed.add(server);
+  function join(request: IncomingMessage, output: Exchange["output"]): void {
+    PollingConnection.join({ request, output });
+  }
+  server.on("request", join);
+  // A first listener would stop Node from treating an upgrade as an ordinary request.
+  if (server.listenerCount("upgrade") > 0) server.on("upgrade", join);
 }
 
 /** True for a request with which the client only fetches messages. */

@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import type { SessionClient } from "@coatcheck/client";
 import { coatcheck } from "@coatcheck/client/express";
 import { session } from "@coatcheck/client/express-session";
-import type { Request } from "express";
+import type { Request, Response } from "express";
 import { Server, type ServerOptions, type Socket } from "socket.io";
 import { io, type ManagerOptions } from "socket.io-client";
 import { afterEach, describe, expect, it, onTestFinished } from "vitest";
@@ -27,6 +27,13 @@ const MOUNTS = {
   "auth.require()": (sessions) => coatcheck(sessions).require(),
   auth: (sessions) => coatcheck(sessions),
   "the replacement": (sessions) => session(sessions, { cookie: { secure: true } }),
+  "a middleware for handshakes only": (sessions) => {
+    const auth = coatcheck(sessions).require();
+    return (request: Request, response: Response, next: () => void) => {
+      if (request.url.includes("sid=")) next();
+      else auth(request, response, next);
+    };
+  },
 } satisfies Record<string, Mount>;
 
 afterEach(stopSending);
@@ -106,9 +113,11 @@ describe.for(TRANSPORTS)("over %s", ([, transports]) => {
 
   it("keeps the farewell of the recipe of 0.5.0", async () => {
     const { client, socket, ban, followers } = await connect(MOUNTS.auth, transports);
-    const { signal, close } = (socket.request as Request).coatcheck.follow();
-    socket.conn.on("close", close);
-    signal.addEventListener("abort", () => {
+    const follow = (socket.request as Request).coatcheck.follow();
+    socket.conn.on("close", () => {
+      follow.close();
+    });
+    follow.signal.addEventListener("abort", () => {
       socket.emit("bye");
       socket.conn.close(true);
     });
@@ -205,6 +214,23 @@ describe("a client that polls by hand", () => {
       expect(received).toEqual([]);
     },
   );
+
+  it("cannot continue through a router that passes it to Engine.IO later", async () => {
+    const { sockets, headers, ban } = await start(MOUNTS.auth);
+    const router = createServer((request, response) => {
+      setImmediate(() => {
+        sockets.engine.handleRequest(request, response);
+      });
+    });
+    const url = `http://127.0.0.1:${await listen(router)}/?transport=polling&EIO=4`;
+    const open = await (await fetch(url, { headers })).text();
+    const { sid } = JSON.parse(open.slice(1)) as { sid: string };
+
+    await ban();
+
+    await eventually(() => sockets.engine.clientsCount === 0, { timeoutMs: 30_000 });
+    await expect(fetch(`${url}&sid=${sid}`)).rejects.toThrow("fetch failed");
+  });
 
   it("leaves no follower if it never returns", async () => {
     const { followers } = await handshake("EIO=4", { pingInterval: 100, pingTimeout: 100 });

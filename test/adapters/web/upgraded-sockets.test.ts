@@ -82,7 +82,8 @@ const SERVERS = {
     const [app, auth] = [fastify(), forFastify(sessions)];
     await app.register(websocket, { options: { ...OPTIONS } }).register(auth);
     app.get("/", { websocket: true, preHandler: auth.require(rule) }, (ws, request) => {
-      handler(ws as never, request.coatcheck);
+      // oxlint-disable-next-line typescript/no-unsafe-class-instance-assignment -- The same class, by its CommonJS types
+      handler(ws, request.coatcheck);
     });
     await app.ready();
     return app.server;
