@@ -11,7 +11,6 @@ import type { ValidationCache } from "../cache/validation-cache.ts";
 import type { PendingValidation, ResponseVerdict } from "../cache/verdict.ts";
 import type { FollowTarget } from "../validation/validation-input.ts";
 import type { SourceEntry } from "../validation/validation.ts";
-import { mayAffect } from "./followers.ts";
 import { PacedQueue } from "./paced-queue.ts";
 
 /**
@@ -141,8 +140,9 @@ export class ExpiryTracker {
       target.kind === "subject"
         ? this.#sessions.entriesOfSubject(tenantId, target.subject)
         : this.#sessions.entriesOfPartition(revision.partition);
-    for (const tracked of affected.filter(({ snapshot }) => mayAffect(event, snapshot.session))) {
+    for (const tracked of affected) {
       const { session, issued } = tracked.snapshot;
+      if (target.kind === "tenant" && session.tenantId !== tenantId) continue;
       if (kind === "changed") this.#pollQueue.add(tracked);
       else if (endsSession(session, issued)) this.#end(tracked, "revoked", sessionEndOf(event));
     }

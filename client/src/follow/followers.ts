@@ -11,6 +11,7 @@ import { Backoff } from "../sync/backoff.ts";
 import { callService, inBackground } from "../tracing/background.ts";
 import type { Validation, ValidationResult } from "../validation/validation.ts";
 import type { AttributeListener } from "./attribute-listener.ts";
+import { FollowerIndex } from "./follower-index.ts";
 import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.ts";
 import { UnprovenPartitions } from "./unproven-partitions.ts";
 
@@ -91,8 +92,7 @@ export class Followers {
   readonly #options: FollowersOptions;
   readonly #sessionCheck: SessionCheck;
   readonly #unproven = new UnprovenPartitions();
-  readonly #bySession = new Map<string, Set<Follower>>();
-  #count = 0;
+  readonly #index = new FollowerIndex<Follower>();
   #isClosed = false;
 
   constructor(options: FollowersOptions) {
@@ -101,7 +101,7 @@ export class Followers {
   }
 
   get count(): number {
-    return this.#count;
+    return this.#index.size;
   }
 
   /**
@@ -116,7 +116,7 @@ export class Followers {
       controller.abort({ kind: "invalid", outcome: isNone ? "no-token" : "malformed" });
       return { signal: controller.signal, close: () => undefined };
     }
-    if (this.#isClosed || this.#count >= this.#options.followersMax) {
+    if (this.#isClosed || this.count >= this.#options.followersMax) {
       const reason = this.#isClosed ? "closed" : "too-many-calls";
       controller.abort({ kind: "unavailable", reason });
       return { signal: controller.signal, close: () => undefined };
@@ -139,7 +139,7 @@ export class Followers {
       minRevision: undefined,
       listener,
     };
-    this.#add(follower);
+    this.#index.add(follower);
     this.#check(follower);
     return {
       signal: controller.signal,
@@ -166,7 +166,7 @@ export class Followers {
     const leases = this.#options.partitions().map(({ lease }) => lease);
     const unproven = this.#unproven.find(leases, leaseCheck);
     if (unproven.size === 0) return;
-    for (const follower of this.#all()) {
+    for (const follower of this.#index.all()) {
       if (!unproven.has(partitionOf(follower.sessionId))) continue;
       this.#end(follower, { kind: "unavailable", reason: "timeout" });
     }
@@ -175,21 +175,14 @@ export class Followers {
   /** Removes all followers without aborting their signals. */
   close(): void {
     this.#isClosed = true;
-    for (const follower of this.#all()) this.#remove(follower);
+    for (const follower of this.#index.all()) this.#remove(follower);
   }
 
   #onEvent(event: RevocationEvent): void {
-    const { target } = event;
-    if (target.kind === "session") {
-      for (const follower of [...(this.#bySession.get(target.sessionId) ?? [])]) {
-        this.#onSessionEvent(follower, event);
-      }
-      return;
-    }
-    // The cache has already applied the cutoff, so rechecks of unaffected sessions are cache hits.
-    for (const follower of this.#all()) {
-      if (partitionOf(follower.sessionId) !== event.revision.partition) continue;
-      if (mayAffect(event, follower.session)) this.#checkAfter(follower, event);
+    for (const follower of this.#index.match(event)) {
+      if (event.target.kind === "session") this.#onSessionEvent(follower, event);
+      // The cache has already applied the cutoff, so rechecks of unaffected sessions are cache hits.
+      else this.#checkAfter(follower, event);
     }
   }
 
@@ -213,7 +206,7 @@ export class Followers {
   #recheckPartitions(partitions: ReadonlySet<number>): void {
     const { randomness } = this.#options;
     const boundMs = this.#options.boundMs();
-    for (const follower of this.#all()) {
+    for (const follower of this.#index.all()) {
       const partition = partitionOf(follower.sessionId);
       if (!partitions.has(partition)) continue;
       markOutdated(follower);
@@ -237,7 +230,7 @@ export class Followers {
 
   #check(follower: Follower): void {
     markOutdated(follower);
-    if (follower.check !== "none" || !this.#has(follower)) return;
+    if (follower.check !== "none" || !this.#index.has(follower)) return;
     follower.check = "running";
     inBackground(() => {
       this.#recheck(follower).catch(() => {
@@ -248,19 +241,23 @@ export class Followers {
 
   async #recheck(follower: Follower): Promise<void> {
     const result = await this.#sessionCheck.run(follower);
+    const { validation } = result;
+    if (validation.kind === "valid" && validation.session.subject !== follower.session?.subject) {
+      for (const missed of this.#index.identify(follower, validation.session))
+        this.#checkAfter(follower, missed);
+    }
     const isOutdated = follower.check === "outdated";
     follower.check = "none";
-    if (!this.#has(follower)) return;
+    if (!this.#index.has(follower)) return;
     if (isOutdated) {
       this.#check(follower);
       return;
     }
-    const { validation } = result;
     switch (validation.kind) {
       case "valid":
         follower.listener?.onChecked(result.isByFamily ? undefined : validation.session.attributes);
         // The listener may have closed the follower.
-        if (this.#has(follower)) this.#onValid(follower, validation, result);
+        if (this.#index.has(follower)) this.#onValid(follower, validation, result);
         break;
       case "invalid":
         this.#end(follower, validation);
@@ -344,26 +341,9 @@ export class Followers {
     });
   }
 
-  #all(): readonly Follower[] {
-    return [...this.#bySession.values()].flatMap((followers) => [...followers]);
-  }
-
-  #has(follower: Follower): boolean {
-    return this.#bySession.get(follower.sessionId)?.has(follower) === true;
-  }
-
-  #add(follower: Follower): void {
-    const followers = this.#bySession.get(follower.sessionId) ?? new Set();
-    this.#bySession.set(follower.sessionId, followers.add(follower));
-    this.#count += 1;
-  }
-
   #remove(follower: Follower): void {
-    const followers = this.#bySession.get(follower.sessionId);
-    if (followers?.delete(follower) !== true) return;
-    if (followers.size === 0) this.#bySession.delete(follower.sessionId);
+    this.#index.delete(follower);
     follower.timer?.cancel();
-    this.#count -= 1;
   }
 }
 
@@ -375,14 +355,4 @@ function deadlineMs({ idleExpiresAtMs, absoluteExpiresAtMs }: Session): number {
 /** Marks a recheck in flight as outdated, so that it is repeated. */
 function markOutdated(follower: Follower): void {
   if (follower.check === "running") follower.check = "outdated";
-}
-
-/**
- * True if an event for a group of sessions may affect this session, or if the session is not yet
- * known.
- */
-export function mayAffect(event: RevocationEvent, session: Session | undefined): boolean {
-  if (session === undefined || event.target.kind === "all") return true;
-  if (event.tenantId !== session.tenantId) return false;
-  return event.target.kind !== "subject" || event.target.subject === session.subject;
 }
