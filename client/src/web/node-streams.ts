@@ -9,7 +9,7 @@ import { isHandlerNotified } from "./request-follower.ts";
 import { SessionActions } from "./session-actions.ts";
 import type { Visit } from "./session-gate.ts";
 
-const EVENT_STREAM = /^\s*text\/event-stream\b/i;
+export const EVENT_STREAM = /^\s*text\/event-stream\b/i;
 
 /** The headers of the followed Socket.IO handshakes. Socket.IO's copy of a handshake shares them. */
 const handshakes = new WeakSet<IncomingMessage["headers"]>();
