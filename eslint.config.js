@@ -39,7 +39,7 @@ const FORBIDDEN_PACKAGES = {
     [`${GRPC}|${WIRE}`, "Only client/src/transport knows grpc-js and generated types"],
     [TIMERS, "Take a Clock"],
   ],
-  "client/src/{transport/**/*,adapters/grpc}.ts": [
+  "client/src/{transport/**/*,adapters/grpc,web/grpc-stream}.ts": [
     [SERVER, "The client never imports the server"],
     [TIMERS, "Take a Clock"],
   ],

@@ -13,7 +13,7 @@ import { errorClassOf } from "../base/errors.ts";
 import { argumentError } from "../base/invalid-argument.ts";
 import type { SessionClient } from "../session-client.ts";
 import { inCallerTrace } from "../tracing/spans.ts";
-import { abortable, followRequest, unlessAborted } from "../web/follow-stream.ts";
+import { abortable, unlessAborted } from "../web/follow-stream.ts";
 import type { GateRequest } from "../web/gate-context.ts";
 import type { GateOptions, Rule } from "../web/gate-options.ts";
 import { SessionRefusal } from "../web/refusal.ts";
@@ -73,8 +73,8 @@ export function coatcheckOf(
 
 /**
  * Creates the Connect server interceptor. It converts a `SessionRefusal` to a `ConnectError`, and
- * ends a streaming call when its session ends. Throws an `InvalidArgumentError` for an unknown or
- * invalid option.
+ * ends a user's streaming call when its session ends. Throws an `InvalidArgumentError` for an
+ * unknown or invalid option.
  *
  * The `interceptors` of `router.service` or `router.rpc` replace the server's. Add this interceptor
  * to each such list, or those methods respond without a token.
@@ -106,11 +106,10 @@ export function coatcheck(
       const refusal = isPending(checked) ? await checked : checked;
       if (refusal !== undefined) throw refusal;
       request.contextValues.set(CALL, call);
-      const isFollowed = request.stream && visit.coatcheck.session !== undefined;
-      const followed = isFollowed ? follow(request, visit.coatcheck, rule) : undefined;
+      const followed = request.stream ? follow(request, visit, rule) : undefined;
       const response = await (followed === undefined
         ? runHandler(visit.coatcheck, next, request)
-        : unlessAborted(followed.signal, () => runHandler(visit.coatcheck, next, followed)));
+        : unlessAborted(followed.signal, () => runHandler(visit.coatcheck, next, followed.request)));
       if (!response.stream) {
         writeHeaders(call, response.header);
         return response;
@@ -137,14 +136,24 @@ function describeCall(native: UnaryRequest | StreamRequest): GateRequest<typeof 
   };
 }
 
-/** Returns a request whose signal and messages also end with the session. */
-function follow(request: StreamRequest, caller: RequestSession, rule?: Rule): StreamRequest {
-  const { signal } = followRequest(caller, request.signal);
+/** Returns a request that also ends with the user's session, and the signal that ends the call. */
+function follow(
+  request: StreamRequest,
+  visit: Visit,
+  rule?: Rule,
+): { readonly request: StreamRequest; readonly signal: AbortSignal } {
+  const closed = new AbortController();
+  visit.closeWithSession(closed.abort.bind(closed));
+  const ended = AbortSignal.any([request.signal, closed.signal]);
+  const hasSession = visit.coatcheck.session !== undefined;
+  // Without a session, the handler decides what a deadline or a shutdown means, as in plain Connect.
+  const signal = hasSession ? ended : closed.signal;
   async function* messages(): StreamRequest["message"] {
     yield* abortable(request.message, signal);
-    if (request.method.methodKind === "server_streaming") await requireAgain(caller, rule);
+    if (hasSession && request.method.methodKind === "server_streaming")
+      await requireAgain(visit.coatcheck, rule);
   }
-  return { ...request, signal, message: messages() };
+  return { request: { ...request, signal: ended, message: messages() }, signal };
 }
 
 /** Connect sends the headers with the first message, so a handler can log in before that. */

@@ -15,10 +15,12 @@ import { argumentError } from "../base/invalid-argument.ts";
 import type { SessionClient } from "../session-client.ts";
 import { inCallerTrace } from "../tracing/spans.ts";
 import { interruptions } from "../web/follow-stream.ts";
-import type { GateRequest } from "../web/gate-context.ts";
+import type { GateContext, GateRequest } from "../web/gate-context.ts";
 import type { GateOptions, Rule } from "../web/gate-options.ts";
+import { GrpcStream } from "../web/grpc-stream.ts";
 import { SessionRefusal } from "../web/refusal.ts";
 import { RequestEnd } from "../web/request-end.ts";
+import { isHandlerNotified } from "../web/request-follower.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.ts";
@@ -66,7 +68,10 @@ const admitted = new RequestSlot<RequestSession>();
 /** The functions that fail response streams, until `coatcheckOf` has seen the handler's call. */
 const unwatched = new WeakMap<RequestSession, (refusal: SessionRefusal) => void>();
 
-/** Sends the refusal if it destroyed the call, as `pipeline` does. grpc-js would send no status. */
+/**
+ * Sends the refusal of `followStream` if it destroyed the call, as `pipeline` does. grpc-js would
+ * send no status, and the interceptor does not end every call, such as a guest's.
+ */
 function watchDestruction(call: Writable & { cancelled?: boolean }, caller: RequestSession): void {
   const fail = unwatched.get(caller);
   if (!unwatched.delete(caller)) return;
@@ -116,7 +121,8 @@ export function toStatus(error: unknown): StatusObject {
 
 /**
  * Creates the gRPC server interceptor. It reads the token from the `authorization` metadata, or
- * from `cookie` for gRPC-Web. Throws an `InvalidArgumentError` for an unknown or invalid option.
+ * from `cookie` for gRPC-Web, and ends a user's streaming call when its session ends. Throws an
+ * `InvalidArgumentError` for an unknown or invalid option.
  */
 export function coatcheck(
   sessions: SessionClient,
@@ -145,26 +151,23 @@ export function coatcheck(
           unanswered = visit;
           return andThen(refusalOf(visit, rule), (refusal) => {
             if (refusal !== undefined) throw refusal;
-            return visit.coatcheck;
+            return visit;
           });
         }),
       );
-      return andThen(checked, (coatcheck) => {
+      return andThen(checked, (visit) => {
         if (ended.hasEnded) return;
-        caller = coatcheck;
+        caller = visit.coatcheck;
         attach(metadata, caller);
         if (responseStream) unwatched.set(caller, fail);
+        if (stream !== undefined) closeWithSession(visit, incoming, stream);
         runHandler(caller, next, metadata);
       });
     }
 
     function fail(error: unknown): void {
       intercepted.sendStatus(toStatus(error));
-      if (error instanceof SessionRefusal) return;
-      gate.reporter.log(
-        "the session check of a gRPC call threw an error; the call failed with INTERNAL",
-        { error: errorClassOf(error) },
-      );
+      if (!(error instanceof SessionRefusal)) logFailure(gate, error);
     }
 
     const intercepted: ServerInterceptingCall = new ServerInterceptingCall(call, {
@@ -192,8 +195,23 @@ export function coatcheck(
         next(metadata === response.metadata ? response : { ...response, metadata });
       },
     });
-    return intercepted;
+    const isStreaming = requestStream || responseStream;
+    const stream = isStreaming ? new GrpcStream(intercepted, requestStream) : undefined;
+    return stream ?? intercepted;
   };
+}
+
+function logFailure({ reporter }: GateContext<IncomingCall>, error: unknown): void {
+  reporter.log("the session check of a gRPC call threw an error; the call failed with INTERNAL", {
+    error: errorClassOf(error),
+  });
+}
+
+function closeWithSession(visit: Visit, request: GateRequest<unknown>, stream: GrpcStream): void {
+  visit.closeWithSession((refusal) => {
+    if (isHandlerNotified(request)) stream.closeAfterFarewell(toStatus(refusal));
+    else stream.close(toStatus(refusal));
+  });
 }
 
 function withHeadersOf(visit: Visit, metadata: Metadata): Metadata {

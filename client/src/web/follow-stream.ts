@@ -7,6 +7,12 @@ import { followToken } from "./request-follower.ts";
 import type { RequestSession } from "./request-session.ts";
 import { SessionActions } from "./session-actions.ts";
 
+/**
+ * How many messages a handler may still send after it has learned of its session's end. The limit
+ * exceeds the buffer of a Node stream, behind which its farewell may wait.
+ */
+export const FAREWELL_MESSAGES_MAX = 64;
+
 /** The refusal that interrupted a request's followed streams. */
 export const interruptions = new WeakMap<RequestSession, SessionRefusal>();
 
@@ -41,10 +47,9 @@ function keepCallOpen<Item>(items: AsyncIterable<Item>): AsyncIterable<Item> {
 
 /**
  * Follows the request's session until the returned controller aborts. It aborts by itself when the
- * request ends, with the reason of `ended` if given, and with a `SessionRefusal` when the session
- * ends.
+ * request ends, and with a `SessionRefusal` when the session ends.
  */
-export function followRequest(coatcheck: RequestSession, ended?: AbortSignal): AbortController {
+function followRequest(coatcheck: RequestSession): AbortController {
   const state = SessionActions.stateOf(coatcheck);
   const controller = new AbortController();
   function interrupt(refusal: SessionRefusal): void {
@@ -55,8 +60,8 @@ export function followRequest(coatcheck: RequestSession, ended?: AbortSignal): A
     interrupt(state.refuse());
     return controller;
   }
-  const removeListener = onAbort(ended ?? endOf(state.request), () => {
-    controller.abort(ended?.reason);
+  const removeListener = onAbort(endOf(state.request), () => {
+    controller.abort();
   });
   if (controller.signal.aborted) return controller;
   const follow = followToken(state);

@@ -103,7 +103,7 @@ describe("the manual's grpc-js service", () => {
   it("ends every stream as unavailable if an outage lasts", async () => {
     const { open, bearer, followers, outage, server } = await start({}, IMPATIENT);
     const streams = [open("upload", bearer), open("feed", bearer), open("chat", bearer)];
-    await eventually(() => followers() === 4);
+    await eventually(() => followers() === 3);
 
     await outage();
 

@@ -1,3 +1,5 @@
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { StringValueSchema } from "@bufbuild/protobuf/wkt";
 import type { SessionClient } from "@coatcheck/client";
 import { coatcheckOf } from "@coatcheck/client/grpc";
 import {
@@ -19,12 +21,13 @@ export interface Text {
   readonly value: string;
 }
 
+/** The messages are those of Connect's service, so that one client can call every server. */
 function encode({ value }: Text): Uint8Array {
-  return Buffer.from(value);
+  return Buffer.from(toBinary(StringValueSchema, create(StringValueSchema, { value })));
 }
 
 function decode(bytes: Uint8Array): Text {
-  return { value: Buffer.from(bytes).toString() };
+  return { value: fromBinary(StringValueSchema, bytes).value };
 }
 
 function method<In extends boolean, Out extends boolean>(name: string, input: In, output: Out) {
