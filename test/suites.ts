@@ -25,8 +25,8 @@ const LENGTHY = [
     "generated/ slow-old-store copies repeated-login demotion socket-activity",
   ),
   ...within("adapters/", "express-session/moving oidc/token-refresher web/own-writes web/stale"),
-  ...within("adapters/web/", "event-streams upgraded-sockets socket-io-closing"),
-  ...within("adapters/rpc/", "traces uploads frameworks"),
+  ...within("adapters/web/", "event-streams upgraded-sockets socket-io-closing fetch-closing"),
+  ...within("adapters/rpc/", "traces uploads frameworks closing grpc-closing"),
   ...within("unit/client/", "cache/guarantee.property transport/validations.property"),
   ...["unit/server/revocations/log/revocation-hub", "store/contract/sequences", "kit/deployment/"],
 ];

@@ -1,8 +1,15 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { Readable } from "node:stream";
+
+import { RelayedBody } from "./fetch-body.ts";
 import { headerReader, peekForm } from "./fetch-messages.ts";
 import { copyResponse } from "./fetch-response.ts";
 import type { GateRequest } from "./gate-context.ts";
 import { nodeAddressOf, onNodeEnd } from "./node-http.ts";
+import { followConnection, followEventStream } from "./node-streams.ts";
 import { RequestEnd } from "./request-end.ts";
+import { isHandlerNotified } from "./request-follower.ts";
+import { SessionActions } from "./session-actions.ts";
 import type { Visit } from "./session-gate.ts";
 
 /** A Fetch API request as a `GateRequest`. It ends when the response body has been sent. */
@@ -46,9 +53,39 @@ export class FetchRequest implements GateRequest<Request> {
       this.native.headers.has("upgrade") && response.status === 200 && response.body === null;
     const mayFollow = visit.coatcheck.session !== undefined || this.#ending.hasListeners;
     const onEnd = mayFollow && !isUpgraded ? this.end : undefined;
-    const copy = copyResponse(response, { request: this.native, visit, onEnd });
+    const copy = copyResponse(response, { incoming: this, visit, onEnd });
+    if (isUpgraded) this.#followSocket(visit);
     // The body of a HEAD response may never be read, so end the request now.
     if (this.method === "HEAD") this.end();
     return copy;
   }
+
+  /** Ends a stream of server-sent events with the user's session. Returns the body to send. */
+  followEvents(visit: Visit, body: ReadableStream<Uint8Array>): ReadableStream<Uint8Array> {
+    if (SessionActions.stateOf(visit.coatcheck).userToken === undefined) return body;
+    const { outgoing } = nodeBindingsOf(this.#env);
+    // Only the server's own response can also stop an upload, and drop a peer that does not read.
+    if (outgoing !== undefined) {
+      followEventStream(visit, outgoing, "text/event-stream");
+      return body;
+    }
+    const relayed = new RelayedBody(body);
+    visit.closeWithSession((refusal) => {
+      if (isHandlerNotified(this)) relayed.closeAfterFarewell(this.native, refusal);
+      else relayed.close(this.native, refusal);
+    });
+    return relayed.stream;
+  }
+
+  /** Only Hono's helpers for Node pass the socket, with a request that has no response. */
+  #followSocket(visit: Visit): void {
+    const { incoming, outgoing } = nodeBindingsOf(this.#env);
+    if (incoming !== undefined && outgoing === undefined)
+      followConnection(visit, incoming, incoming.socket);
+  }
+}
+
+function nodeBindingsOf(env: unknown): { incoming?: IncomingMessage; outgoing?: ServerResponse } {
+  const bindings = Object(env) as { incoming?: IncomingMessage };
+  return bindings.incoming instanceof Readable ? bindings : {};
 }

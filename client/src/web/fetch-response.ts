@@ -1,4 +1,6 @@
-import { hasHeader, isHeaderRecord, withHeadersOf } from "./header-record.ts";
+import { RelayedBody } from "./fetch-body.ts";
+import { hasHeader, headerOf, isHeaderRecord, withHeadersOf } from "./header-record.ts";
+import { EVENT_STREAM } from "./node-streams.ts";
 import type { Visit } from "./session-gate.ts";
 
 /** The key under which Node's web streams have the promise of their end, for `stream.finished`. */
@@ -13,7 +15,11 @@ type Body = ReadableStream<Uint8Array> & { readonly [CLOSED]?: { promise?: Promi
 type Stored = readonly [number, Response["body"], unknown];
 
 interface Delivery {
-  readonly request: Request;
+  readonly incoming: {
+    readonly native: Request;
+    /** Returns the body to send instead of a stream of server-sent events. */
+    followEvents(visit: Visit, body: Body): Body;
+  };
   readonly visit: Visit;
   /** Is called when the body is complete, has failed or is no longer wanted. */
   readonly onEnd: (() => void) | undefined;
@@ -31,9 +37,14 @@ const originals = new WeakMap<Request | Response, WeakMap<Body, Response>>();
  * Returns a copy of a response with the visit's headers. The original's may be immutable, or shared
  * with other requests. The copy has the same body, so a server frames it as it would the original.
  */
-export function copyResponse(response: Response, { request, visit, onEnd }: Delivery): Response {
+export function copyResponse(response: Response, { incoming, visit, onEnd }: Delivery): Response {
+  const request = incoming.native;
   const stored = storedArguments(response);
-  const body = watch(stored === undefined ? response.body : stored[1], onEnd);
+  const source = stored === undefined ? response.body : stored[1];
+  const isEvents = typeof source?.getReader === "function" && isEventStream(response, stored);
+  // Hono's class cannot return this once the body is locked.
+  if (isEvents) Reflect.get(response, "statusText");
+  const body = watch(isEvents ? incoming.followEvents(visit, source) : source, onEnd);
   const given = stored && (stored[2] ?? (typeof body === "string" ? TEXT_HEADERS : undefined));
   const isPlain = isHeaderRecord(given) && hasHeader(given, "content-type");
   const record = isPlain ? withHeadersOf(visit, given) : undefined;
@@ -50,6 +61,14 @@ export function copyResponse(response: Response, { request, visit, onEnd }: Deli
     retain(request, body, response);
   }
   return copy;
+}
+
+/** Reading `headers` would make Hono's class convert a stored record. */
+function isEventStream(response: Response, stored: Stored | undefined): boolean {
+  const given = stored?.[2];
+  const name = "content-type";
+  const type = isHeaderRecord(given) ? headerOf(given, name) : response.headers.get(name);
+  return EVENT_STREAM.test(String(type));
 }
 
 /**
@@ -106,14 +125,7 @@ function watch(body: Body | null, onEnd?: () => void): Body | null {
     return body;
   }
   if (!IS_DENO && body[CLOSED]?.promise?.then(onEnd, onEnd) !== undefined) return body;
-  const reader = body.getReader();
+  const { reader, stream } = new RelayedBody(body);
   reader.closed.then(onEnd, onEnd);
-  return new ReadableStream<Uint8Array>({
-    async pull(stream) {
-      const { done, value } = await reader.read();
-      if (done) stream.close();
-      else stream.enqueue(value);
-    },
-    cancel: reader.cancel.bind(reader),
-  });
+  return stream;
 }
