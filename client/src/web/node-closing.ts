@@ -17,22 +17,36 @@ export interface Exchange {
   readonly output: ServerResponse | Duplex;
 }
 
-/**
- * Closes the exchange as if the peer had disconnected, which every handler must expect. After a
- * regular end, a handler's next write would be an error, and an upload would continue.
- */
+/** Closes the exchange as if the peer had disconnected, which every handler must expect. */
 export function disconnect({ request, output }: Exchange, refusal?: SessionRefusal): void {
   output.destroy();
   // HTTP/2 would end the body as if it were complete, and HTTP/1 would deliver what it has buffered.
   if (hasUnreadBody(request)) request.on("error", ignore).destroy(refusal);
 }
 
+/** Closes the exchange now. A response ends regularly if it can, so that the peer logs no error. */
+export function closeAtOnce(exchange: Exchange, refusal: SessionRefusal): void {
+  const { request, output } = exchange;
+  if ("push" in output || isUploading(request)) {
+    disconnect(exchange, refusal);
+    return;
+  }
+  const { socket } = request;
+  const { bytesRead } = socket;
+  endAndMute(output);
+  systemClock.setTimer(FAREWELL_MS, () => {
+    if (!output.writableFinished) disconnect(exchange, refusal);
+    // Some handlers stop only when the socket closes. The peer may be using it for another request.
+    else if (request.httpVersionMajor === 1 && socket.bytesRead === bytesRead) socket.destroy();
+  });
+}
+
 /** Stops the peer's messages at once, and closes the exchange after the handler's last message. */
 export function closeAfterFarewell(exchange: Exchange, refusal: SessionRefusal): void {
   const { request, output } = exchange;
-  const isUploading = hasUnreadBody(request) && !request.complete;
+  const hasUpload = isUploading(request);
   if ("push" in output) discardInput(output);
-  else if (isUploading) request.push = () => false;
+  else if (hasUpload) request.push = () => false;
   function endOutput(): void {
     // The last message may be behind others in a stream that waits for the peer.
     if (output.writableNeedDrain && output.listenerCount("drain") > 0)
@@ -46,12 +60,16 @@ export function closeAfterFarewell(exchange: Exchange, refusal: SessionRefusal):
   finished(output, () => {
     ending.cancel();
     deadline.cancel();
-    if (isUploading) disconnect(exchange, refusal);
+    if (hasUpload) disconnect(exchange, refusal);
   });
 }
 
 function hasUnreadBody(request: IncomingMessage): boolean {
   return request.method !== "GET" && !request.readableEnded;
+}
+
+function isUploading(request: IncomingMessage): boolean {
+  return hasUnreadBody(request) && !request.complete;
 }
 
 /** Keeps reading, because closing a socket with unread data resets it, which can lose its output. */

@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
 
-import { closeAfterFarewell, disconnect, type Exchange } from "./node-closing.ts";
+import { closeAfterFarewell, closeAtOnce, type Exchange } from "./node-closing.ts";
 import { type EngineRequest, PollingConnection } from "./polling-connection.ts";
 import { isHandlerNotified } from "./request-follower.ts";
 import { SessionActions } from "./session-actions.ts";
@@ -73,7 +73,7 @@ function socketOf(request: IncomingMessage & { stream?: Duplex }): Duplex {
 function follow(visit: Visit, exchange: Exchange): void {
   visit.closeWithSession((refusal) => {
     if (hasFarewell(visit) || exchange.output.writableEnded) closeAfterFarewell(exchange, refusal);
-    else disconnect(exchange, refusal);
+    else closeAtOnce(exchange, refusal);
   });
 }
 

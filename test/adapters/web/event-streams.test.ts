@@ -157,16 +157,18 @@ describe.for(Object.entries(SERVERS))("%s", ([, serve]: [string, Serve]) => {
     const server = serve(sessions, (response, coatcheck) => {
       response.on("close", () => closed.push(coatcheck.session?.subject));
       response.req.on("close", () => closed.push(coatcheck.session?.subject));
+      response.req.socket.on("close", () => closed.push(coatcheck.session?.subject));
       plain(response);
     });
-    const received = (await open(server, headers)).read();
+    const { response, read } = await open(server, { ...headers, connection: "keep-alive" });
+    const received = read();
     expect(followers()).toBe(1);
 
     await ban();
 
     await untilClosed(received);
-    await eventually(() => closed.length === 2);
-    expect([closed, followers()]).toEqual([["ada", "ada"], 0]);
+    await eventually(() => closed.length === 3);
+    expect([response.complete, closed, followers()]).toEqual([true, ["ada", "ada", "ada"], 0]);
   });
 
   it("keeps the stream of a route with follow: false", async () => {
@@ -280,6 +282,15 @@ describe.for(Object.entries({ ...SERVERS, ...COMPRESSED }))(
     });
   },
 );
+
+it.for(Object.entries(COMPRESSED))("ends a plain handler's stream with %s", async ([, serve]) => {
+  const { sessions, headers, ban } = await startUser();
+  const received = (await open(serve(sessions, plain), headers)).read();
+
+  await ban();
+
+  expect(await eventually(() => received.isClosed)).toBe(true);
+});
 
 describe("a slow reader", () => {
   const BACKLOG = randomBytes(8_000_000).toString("hex");

@@ -112,7 +112,7 @@ it("closes an @Sse() route at a ban, and unsubscribes from its source (P-169)", 
 
   await ban();
 
-  await expect(response.text()).rejects.toThrow("terminated");
+  expect(await response.text()).toContain("data: open");
   await eventually(() => !events.observed);
 });
 
