@@ -109,7 +109,9 @@ export function coatcheck(
       const followed = request.stream ? follow(request, visit, rule) : undefined;
       const response = await (followed === undefined
         ? runHandler(visit.coatcheck, next, request)
-        : unlessAborted(followed.signal, () => runHandler(visit.coatcheck, next, followed.request)));
+        : unlessAborted(followed.signal, () =>
+            runHandler(visit.coatcheck, next, followed.request),
+          ));
       if (!response.stream) {
         writeHeaders(call, response.header);
         return response;

@@ -118,4 +118,3 @@ export class KnownPosition implements Arrivals {
     return sentAt === undefined || ageMs(sentAt, now) > this.#options.boundMs();
   }
 }
-

@@ -46,7 +46,7 @@ export interface ClientStatus {
   readonly tombstones: number;
   /** The number of validations that are waiting for the authority. */
   readonly inFlight: number;
-  /** The number of connections whose session is being watched with `follow`. */
+  /** The number of connections whose session an adapter or `follow` watches. */
   readonly followers: number;
   /** The state of each of the 16 partitions of the revocation log. */
   readonly partitions: readonly PartitionStatus[];

@@ -129,7 +129,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
     kind: "gauge",
     unit: "{session}",
     meaning:
-      "Long-lived connections, such as WebSockets, whose session is being watched with `follow()`",
+      "Long-lived connections, such as WebSockets, whose session an adapter or `follow()` watches",
     read: ({ followers }) => [[followers]],
   },
   {

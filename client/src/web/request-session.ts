@@ -111,9 +111,10 @@ export interface RequestSession {
    */
   recover(): Promise<Session>;
   /**
-   * Returns a signal that aborts when the session ends, for server-sent events and WebSockets. The
-   * adapter stops watching when the response or its connection closes. After that, this method
-   * returns a signal that has already aborted. Under Socket.IO, call `close()` on disconnection.
+   * Returns a signal that aborts when the session ends, before the adapter closes the request's
+   * stream or socket. Use it to send a last message, or to end another kind of response. The adapter
+   * stops watching when the response or its connection closes. After that, this method returns a
+   * signal that has already aborted.
    */
   follow(options?: FollowOptions): Follow;
   /**

@@ -200,7 +200,10 @@ describe("a login", () => {
         outcome.resolve(caller?.login({ subject: "ada" }));
       }
     }
-    const port = await listenDuringTest(createServer((...args) => void respond(...args)));
+    const server = createServer((incoming, response) => {
+      respond(incoming, response).catch(outcome.reject);
+    });
+    const port = await listenDuringTest(server);
 
     const socket = connectTcp(port, "127.0.0.1");
     socket.write("GET /login HTTP/1.1\r\nhost: a\r\n\r\nGET /reset HTTP/1.1\r\nhost: a\r\n\r\n");
@@ -241,7 +244,10 @@ describe("reset, then log in", () => {
       (sessions, route) => (incoming, response) => {
         forNode(sessions)
           .open(incoming, response)
-          .then((caller) => caller && route(caller, incoming, response), expect.fail);
+          .then((caller) => {
+            route(caller ?? expect.fail(), incoming, response);
+          })
+          .catch(() => response.destroy());
       },
     ],
     ...Object.entries({ Express: forExpress, "the express-session replacement": session }).map(
