@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
+import { isPending } from "../base/awaitable.ts";
 import { errorClassOf } from "../base/errors.ts";
 import type { SessionClient } from "../session-client.ts";
 import { runBodyEventsInHandler } from "../web/body-events.ts";
@@ -80,11 +81,13 @@ export function coatcheck(
       return visit.coatcheck;
     },
     async open(request, response, rule) {
-      const visit = await enterVisit(gate, describeRequest(request, response));
+      const entered = enterVisit(gate, describeRequest(request, response));
+      const visit = isPending(entered) ? await entered : entered;
       runBodyEventsInHandler(visit.coatcheck, request);
       writeHeadersInTime(visit, response);
       followConnection(visit, request, response);
-      const refusal = await refusalOf(visit, rule === undefined ? rule : readRule(rule));
+      const checked = refusalOf(visit, rule === undefined ? rule : readRule(rule));
+      const refusal = isPending(checked) ? await checked : checked;
       if (refusal === undefined) return visit.coatcheck;
       refuseRequest(refusal, request, response);
       return undefined;

@@ -110,8 +110,8 @@ export class VisitState<Native> {
   readonly #cookieHeader: string | undefined;
   /** The session version that the calling service saw. */
   readonly #forwardedVersion: number | undefined;
-  /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
-  #reusable: { readonly validation: Validation; readonly calledAt: Instant } | undefined;
+  /** The result of `validate`, for as long as a guard may reuse it. */
+  #reusable: Validation | undefined;
   /** When a call to the authority last ended in a stale result. */
   #staleAt: Instant | undefined;
 
@@ -208,15 +208,15 @@ export class VisitState<Native> {
    * result must also still be within its lease, because synchronous code can take any time.
    */
   get justValidated(): Session | undefined {
-    const { validation } = this;
-    if (this.#reusable?.validation !== validation || validation.kind !== "valid") return undefined;
-    const elapsedMs = ageMs(this.#reusable.calledAt, instantOf(this.context.clock));
+    const { validation, arrival } = this;
+    if (this.#reusable !== validation || validation.kind !== "valid") return undefined;
+    // The request arrived before the call, so the call needs no reading of the clocks.
+    const elapsedMs = (arrival && this.context.arrivals?.ageOf(arrival)) ?? Infinity;
     return elapsedMs < validation.holdsForMs ? validation.session : undefined;
   }
 
   /** Validates the token with the request's binding. This is activity, unless the request is passive. */
   validate(): Awaitable<void> {
-    const calledAt = instantOf(this.context.clock);
     const { token = "", binding } = this;
     const versionHint =
       this.cookies === undefined
@@ -232,7 +232,7 @@ export class VisitState<Native> {
     return andThen(this.#validate(options, this.staleMaxMs), (validation) => {
       this.validation = validation;
       if (validation.kind === "valid") this.admitted = { token, session: validation.session };
-      this.#reusable = { validation, calledAt };
+      this.#reusable = validation;
       atEndOfTurn(() => (this.#reusable = undefined));
     });
   }
