@@ -91,13 +91,28 @@ describe("a login's own updateSubject", () => {
   });
 });
 
+it("a marker is not excused by a predecessor's own revocations, as an SDK of 0.5.0 sends them", async () => {
+  const { sessions } = await start();
+  const { token, session } = await sessions.create({ subject: "ada" });
+  const loginMarker = await sessions.beginLogin();
+  await sessions.revoke({ token }, { reason: "replaced", initiatingEntity: "user" });
+  const { revision = expect.fail() } = await sessions.revokeSubject("ada");
+  const continued = { token, baseVersion: session.version, continuesLogin: true };
+  const predecessor = { ...continued, ownRevocations: [revision] };
+
+  await expect(sessions.create({ subject: "ada", loginMarker, predecessor })).rejects.toMatchObject(
+    {
+      reason: "session-not-live",
+    },
+  );
+});
+
 describe("a login's start", () => {
-  it("is unchecked without its partition, and expires after ten minutes", async () => {
+  it("is unchecked without its partition, and does not expire", async () => {
     const { sessions, loginStart } = await start();
 
     expect(await outcome(sessions, { position: [], ageMs: 0 })).toBe("unchecked");
-    expect(await outcome(sessions, { ...loginStart, ageMs: 500_000 })).toBe("created");
-    expect(await outcome(sessions, { ...loginStart, ageMs: 600_001 })).toBe("expired");
+    expect(await outcome(sessions, { ...loginStart, ageMs: 3_600_000 })).toBe("created");
   });
 
   it("counts the time in which its request can be under way", async () => {

@@ -85,11 +85,13 @@ export class LoginMarkers {
     login: Login,
     create: (checkedThrough?: Revision) => Promise<CreateResult>,
   ): Promise<CreateResult> {
-    const start = this.#startOf(login);
+    const start = startOf(login, this.#store.now());
     if (start === undefined) return await create();
     const tail = this.#hub.tails[start.revision.partition];
     const named = login.start?.ownCalls.map(fromWireRevision) ?? [];
-    const own = new OwnEvents([...named, ...(login.continued?.own ?? [])], start.revision);
+    // An SDK of 0.5.0 also lists other requests' calls there, which a marker must not skip.
+    const replacing = login.marker === "" ? (login.continued?.own ?? []) : [];
+    const own = new OwnEvents([...named, ...replacing], start.revision);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const known = await tail?.groupEvents?.after(start.revision);
       const covering = known?.events.filter((each) => covers(each, login, start)) ?? [];
@@ -105,19 +107,16 @@ export class LoginMarkers {
     }
     throw refusal("unchecked");
   }
-
-  #startOf(login: Login): LoginStart | undefined {
-    const nowMs = this.#store.now();
-    const start = startOf(login, nowMs);
-    if (start && nowMs - start.atMs > MARKER_LIFETIME_MS) throw refusal("expired");
-    return start;
-  }
 }
 
 function startOf(login: Login, nowMs: number): LoginStart | undefined {
   const { marker, continued, start } = login;
   const partition = partitionOf(login.sessionId);
-  if (marker !== "") return parseMarker(marker, partition);
+  if (marker !== "") {
+    const marked = parseMarker(marker, partition);
+    if (nowMs - marked.atMs > MARKER_LIFETIME_MS) throw refusal("expired");
+    return marked;
+  }
   if (continued?.replacedAt) return { atMs: nowMs, revision: continued.replacedAt };
   if (start === undefined) return undefined;
   const known = start.position.find((revision) => revision.partition === partition);
