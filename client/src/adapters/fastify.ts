@@ -2,6 +2,7 @@ import type { ServerResponse } from "node:http";
 
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 
+import type { Arrival } from "../base/arrival.ts";
 import { andThen, type Awaitable, isPending } from "../base/awaitable.ts";
 import type { SessionClient } from "../session-client.ts";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.ts";
@@ -14,6 +15,7 @@ import {
 import { followConnection, followEventStream } from "../web/node-streams.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
+import { RequestStart } from "../web/request-start.ts";
 import { runHandler } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
@@ -52,10 +54,11 @@ export function coatcheck(
 ): FastifySessions {
   const gate = createGate(sessions, options);
   const checks = new RequestSlot<Checks>();
+  const starts = new RequestSlot<RequestStart>();
 
   function open(request: FastifyRequest, reply: FastifyReply): Awaitable<Checks> {
     const described = describeRoutedRequest(request, request.raw, reply.raw);
-    return andThen(openVisit(gate, described), (visit) => {
+    return andThen(openVisit(gate, described, starts.get(request)), (visit) => {
       // `onSend` would miss event streams, which are written directly to the raw response.
       addHeaders(visit, reply);
       followConnection(visit, request.raw, reply.raw);
@@ -79,6 +82,17 @@ export function coatcheck(
 
   const plugin: FastifyPluginCallback = (app, _options, done) => {
     if (!app.hasRequestDecorator("coatcheck")) app.decorateRequest("coatcheck");
+    // A later `onRequest` hook may check a credential, and the sender can then delay the body.
+    app.addHook("onRequest", (request, _reply, next) => {
+      const start = starts.set(request, new RequestStart());
+      const arrived = gate.arrivals?.arrive();
+      function proceed(arrival: Arrival | undefined): void {
+        start.arrival = arrival;
+        start.ownCalls.run(next);
+      }
+      if (isPending(arrived)) arrived.then(proceed).catch(next);
+      else proceed(arrived);
+    });
     app.addHook("preValidation", (request, reply, next) => {
       const enforced = enforce(request, reply);
       function proceed(): void {

@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
@@ -15,6 +16,8 @@ import {
 } from "../web/node-http.ts";
 import { followConnection } from "../web/node-streams.ts";
 import type { RequestSession } from "../web/request-session.ts";
+import { RequestSlot } from "../web/request-slot.ts";
+import { RequestStart } from "../web/request-start.ts";
 import { createGate, enterVisit, openVisit, refusalOf } from "../web/session-gate.ts";
 
 export type { GateRequest } from "../web/gate-context.ts";
@@ -57,6 +60,18 @@ export interface HttpSessions {
   ): Promise<RequestSession>;
 }
 
+const REQUEST_START = "http.server.request.start";
+const starts = new RequestSlot<RequestStart>();
+
+/**
+ * A framework may check the session in a hook, whose context does not reach the handler. So the
+ * request's own calls are collected from the server's `request` event on.
+ */
+function onRequestStart(message: unknown): void {
+  const { request } = message as { request: IncomingMessage };
+  starts.set(request, new RequestStart()).ownCalls.enter();
+}
+
 /**
  * Creates the adapter for `node:http`. Throws an `InvalidArgumentError` for an unknown or invalid
  * option.
@@ -66,13 +81,16 @@ export function coatcheck(
   options?: GateOptions<IncomingMessage>,
 ): HttpSessions {
   const gate = createGate(sessions, options);
+  // All adapters share one subscription.
+  unsubscribe(REQUEST_START, onRequestStart);
+  subscribe(REQUEST_START, onRequestStart);
   // Describing a handshake adds a listener to its socket, so its operations share one description.
   const described = new WeakMap<IncomingMessage, GateRequest<IncomingMessage>>();
   return {
     async check(request, response, rule) {
       const description = described.get(request) ?? describeRequest(request, response);
       described.set(request, description);
-      const visit = await enterVisit(gate, description);
+      const visit = await enterVisit(gate, description, starts.get(request));
       runBodyEventsInHandler(visit.coatcheck, request);
       writeHeadersInTime(visit, response as ServerResponse);
       followConnection(visit, request, response);
@@ -81,7 +99,7 @@ export function coatcheck(
       return visit.coatcheck;
     },
     async open(request, response, rule) {
-      const entered = enterVisit(gate, describeRequest(request, response));
+      const entered = enterVisit(gate, describeRequest(request, response), starts.get(request));
       const visit = isPending(entered) ? await entered : entered;
       runBodyEventsInHandler(visit.coatcheck, request);
       writeHeadersInTime(visit, response);

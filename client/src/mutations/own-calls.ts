@@ -40,7 +40,7 @@ export class OwnCalls {
 
   /** Like `run`, for the rest of the calling function, if that is the handler. */
   enter(): void {
-    CURRENT.enterWith(this);
+    if (CURRENT.getStore() !== this) CURRENT.enterWith(this);
   }
 
   /** Waits for the calls that can concern a subject, and returns their latest revisions. */

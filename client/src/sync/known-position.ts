@@ -1,6 +1,6 @@
 import type { Arrival, Arrivals } from "../base/arrival.ts";
 import type { Awaitable } from "../base/awaitable.ts";
-import type { Clock, Timer } from "../base/clock.ts";
+import { type Clock, realClock, type Timer } from "../base/clock.ts";
 import type { FailureReason } from "../base/errors.ts";
 import { ageMs, elapsedMs, type Instant, instantOf } from "../base/instant.ts";
 import { laterRevision, type Revision } from "../base/revision.ts";
@@ -96,10 +96,14 @@ export class KnownPosition implements Arrivals {
   }
 
   #nextSync(): Promise<void> {
-    const { clock, deadlineMs } = this.#options;
+    // A test's fake timers must not make a request wait forever.
     this.#wait ??= {
       ...Promise.withResolvers(),
-      timer: clock.setTimer(deadlineMs, this.stopWaiting.bind(this), "keeps-alive"),
+      timer: realClock.setTimer(
+        this.#options.deadlineMs,
+        this.stopWaiting.bind(this),
+        "keeps-alive",
+      ),
     };
     return this.#wait.promise;
   }

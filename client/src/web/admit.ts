@@ -40,7 +40,7 @@ export function admit<Native>(state: VisitState<Native>): Awaitable<SessionRefus
 
 /** Finds the request's session. */
 function identify<Native>(state: VisitState<Native>, isHandshake: boolean): Awaitable<void> {
-  const marked = andThen(state.context.arrivals?.arrive(), (arrival) => {
+  const marked = andThen(state.arrival ?? state.context.arrivals?.arrive(), (arrival) => {
     state.arrival = arrival;
     // Any truthy value selects the request, such as the result of `match`.
     const isLogin = Boolean(state.context.options.guardLogin?.(state.request.native));

@@ -59,7 +59,7 @@ export class RelayedBody {
  * would throw outside any promise. A server does not abort the signal of a response that has ended,
  * and no API can, so this imitates it.
  */
-function abortSignalOf({ signal }: Request, reason: SessionRefusal): void {
+export function abortSignalOf({ signal }: Request, reason: SessionRefusal): void {
   if (signal.aborted) return;
   Object.defineProperties(signal, { aborted: { value: true }, reason: { value: reason } });
   signal.dispatchEvent(new Event("abort"));

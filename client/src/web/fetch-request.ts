@@ -1,12 +1,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Readable } from "node:stream";
 
-import { RelayedBody } from "./fetch-body.ts";
+import { abortSignalOf, RelayedBody } from "./fetch-body.ts";
 import { headerReader, peekForm } from "./fetch-messages.ts";
 import { copyResponse } from "./fetch-response.ts";
 import type { GateRequest } from "./gate-context.ts";
 import { nodeAddressOf, onNodeEnd } from "./node-http.ts";
-import { followConnection, followEventStream } from "./node-streams.ts";
+import { closeExchange, followConnection } from "./node-streams.ts";
 import { RequestEnd } from "./request-end.ts";
 import { isHandlerNotified } from "./request-follower.ts";
 import { SessionActions } from "./session-actions.ts";
@@ -66,7 +66,11 @@ export class FetchRequest implements GateRequest<Request> {
     const { outgoing } = nodeBindingsOf(this.#env);
     // Only the server's own response can also stop an upload, and drop a peer that does not read.
     if (outgoing !== undefined) {
-      followEventStream(visit, outgoing, "text/event-stream");
+      visit.closeWithSession((refusal) => {
+        // The server cancels the body in its own listener, after which a handler could not close it.
+        outgoing.prependOnceListener("close", abortSignalOf.bind(undefined, this.native, refusal));
+        closeExchange(visit, { request: outgoing.req, output: outgoing }, refusal);
+      });
       return body;
     }
     const relayed = new RelayedBody(body);

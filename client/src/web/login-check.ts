@@ -41,7 +41,7 @@ export async function explainRefusal<Native>(
   error: unknown,
 ): Promise<unknown> {
   const cause = error instanceof SessionAuthorityError && error.metadata.get("login_marker");
-  if (typeof cause !== "string" || cause === "expired" || login?.marker !== undefined) return error;
+  if (typeof cause !== "string" || login?.marker !== undefined) return error;
   if (cause !== "unchecked" && arrival?.isStale === false) {
     warnOfRevokedLogin(context.reporter);
     return error;

@@ -1,6 +1,7 @@
 // Closes Node's responses and upgraded sockets after their session has ended (P-169).
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { Socket } from "node:net";
 import { type Duplex, finished, type Readable } from "node:stream";
 
 import { systemClock } from "../base/clock.ts";
@@ -33,11 +34,13 @@ export function closeAtOnce(exchange: Exchange, refusal: SessionRefusal): void {
   }
   const { socket } = request;
   const { bytesRead } = socket;
+  // Fastify's `inject` has only a stand-in.
+  const hasOwnSocket = request.httpVersionMajor === 1 && socket instanceof Socket;
   endAndMute(output);
   systemClock.setTimer(FAREWELL_MS, () => {
     if (!output.writableFinished) disconnect(exchange, refusal);
     // Some handlers stop only when the socket closes. The peer may be using it for another request.
-    else if (request.httpVersionMajor === 1 && socket.bytesRead === bytesRead) socket.destroy();
+    else if (hasOwnSocket && socket.bytesRead === bytesRead) socket.destroy();
   });
 }
 

@@ -5,6 +5,7 @@ import { Duplex } from "node:stream";
 
 import { closeAfterFarewell, closeAtOnce, type Exchange } from "./node-closing.ts";
 import { type EngineRequest, PollingConnection } from "./polling-connection.ts";
+import type { SessionRefusal } from "./refusal.ts";
 import { isHandlerNotified } from "./request-follower.ts";
 import { SessionActions } from "./session-actions.ts";
 import type { Visit } from "./session-gate.ts";
@@ -71,10 +72,13 @@ function socketOf(request: IncomingMessage & { stream?: Duplex }): Duplex {
 }
 
 function follow(visit: Visit, exchange: Exchange): void {
-  visit.closeWithSession((refusal) => {
-    if (hasFarewell(visit) || exchange.output.writableEnded) closeAfterFarewell(exchange, refusal);
-    else closeAtOnce(exchange, refusal);
-  });
+  visit.closeWithSession(closeExchange.bind(undefined, visit, exchange));
+}
+
+/** Closes an exchange whose session has ended, after the handler's last message if it has one. */
+export function closeExchange(visit: Visit, exchange: Exchange, refusal: SessionRefusal): void {
+  if (hasFarewell(visit) || exchange.output.writableEnded) closeAfterFarewell(exchange, refusal);
+  else closeAtOnce(exchange, refusal);
 }
 
 function followPolling(visit: Visit, request: EngineRequest, response: ServerResponse): void {

@@ -12,6 +12,7 @@ import { SessionRefusal } from "./refusal.ts";
 import { Reporter } from "./reporter.ts";
 import { ConnectionCloser } from "./request-follower.ts";
 import type { RequestSession } from "./request-session.ts";
+import { RequestStart } from "./request-start.ts";
 import { RotationSchedule } from "./rotation-schedule.ts";
 import { SessionActions } from "./session-actions.ts";
 import { SessionCookies } from "./session-cookies.ts";
@@ -120,31 +121,19 @@ export function createGate<Native>(
 export function enterVisit<Native>(
   gate: GateContext<Native>,
   request: GateRequest<Native>,
+  start = new RequestStart(),
 ): Awaitable<Visit> {
-  const state = createState(gate, request);
-  state.ownCalls.enter();
-  return open(state);
+  start.ownCalls.enter();
+  return openVisit(gate, request, start);
 }
 
 /** Like `enterVisit`, for an adapter that calls the handler, which it must do in `runHandler`. */
 export function openVisit<Native>(
   gate: GateContext<Native>,
   request: GateRequest<Native>,
+  start = new RequestStart(),
 ): Awaitable<Visit> {
-  return open(createState(gate, request));
-}
-
-function createState<Native>(
-  gate: GateContext<Native>,
-  request: GateRequest<Native>,
-): VisitState<Native> {
-  const { tenantId } = gate.options;
-  const sessions =
-    tenantId === undefined ? gate.sessions : gate.sessions.tenant(tenantId(request.native));
-  return new VisitState(gate, request, sessions);
-}
-
-function open<Native>(state: VisitState<Native>): Awaitable<Visit> {
+  const state = new VisitState(gate, request, start);
   return andThen(admit(state), (refusal) => new OpenVisit(state, refusal));
 }
 

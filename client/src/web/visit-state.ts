@@ -8,7 +8,7 @@ import {
 import { ageMs, type Instant, instantOf } from "../base/instant.ts";
 import type { Session } from "../base/session.ts";
 import { DELEGATION_PREFIX, sessionIdOf } from "../base/token.ts";
-import { OwnCalls } from "../mutations/own-calls.ts";
+import type { OwnCalls } from "../mutations/own-calls.ts";
 import { untrustedString } from "../options/option-validators.ts";
 import type { TenantSessions } from "../session-client.ts";
 import type { Admission } from "../validation/delegator.ts";
@@ -27,6 +27,7 @@ import { staleLimit } from "./gate-options.ts";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.ts";
 import { type ConnectionCloser, followToken } from "./request-follower.ts";
 import type { Issued } from "./request-session.ts";
+import type { RequestStart } from "./request-start.ts";
 import { ResponseCookies } from "./response-cookies.ts";
 import { readBearer, readBearerToken, readCookie } from "./session-cookies.ts";
 
@@ -100,7 +101,7 @@ export class VisitState<Native> {
   login: RequestLogin | undefined;
   /** Undefined if the adapter has a fake of the client. */
   arrival: Arrival | undefined;
-  readonly ownCalls = new OwnCalls();
+  readonly ownCalls: OwnCalls;
   /** Set once the request's token has been found valid (P-154). */
   admitted: Admission | undefined;
   /** Set if the handler has a copy of the session's data, which it may have changed. */
@@ -115,11 +116,12 @@ export class VisitState<Native> {
   /** When a call to the authority last ended in a stale result. */
   #staleAt: Instant | undefined;
 
-  constructor(
-    context: GateContext<Native>,
-    request: GateRequest<Native>,
-    sessions: TenantSessions,
-  ) {
+  constructor(context: GateContext<Native>, request: GateRequest<Native>, start: RequestStart) {
+    const { tenantId } = context.options;
+    this.sessions =
+      tenantId === undefined ? context.sessions : context.sessions.tenant(tenantId(request.native));
+    this.ownCalls = start.ownCalls;
+    this.arrival = start.arrival;
     const authorization = request.header("authorization");
     const delegation = authorization === undefined ? undefined : readDelegation(context, request);
     this.isDelegated = delegation !== undefined;
@@ -127,7 +129,6 @@ export class VisitState<Native> {
     const bearer = delegation ?? readBearerToken(authorization);
     this.context = context;
     this.request = request;
-    this.sessions = sessions;
     const { maxStaleOnErrorMs: limit = 0 } = context.options;
     this.staleMaxMs =
       typeof limit === "number" ? limit : staleLimit(limit(request.native), "maxStaleOnErrorMs");

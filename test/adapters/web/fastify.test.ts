@@ -1,7 +1,10 @@
 // Runs the code of docs/sdk/fastify.md on Fastify.
 
 import { PassThrough } from "node:stream";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 
+import { FAREWELL_MS } from "#client/web/node-closing.ts";
 import * as adapter from "@coatcheck/client/fastify";
 import { fastify, type FastifyInstance } from "fastify";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -157,4 +160,25 @@ describe("the move from @fastify/session", () => {
     expect(exchanged.is).toBe("200 grace");
     expect((await send("GET /me", exchanged.cookie)).is).toBe("200 grace");
   });
+});
+
+it("ends an injected event stream at a ban, although that request has no real socket", async () => {
+  const { sessions, browser } = await openSite(onNode);
+  await browser.logIn();
+  const app = fastify();
+  await app.register(adapter.coatcheck(sessions));
+  app.get("/", (_request, reply) => {
+    const events = new PassThrough();
+    events.write("data: open\n\n");
+    return reply.type("text/event-stream").send(events);
+  });
+  const headers = { authorization: `Bearer ${browser.token}` };
+  const response = await app.inject({ url: "/", headers, payloadAsStream: true });
+  const received = text(response.stream());
+
+  await sessions.revokeSubject("ada");
+
+  expect(await received).toBe("data: open\n\n");
+  // The adapter closes a real socket after this time, and an error there would fail the run.
+  await sleep(2 * FAREWELL_MS);
 });

@@ -1,7 +1,9 @@
 // P-170: where a request's log position comes from, and what happens without a current one.
 
+import { realClock } from "#client/base/clock.ts";
 import type { SessionClient } from "@coatcheck/client";
-import { describe, expect, it, vi } from "vitest";
+import { coatcheck as forFetch } from "@coatcheck/client/fetch";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { deployment } from "../../kit/deployment/vitest.ts";
@@ -70,6 +72,19 @@ describe("the first request", () => {
     // The Sync has a longer deadline than the request.
     expect(sessions.status().counters.syncFailures).toBe(0);
     expect((await logIn()).is).toBe("503 unavailable");
+  });
+
+  it("does not wait forever under fake timers", async () => {
+    const { network, sessions } = await start({ deadlineMs: 100 });
+    network.cut();
+    vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] });
+    const application = forFetch(sessions).wrap(() => new Response("public"));
+
+    const response = await application(new Request("https://shop.example")).finally(() =>
+      vi.useRealTimers(),
+    );
+
+    expect(await response.text()).toBe("public");
   });
 
   it("has no position after a failed Sync, so its login is unavailable, and the next one works", async () => {
@@ -141,7 +156,10 @@ describe("a client that has not heard of a reset", () => {
     await browser.get("open");
     network.blackhole();
     clock.shiftMs += 60_000;
-    const waited = vi.spyOn(clock, "setTimer");
+    const waited = vi.spyOn(realClock, "setTimer");
+    onTestFinished(() => {
+      waited.mockRestore();
+    });
 
     expect((await browser.get("open")).is).toBe("200 nobody");
 

@@ -11,15 +11,20 @@ import type { SessionClient } from "@coatcheck/client";
 import { coatcheck as forConnect, coatcheckOf } from "@coatcheck/client/connect";
 import { coatcheck as forExpress } from "@coatcheck/client/express";
 import { session } from "@coatcheck/client/express-session";
+import { coatcheck as forFastify } from "@coatcheck/client/fastify";
 import { coatcheck as forFetch } from "@coatcheck/client/fetch";
 import { coatcheck as forNode, type RequestSession, SessionGate } from "@coatcheck/client/http";
 import { createClient, createRouterTransport } from "@connectrpc/connect";
 import express from "express";
+import { fastify } from "fastify";
 import { describe, expect, it } from "vitest";
 
 import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { listenDuringTest } from "../../kit/network/listen.ts";
 import { collectWarnings } from "../express-session/shop.ts";
+import { startApplication } from "../rpc/application.ts";
+import { serveTrpc } from "../rpc/frameworks/trpc.ts";
+import { serveYoga } from "../rpc/frameworks/yoga.ts";
 import { Account } from "./frameworks/connect-service.ts";
 import { onNode } from "./frameworks/http.ts";
 import { connect, FRAMEWORKS, openSite } from "./site.ts";
@@ -212,6 +217,27 @@ describe("a login", () => {
     socket.destroy();
   });
 
+  it("is refused if Fastify checks its credential before a body that the sender delays", async () => {
+    const { sessions } = await start();
+    const checked = Promise.withResolvers<undefined>();
+    const app = fastify();
+    await app.register(forFastify(sessions));
+    app.addHook("onRequest", (_request, _reply, done) => {
+      checked.resolve(undefined);
+      done();
+    });
+    await app.post("/", ({ coatcheck }) => coatcheck.login({ subject: "ada" })).ready();
+    const headers = { "content-type": "text/plain" };
+    const sent = request({ port: await listenDuringTest(app.server), method: "POST", headers });
+    sent.flushHeaders();
+    await checked.promise;
+    await ban(sessions);
+
+    const [response] = (await once(sent.end("late"), "response")) as [IncomingMessage];
+
+    expect(response.statusCode).toBe(401);
+  });
+
   it("is refused by the code that has called the application in its own process", async () => {
     const { sessions } = await start();
     await sessions.ready();
@@ -297,6 +323,24 @@ describe("reset, then log in", () => {
 
     expect(messages).toMatchObject([{ value: "ada" }]);
   });
+
+  it.each(Object.entries({ Yoga: serveYoga, tRPC: serveTrpc }))(
+    "works in the manual's %s recipe",
+    async (name, serve) => {
+      const { application, cookie } = await startApplication();
+      application.during = (caller) => resetAndLogIn(application.sessions, caller);
+      const { url } = await serve(application);
+
+      const response = await fetch(name === "Yoga" ? url : `${url}/open`, {
+        method: "POST",
+        headers: { ...cookie, "content-type": "application/json" },
+        body: JSON.stringify(name === "Yoga" ? { query: "{ me }" } : {}),
+      });
+
+      expect(response.status).toBe(200);
+      expect((await application.sessions.list("ada")).sessions).toHaveLength(1);
+    },
+  );
 
   it("works in a Next.js action", async () => {
     const { sessions } = await start();
