@@ -121,12 +121,27 @@ function failRequestStream(listener: LinkedListener): void {
     failRequestStream(listener.nextListener);
     return;
   }
+  if (!process.listeners("unhandledRejection").includes(ignoreFailedUpload))
+    process.on("unhandledRejection", ignoreFailedUpload);
   try {
     listener.onReceiveHalfClose();
     listener.onReceiveMessage({});
   } catch {
     // The stream does not exist yet if a later interceptor still holds the metadata.
   }
+}
+
+/**
+ * Keeps a logout from crashing a process whose handler iterates its call without a `catch`. grpc-js
+ * drops a handler's promise, so nothing else can handle it. Other rejections have their usual effect.
+ */
+function ignoreFailedUpload(reason: unknown): void {
+  const { code, stack } = Object(reason) as NodeJS.ErrnoException;
+  const isOwn = code === "ERR_STREAM_PUSH_AFTER_EOF" && String(stack).includes("onReceiveMessage");
+  if (isOwn || process.listenerCount("unhandledRejection") > 1) return;
+  process.off("unhandledRejection", ignoreFailedUpload);
+  // oxlint-disable-next-line typescript/no-floating-promises, typescript/prefer-promise-reject-errors -- Node must see it again
+  Promise.reject(reason);
 }
 
 /** Resets the HTTP/2 stream if the peer has not read its end. grpc-js has no API for that. */

@@ -51,7 +51,7 @@ export async function explainRefusal<Native>(
   if (arrival === undefined || arrival.position.length === 0) {
     context.reporter.warn(
       "refused a login, because the client has no position in the revocation log",
-      "pass the adapter a whole client with the validator role, and see status() for its last failure",
+      "the authority may have been unreachable. If this lasts, see status().lastFailure, and check that the adapter has a whole client with the validator role",
     );
   }
   return new SessionRefusal("unavailable", { cause: error });
@@ -60,6 +60,6 @@ export async function explainRefusal<Native>(
 export function warnOfRevokedLogin(reporter: Reporter): void {
   reporter.warnOnce(
     "refused a login, because the user's sessions were revoked or changed during the request",
-    "if the handler caused that, as through another service or in a callback of a connection pool, call coatcheck.beginLogin() afterwards",
+    "if the handler caused that, call coatcheck.beginLogin() afterwards. The adapter cannot see a call that another service makes, or one after a callback that loses the request's context, as those of bcrypt and connection pools do",
   );
 }

@@ -1,7 +1,6 @@
 // Closes Node's responses and upgraded sockets after their session has ended (P-169).
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { Socket } from "node:net";
 import { type Duplex, finished, type Readable } from "node:stream";
 
 import { systemClock } from "../base/clock.ts";
@@ -12,6 +11,8 @@ export const FAREWELL_MS = 250;
 /** How long a peer has to read that handler's last message. */
 const READ_MS = 5_000;
 
+const LAST_CHUNK = "0\r\n\r\n";
+
 /** A request, and the response or upgraded socket that answers it. */
 export interface Exchange {
   readonly request: IncomingMessage;
@@ -20,28 +21,24 @@ export interface Exchange {
 
 /** Closes the exchange as if the peer had disconnected, which every handler must expect. */
 export function disconnect({ request, output }: Exchange, refusal?: SessionRefusal): void {
-  output.destroy();
+  // A proxy closes the other side of an upgraded socket only after an end or an error.
+  if ("push" in output) output.on("error", ignore).destroy(refusal);
+  else output.destroy();
   // HTTP/2 would end the body as if it were complete, and HTTP/1 would deliver what it has buffered.
   if (hasUnreadBody(request)) request.on("error", ignore).destroy(refusal);
 }
 
-/** Closes the exchange now. A response ends regularly if it can, so that the peer logs no error. */
+/**
+ * Closes the exchange now. The peer of a response sees a regular end, so that it logs no error. The
+ * handler must still see a disconnect: after `end`, no signal aborts, and a `pipeline` never settles.
+ */
 export function closeAtOnce(exchange: Exchange, refusal: SessionRefusal): void {
   const { request, output } = exchange;
-  if ("push" in output || isUploading(request)) {
-    disconnect(exchange, refusal);
-    return;
-  }
-  const { socket } = request;
-  const { bytesRead } = socket;
-  // Fastify's `inject` has only a stand-in.
-  const hasOwnSocket = request.httpVersionMajor === 1 && socket instanceof Socket;
-  endAndMute(output);
-  systemClock.setTimer(FAREWELL_MS, () => {
-    if (!output.writableFinished) disconnect(exchange, refusal);
-    // Some handlers stop only when the socket closes. The peer may be using it for another request.
-    else if (hasOwnSocket && socket.bytesRead === bytesRead) socket.destroy();
-  });
+  // A compressed body would be truncated.
+  const canEnd =
+    "chunkedEncoding" in output && output.chunkedEncoding && !output.hasHeader("content-encoding");
+  if (canEnd && !isUploading(request)) output.socket?.write(LAST_CHUNK);
+  disconnect(exchange, refusal);
 }
 
 /** Stops the peer's messages at once, and closes the exchange after the handler's last message. */

@@ -14,7 +14,9 @@ import {
   type RequestSession,
 } from "@coatcheck/client/grpc";
 import {
-  type Metadata,
+  Client,
+  credentials,
+  Metadata,
   Server,
   type ServerDuplexStream,
   ServerInterceptingCall,
@@ -25,6 +27,7 @@ import {
 import { expect, it } from "vitest";
 
 import { gateOf, startDelegating } from "../../kit/deployment/delegation.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 import { runRecipe, startApplication } from "./application.ts";
 import { bind, dial } from "./frameworks/grpc.ts";
@@ -342,4 +345,33 @@ it("a delegated stream ends with its token, which the manual's lifetimeMs prolon
   await gateway.revokeSubject("ada");
 
   expect(await long.outcome).toBe(REVOKED);
+});
+
+it("a ban does not crash a server whose handler has no catch, but the handler's own error does", async () => {
+  const authority = await deployment.startAuthority();
+  const sessions = deployment.sdk(authority);
+  const child = deployment.startChild("test/adapters/rpc/careless-process.ts", {
+    args: [authority.address],
+  });
+  const [, port = ""] = await child.waitForLine(/^port (\d+)$/);
+  const client = deployment.use(new Client(`127.0.0.1:${port}`, credentials.createInsecure()));
+  async function chat(subject: string) {
+    const metadata = new Metadata();
+    metadata.set("authorization", `Bearer ${(await sessions.create({ subject })).token.reveal()}`);
+    const encode = Buffer.from.bind(Buffer) as (text: string) => Buffer;
+    const call = client.makeBidiStreamRequest("/shop.Account/Chat", encode, String, metadata);
+    call.write("hello");
+    expect(await once(call, "data")).toEqual(["hello"]);
+    return call;
+  }
+  const banned = once(await chat("ada"), "error");
+
+  await sessions.revokeSubject("ada");
+
+  expect(await banned).toMatchObject([{ code: status.UNAUTHENTICATED }]);
+  const call = await chat("bob");
+  call.write("fail");
+  await once(call, "error");
+  expect((await child.exited).code).toBe(1);
+  expect(child.stderr).toContain("The handler's own fault");
 });

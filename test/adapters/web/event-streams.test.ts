@@ -12,6 +12,8 @@ import {
 import { connect as connectHttp2, createServer as createHttp2Server } from "node:http2";
 import { createRequire } from "node:module";
 import { PassThrough, type Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { createGunzip } from "node:zlib";
 
 import type { SessionClient } from "@coatcheck/client";
@@ -550,4 +552,25 @@ it("shares one follower among a request's signals, each with its own attributes 
 
   await untilClosed(received);
   expect([first?.signal.aborted, second?.signal.aborted, followers()]).toEqual([false, true, 0]);
+});
+
+it.for(Object.entries(SERVERS))("stops a pipeline from a generator with %s", async ([, serve]) => {
+  const { sessions, headers, ban } = await startUser();
+  const [cleanedUp, outcome] = [Promise.withResolvers<boolean>(), Promise.withResolvers<unknown>()];
+  async function* events() {
+    try {
+      for (;;) yield await sleep(5, "data: tick\n\n");
+    } finally {
+      cleanedUp.resolve(true);
+    }
+  }
+  const server = serve(sessions, (response) => {
+    pipeline(events(), response.writeHead(200, EVENTS)).then(outcome.resolve, outcome.resolve);
+  });
+  (await open(server, headers)).read();
+
+  await ban();
+
+  expect(await outcome.promise).toMatchObject({ code: "ERR_STREAM_PREMATURE_CLOSE" });
+  expect(await cleanedUp.promise).toBe(true);
 });

@@ -2,9 +2,7 @@
 
 import { PassThrough } from "node:stream";
 import { text } from "node:stream/consumers";
-import { setTimeout as sleep } from "node:timers/promises";
 
-import { FAREWELL_MS } from "#client/web/node-closing.ts";
 import * as adapter from "@coatcheck/client/fastify";
 import { fastify, type FastifyInstance } from "fastify";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -174,11 +172,9 @@ it("ends an injected event stream at a ban, although that request has no real so
   });
   const headers = { authorization: `Bearer ${browser.token}` };
   const response = await app.inject({ url: "/", headers, payloadAsStream: true });
-  const received = text(response.stream());
+  const received = text(response.stream()).catch(String);
 
   await sessions.revokeSubject("ada");
 
-  expect(await received).toBe("data: open\n\n");
-  // The adapter closes a real socket after this time, and an error there would fail the run.
-  await sleep(2 * FAREWELL_MS);
+  expect(await received).toMatch(/destroyed|closed/);
 });

@@ -225,3 +225,18 @@ it("follows a socket once, however many operations check it", async () => {
 
   expect(followers()).toBe(0);
 });
+
+it("fails a proxied socket with the refusal, so that the proxy closes its other side", async () => {
+  const { sessions, headers, ban } = await startUser();
+  const failure = Promise.withResolvers<unknown>();
+  const serve = onUpgrade(() => (request, socket) => {
+    socket.on("error", failure.resolve);
+    return forNode(sessions).upgrade(request, socket);
+  });
+  const port = await listen(await serve(sessions, () => undefined, {}));
+  await once(new WebSocket(`ws://127.0.0.1:${port}`, { headers }), "open");
+
+  await ban();
+
+  expect(await failure.promise).toMatchObject({ code: "revoked" });
+});
