@@ -14,7 +14,7 @@ const sessions = createSessionClient({
 await sessions.ready();
 
 async function chat(call: ServerDuplexStream<string, string>): Promise<void> {
-  for await (const message of call) {
+  for await (const message of call as AsyncIterable<string>) {
     if (message === "fail") throw new Error("The handler's own fault");
     call.write(message);
   }
