@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { Users } from "../../../examples/shop/users.ts";
+import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { startProcess } from "../../kit/process/child.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 import { PASSWORD, Shopper } from "./shopper.ts";
@@ -113,7 +114,7 @@ describe("the shop, over two instances", () => {
       override async checkPassword(name: string, password: string) {
         const isCorrect = await super.checkPassword(name, password);
         await this.setPassword(name, NEW_PASSWORD);
-        await sessions.revokeSubject(name);
+        await asAnotherCaller(() => sessions.revokeSubject(name));
         return isCorrect;
       }
     }

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
 
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
@@ -28,13 +31,14 @@ const OTHER_FILES = {
     }`,
   "lib/users.ts": `import { sessions } from "./auth";
     export async function isPassword(name: string, password: string) {
-      if (password === "reset meanwhile") await sessions.revokeSubject(name);
+      if (password === "reset meanwhile") await fetch(process.env.RESET_URL + name, { method: "POST" });
+      if (password === "own reset") await sessions.revokeSubject(name);
       return password !== "wrong";
     }`,
   "app/switch/page.tsx": `import { readSession, withSession } from "../../lib/auth";
     export default async function Switch() {
       const coatcheck = await readSession();
-      const call = { path: "/login", csrfToken: coatcheck.csrfToken() };
+      const call = { csrfToken: coatcheck.csrfToken() };
       async function act() {
         "use server";
         await withSession((coatcheck) => coatcheck.login({ subject: "bob" }), call);
@@ -80,9 +84,15 @@ async function run(sandbox: Sandbox): Promise<void> {
       clientName: "test",
     });
     await using browser = await chromium.launch({ executablePath: CHROMIUM });
+    await using resets = createServer((request, response) => {
+      const end = response.end.bind(response, "", "utf8", undefined);
+      sessions.revokeSubject(request.url?.slice(1) ?? "").then(end, end);
+    });
+    await once(resets.listen(0, "127.0.0.1"), "listening");
+    const resetUrl = `http://127.0.0.1:${(resets.address() as AddressInfo).port}/`;
     const port = String(await freePort());
     const server = startProcess(next, ["start", project, "-H", "127.0.0.1", "-p", port], {
-      env: { NEXT_TELEMETRY_DISABLED: "1" },
+      env: { NEXT_TELEMETRY_DISABLED: "1", RESET_URL: resetUrl },
     });
     const baseURL = `http://acme.localhost:${port}`;
     const cookieName = hasProxy ? "coatcheck-session" : "__Host-session";
@@ -104,7 +114,9 @@ function writeApplication(project: string, address: string, hasProxy: boolean): 
   const files = new Map(Object.entries(OTHER_FILES));
   for (const { code } of codeBlocksOf("docs/sdk/nextjs.md")) {
     const path = /^\/\/ (\S+)\n/.exec(code)?.[1] ?? assert.fail("A block names no file");
-    const configured = hasProxy ? code.replace("coatcheck(sessions, {", `$&${OPTIONS}`) : code;
+    const configured = hasProxy
+      ? code.replace("coatcheck(sessions)", `coatcheck(sessions, {${OPTIONS}})`)
+      : code;
     files.set(path, configured.replace("127.0.0.1:7443", address));
   }
   if (!hasProxy) files.delete("proxy.ts");
@@ -132,7 +144,7 @@ async function checkLogins(site: Site, javaScriptEnabled: boolean): Promise<void
   await page.waitForURL("/login");
   assert.deepEqual(await page.context().cookies(), []);
 
-  await logIn("right");
+  await logIn("own reset");
   await page.getByRole("heading", { name: "Hello, ada" }).waitFor();
   const { httpOnly, sameSite, expires = 0 } = (await cookieOf(page, cookieName)) ?? {};
   assert.deepEqual([httpOnly, sameSite, expires > 0], [true, "Lax", true]);
