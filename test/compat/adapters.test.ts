@@ -167,7 +167,13 @@ async function useExpressSession(build: Build): Promise<Results> {
   const actions = new Map(withReturnAndThrow(SESSION_ACTIONS));
   const app = express()
     .set("etag", false)
-    .use(session(client, { saveUninitialized: false, cookie: { maxAge: 3_600_000, secure: true } }))
+    .use(
+      session(client, {
+        ...build.passportSubject,
+        saveUninitialized: false,
+        cookie: { maxAge: 3_600_000, secure: true },
+      }),
+    )
     .use(async (request, response) => {
       const { cookie, ...values } = request.session;
       await actions

@@ -5,7 +5,7 @@ import type * as Replacement from "@coatcheck/client/express-session";
 import { expect, it } from "vitest";
 
 import { startApplication } from "../adapters/express-session/application.ts";
-import { changing, collectWarnings } from "../adapters/express-session/shop.ts";
+import { changing, collectWarnings, userIdOf } from "../adapters/express-session/shop.ts";
 import { Visitor } from "../adapters/express-session/visitor.ts";
 import { deployment } from "../kit/deployment/vitest.ts";
 import { Build, CURRENT } from "./support/build.ts";
@@ -13,10 +13,19 @@ import { SUPPORTED } from "./support/releases.ts";
 
 const HOUR_MS = 3_600_000;
 
-async function start(build: Build, authority: { readonly address: string }) {
+async function start(
+  build: Build,
+  authority: { readonly address: string },
+  more: Partial<Replacement.SessionOptions> = {},
+) {
   const sessions = await build.connect(deployment, authority);
   const adapter = await build.loadAdapter<typeof Replacement>("express-session");
-  const options = { saveUninitialized: false, cookie: { maxAge: HOUR_MS } };
+  const options = {
+    ...build.passportSubject,
+    saveUninitialized: false,
+    cookie: { maxAge: HOUR_MS },
+    ...more,
+  };
   const server = await startApplication(adapter.session(sessions, options), (app) => {
     app.get(
       "/remember",
@@ -53,6 +62,20 @@ it.each(SUPPORTED)("shares sessions with an application of release $name", async
     await other.openStore().destroy(id);
     expect(await first.openStore().get(id)).toBeNull();
   }
+});
+
+it("ends a login that 0.5.0 stored without a subject, and keeps a visitor's session", async () => {
+  const authority = await CURRENT.serve(deployment);
+  const old = await start(new Build("cdd485ce"), authority);
+  const [user, guest] = [new Visitor([old.server]), new Visitor([old.server])];
+  await user.open("/set?userId=7&cart=coat");
+  await guest.open("/set?cart=coat");
+  const { server } = await start(CURRENT, authority, { subject: userIdOf });
+  user.instances = guest.instances = [server];
+  collectWarnings();
+
+  expect([(await user.open()).cart, (await guest.open()).cart]).toEqual([undefined, "coat"]);
+  expect((await user.open("/set?userId=7&cart=hat")).cart).toBe("hat");
 });
 
 it("continues a session of release 88e20c3d, which has no label and no ceiling for its idle timeout", async () => {

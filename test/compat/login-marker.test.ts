@@ -57,10 +57,14 @@ describe.each(SUPPORTED)("with an instance of release $name, a current adapter",
   async function logInAfter(
     step: () => Promise<unknown>,
     sessions: SessionClient,
-    { isLoggedIn = false, ...options }: SessionOptions & { isLoggedIn?: boolean } = {},
+    { isLoggedIn = false, ...options }: Partial<SessionOptions> & { isLoggedIn?: boolean } = {},
   ): Promise<number> {
     collectWarnings();
-    const middleware = session(sessions, { saveUninitialized: false, ...options });
+    const middleware = session(sessions, {
+      subject: "passport",
+      saveUninitialized: false,
+      ...options,
+    });
     const server = await startApplication(middleware, (app) => {
       app.get(
         "/run",

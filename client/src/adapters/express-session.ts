@@ -43,10 +43,10 @@ export type SessionMiddleware = (
 
 /**
  * Creates a replacement for the middleware of express-session. It throws an `InvalidArgumentError`
- * for an unknown or invalid option, and emits a process warning for an option that has no effect.
- * The service needs the roles `validator`, `issuer` and `revoker`.
+ * for a missing `subject` or an unknown or invalid option, and emits a process warning for an option
+ * that has no effect. The service needs the roles `validator`, `issuer` and `revoker`.
  */
-export function session(sessions: SessionClient, given: SessionOptions = {}): SessionMiddleware {
+export function session(sessions: SessionClient, given: SessionOptions): SessionMiddleware {
   const options = readSessionOptions(given);
   const store = storeFor(sessions, options);
   const loader = new SessionLoader(sessions, options, directoryOf(store));

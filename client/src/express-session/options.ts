@@ -39,6 +39,11 @@ export interface SessionStoreOptions {
    * `req.sessionID`. `destroy` then succeeds for an unknown id. Defaults to `false`.
    */
   readonly allIndexed?: boolean;
+  /**
+   * The application's `subject`. It applies only in a process that has no middleware, where the store
+   * otherwise recognises only Passport's user in a session's data.
+   */
+  readonly subject?: SessionOptions["subject"];
   /** The application's `keepStoredSubject`. It applies only in a process that has no middleware. */
   readonly keepStoredSubject?: boolean;
 }
@@ -97,10 +102,12 @@ type SharedOptions = Pick<
  */
 export interface SessionOptions extends SharedOptions {
   /**
-   * Returns the id of the logged-in user, as a string or an integer, or `undefined` for a visitor.
-   * It receives the session's data after a round trip through JSON. Defaults to Passport's user.
+   * Identifies the logged-in user, so that `revokeSubject` finds the session. A function receives the
+   * session's data after a round trip through JSON, and returns the user's id, as a string or an
+   * integer, or `undefined` for a visitor. `"passport"` selects Passport's user. `false` is for a site
+   * without users. If Passport logs a user in there anyway, that user is still the subject.
    */
-  readonly subject?: (values: SessionValues) => unknown;
+  readonly subject: ((values: SessionValues) => unknown) | "passport" | false;
   /**
    * Keeps a session whose subject differs by design from the result of `subject`, as when another
    * application has created it. `revokeSubject` finds such a session only by its stored subject. An
@@ -200,8 +207,19 @@ export const anyStore: OptionValidator<OldStore> = unlessFalsy(
   withMethods("an express-session store", ["get", "destroy"]),
 );
 
+/** The validator for `subject`. */
+export const subjectOption: OptionValidator<SessionOptions["subject"]> = (input, option) => {
+  if (typeof input === "function" || input === "passport" || input === false)
+    return input as SessionOptions["subject"];
+  throw argumentError(
+    option,
+    `${input === undefined ? "Missing" : "Invalid"} subject: revokeSubject needs it to find a user's sessions. ` +
+      'Set subject: (values) => values.userId if a login sets req.session.userId, subject: "passport" if Passport logs users in, or subject: false if the site has no users',
+  );
+};
+
 const OPTIONS: Schema<SessionOptions> = {
-  subject: callback(),
+  subject: subjectOption,
   keepStoredSubject: flag,
   login: callback(),
   policy: name,
@@ -237,6 +255,7 @@ const OPTIONS: Schema<SessionOptions> = {
 /** Validates the options, and emits a process warning for each one that has no effect. */
 export function readSessionOptions(input: SessionOptions): SessionOptions {
   const options = readOptions(truthy(input, "options") ? input : {}, OPTIONS);
+  subjectOption(options.subject, "subject");
   const { path = "/", httpOnly = true, priority, sameSite } = options.cookie ?? {};
   const ignored = [
     options.resave === true && "resave: true, because only changed keys are written",

@@ -35,9 +35,9 @@ interface Settings {
   readonly lineage?: string | undefined;
 }
 
-/** The option that names a session's user. */
+/** The option that names a session's user. Only a store without a middleware can lack it. */
 export interface SubjectOption {
-  readonly subject?: (values: SessionValues) => unknown;
+  readonly subject?: ((values: SessionValues) => unknown) | "passport" | false;
 }
 
 /** The state of `req.session` at one moment. */
@@ -127,8 +127,8 @@ export function textsOf(
     if (!isReserved(key) && key !== PERSISTENT_ATTRIBUTE) texts.set(key, text);
   }
   // `coatcheck import` and the other adapters store the user only as the subject.
-  const isUnnamed =
-    subject !== "" && options.subject === undefined && decodeSettings(attributes) === undefined;
+  const usesPassport = (options.subject ?? "passport") === "passport";
+  const isUnnamed = subject !== "" && usesPassport && decodeSettings(attributes) === undefined;
   if (isUnnamed && decode(texts.get("passport") ?? "null") === null)
     texts.set("passport", JSON.stringify({ user: subject }));
   return texts;
@@ -177,11 +177,16 @@ function passportUser({ passport }: SessionValues): unknown {
   return id ?? _id ?? sub ?? user;
 }
 
+/** Passport's user counts even with `subject: false`, because no revocation could otherwise reach it. */
+function userIn(values: SessionValues, { subject }: SubjectOption): unknown {
+  return typeof subject === "function" ? subject(values) : passportUser(values);
+}
+
 /** Returns the subject that encoded values belong to. It is empty if there is no user. */
 export function subjectOf(values: ReadonlyMap<string, string>, options: SubjectOption): string {
   const subject = subjectIfKnown(values, options);
   if (subject !== undefined) return subject;
-  const user = (options.subject ?? passportUser)(decodeValues(values));
+  const user = userIn(decodeValues(values), options);
   throw new TypeError(
     `Cannot determine the session's user: expected a string or an integer, but found ${describeValue(user)}. ` +
       "Pass a `subject` function that returns the user's id",
@@ -191,10 +196,10 @@ export function subjectOf(values: ReadonlyMap<string, string>, options: SubjectO
 /** Like `subjectOf`, but returns undefined instead of throwing, so that a user can still log out. */
 export function subjectIfKnown(
   values: ReadonlyMap<string, string>,
-  { subject = passportUser }: SubjectOption,
+  options: SubjectOption,
 ): string | undefined {
   try {
-    const user = subject(lazyValues(values));
+    const user = userIn(lazyValues(values), options);
     if (user === undefined || user === null || user === false) return "";
     const isId = typeof user === "string" || typeof user === "bigint" || Number.isSafeInteger(user);
     return isId ? (user as string | number | bigint).toString() : undefined;

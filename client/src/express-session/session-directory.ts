@@ -62,10 +62,14 @@ export class SessionDirectory {
     return this.options?.clock ?? systemClock;
   }
 
+  get #subjectOptions(): SessionOptions | SessionStoreOptions {
+    return this.options ?? this.storeOptions;
+  }
+
   async get(sessions: TenantSessions, id: string): Promise<SessionValues | null> {
     if (!isLabel(id)) return null;
     const { live, isKnown, isComplete } = await this.#find(sessions, id);
-    const check = new SubjectCheck(this.options ?? this.storeOptions, this.reporter);
+    const check = new SubjectCheck(this.#subjectOptions, this.reporter);
     const session = live.findLast((each) => !check.rejects(each));
     if (session === undefined) {
       const record = isKnown ? undefined : await this.#readOld(id);
@@ -73,7 +77,7 @@ export class SessionDirectory {
         this.reporter.warn("get found no session", LOOKUP_FAILED);
       return record ?? null;
     }
-    const values = valuesOf(session, this.options ?? {});
+    const values = valuesOf(session, this.#subjectOptions);
     if (await this.#hasOldLogout(session, id, values)) return null;
     const { maxAge = null } = decodeSettings(session.attributes) ?? {};
     const cookie = new CookieLifetime(this.#clock, { path: "/", httpOnly: true }, maxAge).toJSON();
@@ -81,14 +85,14 @@ export class SessionDirectory {
     this.#returnedValues.set(result, encodeValues(values));
     this.#baselines.set(
       cookie,
-      new Baseline().start(session, textsOf(session, this.options ?? {})),
+      new Baseline().start(session, textsOf(session, this.#subjectOptions)),
     );
     return result;
   }
 
   async set(sessions: TenantSessions, id: string, values: SessionValues): Promise<void> {
     if (!isLabel(id)) throw new StoreError("Cannot set a session without a valid id");
-    const options = this.options ?? {};
+    const options = this.#subjectOptions;
     const after = encodeValues(values);
     const { live, isKnown } = await this.#find(sessions, id);
     const session = live.at(-1);
@@ -178,7 +182,7 @@ export class SessionDirectory {
     // Without the old secret, a moved session goes by its own id, and no longer follows its record.
     const isMoved = decodeSettings(session.attributes)?.oldId !== undefined;
     if (oldStore === undefined || !isMoved || id === session.sessionId) return false;
-    const options = this.options ?? {};
+    const options = this.#subjectOptions;
     const record = await readRecord(oldStore, id);
     if (record === undefined) return !mayHaveExpired(oldStore, session, this.#clock);
     const [before, after] = [values, record].map((each) =>

@@ -23,8 +23,8 @@ export class SessionEnding {
   /** Set if `previous` had already ended. Its data must then not log anybody in. */
   loss: Loss | undefined;
   /**
-   * Set if an anonymous session had ended before this request replaced it. Without a `subject`,
-   * such a session can hold a login, which `regenerate` could copy.
+   * Set if an anonymous session had ended before this request replaced it. Such a session can hold
+   * a login that `subject` does not report, which `regenerate` could copy.
    */
   anonymousLoss: Loss | undefined;
   /** The revision at which this request has ended `previous`. */

@@ -7,7 +7,12 @@ import type { TenantSessions } from "../session-client.ts";
 import { Reporter } from "../web/reporter.ts";
 import { droppedOptions } from "./dropped-options.ts";
 import { causeOf, isPermanent } from "./failures.ts";
-import { anyStore, type SessionOptions, type SessionStoreOptions } from "./options.ts";
+import {
+  anyStore,
+  type SessionOptions,
+  type SessionStoreOptions,
+  subjectOption,
+} from "./options.ts";
 import type { SessionValues } from "./session-data.ts";
 import { SessionDirectory } from "./session-directory.ts";
 import { callBack } from "./session-object.ts";
@@ -37,6 +42,7 @@ export class SessionStore extends EventEmitter {
       oldStore: anyStore,
       clientId: name,
       allIndexed: flag,
+      subject: subjectOption,
       keepStoredSubject: flag,
     });
     directories.set(this, new SessionDirectory(storeOptions));

@@ -1,9 +1,9 @@
 import type { Session } from "../base/session.ts";
 import type { Reporter } from "../web/reporter.ts";
-import type { SessionOptions } from "./options.ts";
+import type { SessionStoreOptions } from "./options.ts";
 import { encodeValues, type SessionValues, subjectIfKnown } from "./session-data.ts";
 
-type SubjectOptions = Pick<SessionOptions, "subject" | "keepStoredSubject">;
+type SubjectOptions = Pick<SessionStoreOptions, "subject" | "keepStoredSubject">;
 
 /** Compares a session's subject with the user that its data names, and warns of a mismatch. */
 export class SubjectCheck {

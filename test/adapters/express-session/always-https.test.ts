@@ -11,7 +11,7 @@ const SAFARI_15 = { ...INNER_PROXY, "user-agent": "Mozilla/5.0 Version/15.6 Safa
 const WARNING: unknown = expect.stringMatching(/ignored an old session cookie.*alwaysHttps: true/);
 
 /** Gives a visitor a cart in the old store, and then switches to the replacement. */
-async function openMoving(options: SessionOptions = {}) {
+async function openMoving(options: Partial<SessionOptions> = {}) {
   const both = await openMigration(options);
   const { id } = await both.visitor.open("/set?cart=coat");
   both.visitor.instances = [both.current];
@@ -122,7 +122,7 @@ it.each([
 });
 
 it("refuses a value that is not a boolean", () => {
-  expect(() => session(connect("127.0.0.1:1"), { alwaysHttps: "false" as never })).toThrow(
-    /Invalid alwaysHttps.*true or false/,
-  );
+  expect(() =>
+    session(connect("127.0.0.1:1"), { subject: "passport", alwaysHttps: "false" as never }),
+  ).toThrow(/Invalid alwaysHttps.*true or false/);
 });

@@ -42,7 +42,7 @@ describe.each([
     };
   }
 
-  it.each<SessionOptions>([
+  it.each<Partial<SessionOptions>>([
     {},
     { cookie: { maxAge: 600_000 } },
     { rolling: true },

@@ -28,7 +28,7 @@ function visit(request: Request) {
 type Handler = (request: Request, demote: () => Promise<unknown>) => Promise<unknown>;
 
 /** Runs a handler for an admin, and returns the stored data afterwards. */
-async function run(handler: Handler, options: SessionOptions = {}) {
+async function run(handler: Handler, options: Partial<SessionOptions> = {}) {
   collectWarnings();
   const shop = await openShop(options, (app) => {
     app.get(

@@ -36,7 +36,11 @@ it("names the replacement for each option of the old store that no longer applie
   ];
 
   for (const [oldStore, warning, maxAge] of cases) {
-    session(sessions, { store: new SessionStore(sessions, { oldStore }), cookie: { maxAge } });
+    session(sessions, {
+      subject: "passport",
+      store: new SessionStore(sessions, { oldStore }),
+      cookie: { maxAge },
+    });
     expect(warnings.splice(0)).toEqual(
       warning === undefined ? [] : [expect.stringContaining(warning)],
     );

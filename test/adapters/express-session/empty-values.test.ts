@@ -18,6 +18,7 @@ it.for(["new", "cached", "stale"])(
     const sessions = connect(authority.address, clock);
     await sessions.ready();
     const middleware = session(sessions, {
+      subject: "passport",
       clock,
       saveUninitialized: false,
       maxStaleOnErrorMs: 60_000,

@@ -66,10 +66,10 @@ it("cannot use the marker of its own regeneration to log another user in", async
 it("logs users in by sign-up, a provider and impersonation, with the manual's selection", async () => {
   const manual = readFileSync(`${ROOT}docs/sdk/guard-login.md`, "utf8");
   const example = /```js\n(const LOGINS[\s\S]*?)```/.exec(manual)?.[1];
-  let guarded: SessionOptions = {};
+  let guarded: Partial<SessionOptions> = {};
   await runModule(example ?? "", {
     sessions: undefined,
-    coatcheck: (_sessions: unknown, options: SessionOptions) => (guarded = options),
+    coatcheck: (_sessions: unknown, options: Partial<SessionOptions>) => (guarded = options),
   });
   const routes = [
     ["post", "/signup"],

@@ -6,7 +6,7 @@ import { call, changing, openShop, renew, userIdOf } from "./shop.ts";
 
 const HOUR_MS = 3_600_000;
 
-async function openWith(options: SessionOptions) {
+async function openWith(options: Partial<SessionOptions>) {
   const shop = await openShop({ cookie: { maxAge: HOUR_MS }, ...options }, (app) => {
     app.get(
       "/for/:hours",
@@ -31,7 +31,7 @@ async function openWith(options: SessionOptions) {
   return { ...shop, idleHours };
 }
 
-function atLogin(details: object): SessionOptions {
+function atLogin(details: object): Partial<SessionOptions> {
   return { login: (_values, request) => (request.path === "/login" ? details : undefined) };
 }
 

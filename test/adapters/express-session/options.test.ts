@@ -7,7 +7,7 @@ import { connect } from "../web/site.ts";
 import { startApplication } from "./application.ts";
 import { collectWarnings, openShop } from "./shop.ts";
 
-it.each<[SessionOptions, string]>([
+it.each<[Partial<SessionOptions>, string]>([
   [{ resave: true }, "resave: true, because"],
   [{ cookie: { path: "/admin" } }, "cookie.path, because"],
   [{ cookie: { httpOnly: false } }, "cookie.httpOnly: false, because"],
@@ -16,7 +16,7 @@ it.each<[SessionOptions, string]>([
 ])("explains at start-up that %j has no effect", (options, explanation) => {
   const warnings = collectWarnings();
 
-  session(connect("127.0.0.1:1"), { secret: "s", resave: false, ...options });
+  session(connect("127.0.0.1:1"), { subject: "passport", secret: "s", resave: false, ...options });
 
   expect(warnings).toEqual([expect.stringContaining(`Coatcheck ignores ${explanation}`)]);
 });
@@ -33,10 +33,12 @@ it.each([
   [{ trustedOrigins: [] }, 'It may belong in "csrf.trustedOrigins"'],
   [{ cookie: { rolling: true } }, 'Unknown option "cookie.rolling". It may belong in "rolling"'],
 ])("refuses %j at start-up", (options, message) => {
-  expect(() => session(connect("127.0.0.1:1"), options as SessionOptions)).toThrow(message);
+  const all = { subject: "passport", ...options } as SessionOptions;
+
+  expect(() => session(connect("127.0.0.1:1"), all)).toThrow(message);
 });
 
-it.each<[SessionOptions, string]>([
+it.each<[Partial<SessionOptions>, string]>([
   [{}, "__Host-session=…; Path=/; HttpOnly; Secure; SameSite=Lax"],
   [
     { name: "__Host-sid", cookie: { sameSite: true } },
@@ -104,8 +106,8 @@ it.each([[null], [false], [0], [""]])("accepts %j wherever express-session does"
     expect(headers.get("set-cookie")).not.toMatch(/; (Domain|Expires|Secure|Partitioned)/);
     expect((await visitor.open()).cart).toBe("coat");
   }
-  for (const other of [value, each("cookie secret"), { secret: ["s", value] }])
-    expect(() => session(sessions, other as SessionOptions)).not.toThrow();
+  for (const other of [each("cookie secret"), { secret: ["s", value] }])
+    expect(() => session(sessions, { subject: false, ...other } as SessionOptions)).not.toThrow();
 });
 
 it('warns in production of secure: false, but not of "auto"', async () => {
@@ -119,9 +121,9 @@ it('warns in production of secure: false, but not of "auto"', async () => {
     vi.resetModules();
   });
 
-  create(connect("127.0.0.1:1"), { cookie: { secure: "auto" } });
+  create(connect("127.0.0.1:1"), { subject: false, cookie: { secure: "auto" } });
   expect(warnings).toEqual([]);
-  create(connect("127.0.0.1:1"), { cookie: { secure: false } });
+  create(connect("127.0.0.1:1"), { subject: false, cookie: { secure: false } });
   expect(warnings).toEqual([expect.stringContaining("cookie.secure is false")]);
 });
 

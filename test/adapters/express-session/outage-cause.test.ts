@@ -22,7 +22,11 @@ it.each([
     stacks.push(error.stack?.split("\n").filter((line) => line.includes(target)));
     next(error);
   };
-  visitor.instances = [await startApplication(session(connect(target)), (app) => app.use(collect))];
+  visitor.instances = [
+    await startApplication(session(connect(target), { subject: "passport" }), (app) =>
+      app.use(collect),
+    ),
+  ];
   const warnings = collectWarnings();
   const cause = `the authority at ${target} is unavailable (connection-refused)`;
 
@@ -38,7 +42,9 @@ it.each([
 
 it("names the target if a new session without data is dropped", async () => {
   const address = `127.0.0.1:${await freePort()}`;
-  const visitor = new Visitor([await startApplication(session(connect(address)))]);
+  const visitor = new Visitor([
+    await startApplication(session(connect(address), { subject: "passport" })),
+  ]);
   const warnings = collectWarnings();
 
   await visitor.open();

@@ -9,7 +9,7 @@ import { connect } from "../web/site.ts";
 import { call, changing, openMigration, openShop, pause, renew, userIdOf } from "./shop.ts";
 
 /** Starts a request that runs `change` only when the test releases it. */
-async function openSlow(options: SessionOptions, change: (request: Request) => unknown) {
+async function openSlow(options: Partial<SessionOptions>, change: (request: Request) => unknown) {
   const slow = pause();
   const shop = await openShop(options, (app) => {
     app.get("/slow", slow.handler, changing(change));

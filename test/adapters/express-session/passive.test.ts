@@ -4,7 +4,7 @@ import { expect, it, vi } from "vitest";
 import type { Routes } from "./application.ts";
 import { call, collectWarnings, openMigration, openShop } from "./shop.ts";
 
-const options: SessionOptions = {
+const options: Partial<SessionOptions> = {
   passive: ({ query }) => "poll" in query,
   rolling: true,
   cookie: { maxAge: 600_000 },

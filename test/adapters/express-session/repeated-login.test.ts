@@ -49,7 +49,7 @@ const ROUTES: Routes = (app) => {
 };
 
 /** Logs a user in with `first` as the result of `login`, an hour before the test continues. */
-async function start(first: LoginDetails | undefined, options: SessionOptions = {}) {
+async function start(first: LoginDetails | undefined, options: Partial<SessionOptions> = {}) {
   let details = first;
   const shop = await openShop({ login: () => details, ...options }, ROUTES);
   await shop.visitor.logIn(7);
@@ -243,10 +243,10 @@ describe("with guardLogin, a login of the same user without a marker", () => {
   it("keeps a step-up with the manual's login, although Passport stores the whole user", async () => {
     const manual = readFileSync(`${ROOT}docs/reference/express-session.md`, "utf8");
     const example = /### Log the same user in again[^]*?```js\n([^]*?)```/.exec(manual)?.[1];
-    let options: SessionOptions = {};
+    let options: Partial<SessionOptions> = {};
     await runModule(example ?? "", {
       sessions: undefined,
-      session: (_sessions: unknown, given: SessionOptions) => (options = given),
+      session: (_sessions: unknown, given: Partial<SessionOptions>) => (options = given),
     });
     options = { ...options, guardLogin: ({ path }) => path === "/verify" };
     const { visitor, stored } = await openShop(options, (app, passport) => {

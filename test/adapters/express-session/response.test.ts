@@ -147,7 +147,10 @@ it.each(["/", "/set?cart=coat"])(
   "sends the body of %s if earlier middleware ends with a write",
   async (path) => {
     const { authority } = await openShop();
-    const middleware = session(connect(authority.address), { saveUninitialized: false });
+    const middleware = session(connect(authority.address), {
+      subject: "passport",
+      saveUninitialized: false,
+    });
     const server = await startApplication((request, response, next) => {
       const end = response.end.bind(response);
       response.end = (chunk: unknown) => {

@@ -39,7 +39,7 @@ async function run(
 ) {
   collectWarnings();
   let isLoggedIn = false;
-  const options: SessionOptions = {
+  const options: Partial<SessionOptions> = {
     login: async () => {
       if (isLoggedIn) await login?.(clients);
       return {};

@@ -13,7 +13,7 @@ import { type Routes, startApplication } from "./application.ts";
 import { Visitor } from "./visitor.ts";
 
 /** Starts an authority and two instances of the application, each with its own client. */
-export async function openShop(options: SessionOptions = {}, routes?: Routes) {
+export async function openShop(options: Partial<SessionOptions> = {}, routes?: Routes) {
   const clock = new ShiftedClock();
   const authority = await deployment.startAuthority({
     clock,
@@ -25,8 +25,12 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
     },
   });
   /** Starts a further instance, such as one of a later deployment. */
-  async function start(overrides: SessionOptions = {}, client = connect(authority.address, clock)) {
+  async function start(
+    overrides: Partial<SessionOptions> = {},
+    client = connect(authority.address, clock),
+  ) {
     const middleware = session(client, {
+      subject: "passport",
       saveUninitialized: false,
       clock,
       ...options,
@@ -45,7 +49,7 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
 
 /** Starts the application with express-session and with its replacement, on one old store. */
 export async function openMigration(
-  overrides: SessionOptions = {},
+  overrides: Partial<SessionOptions> = {},
   routes?: Routes,
   oldStore: expressSession.Store = new expressSession.MemoryStore(),
 ) {

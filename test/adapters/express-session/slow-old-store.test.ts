@@ -28,7 +28,7 @@ function stall(store: expressSession.Store, what: Stall): Promise<() => void> {
   });
 }
 
-async function start(options: SessionOptions = {}) {
+async function start(options: Partial<SessionOptions> = {}) {
   const shop = await openMigration(
     { saveUninitialized: true, ...options },
     (app) => {

@@ -2,6 +2,7 @@ import type { Server as HttpServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
 import { coatcheck } from "@coatcheck/client/express";
+import type { SessionClient } from "@coatcheck/client";
 import { session, type SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
 import { Server } from "socket.io";
@@ -51,7 +52,7 @@ function open(server: HttpServer, visitor?: Visitor, transport = "websocket") {
 describe("a user who works only over a WebSocket", () => {
   const cookie = { maxAge: 600_000 };
 
-  it.each<[string, string, SessionOptions]>([
+  it.each<[string, string, Partial<SessionOptions>]>([
     ["stays logged in", "touch", {}],
     ["stays logged in", "resetMaxAge", {}],
     ["stays logged in", "maxAge", {}],
@@ -60,7 +61,9 @@ describe("a user who works only over a WebSocket", () => {
   ])("%s if each message uses %j and save, with %o", async (result, method, options) => {
     const { visitor, clock, sessions } = await openShop({ cookie });
     await visitor.logIn(7);
-    const server = await serveSockets(session(sessions, { cookie, clock, ...options }));
+    const server = await serveSockets(
+      session(sessions, { subject: "passport", cookie, clock, ...options }),
+    );
     const client = open(server, visitor);
     expect(await client.emitWithAck("save", method)).toBe("saved");
 
@@ -78,7 +81,10 @@ describe("a user who works only over a WebSocket", () => {
   it("keeps a guest's session alive too", async () => {
     const { visitor, clock, sessions } = await openShop({ cookie, saveUninitialized: true });
     await visitor.open();
-    const client = open(await serveSockets(session(sessions, { cookie, clock })), visitor);
+    const client = open(
+      await serveSockets(session(sessions, { subject: "passport", cookie, clock })),
+      visitor,
+    );
     await client.emitWithAck("save", "");
     const validate = vi.spyOn(sessions, "validate");
 
@@ -94,7 +100,7 @@ describe("a user who works only over a WebSocket", () => {
   it("sends one report at a time, and saves although the report fails or hangs", async () => {
     const { visitor, sessions } = await openShop();
     await visitor.logIn(7);
-    const client = open(await serveSockets(session(sessions)), visitor);
+    const client = open(await serveSockets(session(sessions, { subject: "passport" })), visitor);
     await client.emitWithAck("save", "");
     const validate = vi
       .spyOn(sessions, "validate")
@@ -112,7 +118,10 @@ describe("a user who works only over a WebSocket", () => {
     const { visitor, sessions, clock } = await openShop();
     await visitor.logIn(7);
     const logger = { info: vi.fn(), warn: vi.fn() };
-    const client = open(await serveSockets(session(sessions, { logger, clock })), visitor);
+    const client = open(
+      await serveSockets(session(sessions, { subject: "passport", logger, clock })),
+      visitor,
+    );
     await client.emitWithAck("save", "");
     collectWarnings();
     await sessions.rotate(visitor.token ?? "", { trigger: "privilege-change" });
@@ -130,7 +139,10 @@ describe("a user who works only over a WebSocket", () => {
     const { visitor, sessions, newOptions, oldStore, at, current } = await openMigration();
     await visitor.logIn(7);
     await at(current);
-    const client = open(await serveSockets(session(sessions, newOptions)), visitor);
+    const client = open(
+      await serveSockets(session(sessions, { subject: "passport", ...newOptions })),
+      visitor,
+    );
     await client.emitWithAck("save", "");
     const touch = vi.spyOn(oldStore, "touch");
 
@@ -149,7 +161,7 @@ it.each(["websocket", "polling"])(
     const advice: unknown = expect.stringMatching(/from a socket\. .* HTTP request/);
 
     for (const options of [{}, { logger }]) {
-      const server = await serveSockets(session(sessions, options));
+      const server = await serveSockets(session(sessions, { subject: "passport", ...options }));
       const guests = Array.from({ length: 30 }, () => open(server, undefined, transport));
       const results = await Promise.all(guests.map((guest) => guest.emitWithAck("save", "")));
       expect([...new Set(results)]).toEqual([advice]);
@@ -161,7 +173,7 @@ it.each(["websocket", "polling"])(
 );
 
 it.each([
-  ["the replacement", session],
+  ["the replacement", (sessions: SessionClient) => session(sessions, { subject: false })],
   ["the Express adapter", coatcheck],
 ])("names the response that a WebSocket lacks, in %s", async (_, create) => {
   const middleware = create(connect("127.0.0.1:1")) as RequestHandler;
@@ -176,7 +188,9 @@ it.each([
 });
 
 it("explains that io.use passes no response", () => {
-  const middleware = session(connect("127.0.0.1:1")) as (...input: unknown[]) => void;
+  const middleware = session(connect("127.0.0.1:1"), { subject: false }) as (
+    ...input: unknown[]
+  ) => void;
 
   expect(() => {
     middleware({ handshake: {} }, () => undefined);

@@ -17,7 +17,7 @@ it.each(["polling", "websocket"])(
   async (transport) => {
     const { authority, sessions, visitor, stored } = await openShop();
     await visitor.logIn(7);
-    const middleware = session(connect(authority.address));
+    const middleware = session(connect(authority.address), { subject: "passport" });
     const server = await startApplication(middleware);
     const io = new Server(server);
     io.engine.use(middleware);
@@ -65,12 +65,12 @@ it("shows the user to express-socket.io-session, which saves a change and surviv
   const { authority, visitor, stored } = await openShop();
   await visitor.logIn(7);
   const sessions = connect(authority.address);
-  const server = await startApplication(session(sessions));
+  const server = await startApplication(session(sessions, { subject: "passport" }));
   const share = createRequire(import.meta.url)("express-socket.io-session") as (
     ...args: unknown[]
   ) => () => void;
   new Server(server)
-    .use(share(session(sessions), { autoSave: true }))
+    .use(share(session(sessions, { subject: "passport" }), { autoSave: true }))
     .on("connection", (socket) => {
       socket.on("add", (cart: string, reply: (passport: unknown) => void) => {
         const values = Reflect.get(socket.handshake, "session") as Record<string, unknown>;

@@ -9,6 +9,7 @@ async function start() {
   const outage = await prepareOutage();
   const { sessions, clock, end } = outage;
   const middleware = session(sessions, {
+    subject: "passport",
     ...{ clock, maxStaleOnErrorMs: 120_000, rotation: { everyMs: 60_000 } },
     ...{ rolling: true, cookie: { maxAge: 3_600_000 } },
   });

@@ -264,9 +264,13 @@ it("warns at start-up about an old store that is not wrapped", async () => {
   const oldStore = new expressSession.MemoryStore();
   const warnings = collectWarnings();
 
-  session(sessions, { secret: "s", store: new SessionStore(sessions, { oldStore }) });
+  session(sessions, {
+    subject: "passport",
+    secret: "s",
+    store: new SessionStore(sessions, { oldStore }),
+  });
   expect(warnings).toEqual([]);
-  session(sessions, { secret: "s", store: oldStore });
+  session(sessions, { subject: "passport", secret: "s", store: oldStore });
 
   expect(warnings).toEqual([expect.stringContaining("new SessionStore(sessions, { oldStore })")]);
 });
@@ -274,7 +278,9 @@ it("warns at start-up about an old store that is not wrapped", async () => {
 it("refuses a store for another clientId", async () => {
   const { sessions } = await openShop();
   const store = new SessionStore(sessions);
-  session(sessions, { store, clientId: "shop" });
+  session(sessions, { subject: "passport", store, clientId: "shop" });
 
-  expect(() => session(sessions, { store, clientId: "admin" })).toThrow("another clientId");
+  expect(() => session(sessions, { subject: "passport", store, clientId: "admin" })).toThrow(
+    "another clientId",
+  );
 });

@@ -54,7 +54,7 @@ const routes: Routes = (app) => {
 };
 
 /** Logs a user in under her id, and sends her on to an application that goes by her address. */
-async function openSecond(options: SessionOptions = {}) {
+async function openSecond(options: Partial<SessionOptions> = {}) {
   const shop = await openShop({ subject: userIdOf }, routes);
   const first = shop.visitor.instances;
   const { id } = await shop.visitor.open(LOGIN);
@@ -63,7 +63,7 @@ async function openSecond(options: SessionOptions = {}) {
 }
 
 /** Gives a visitor a session from a login service, whose subjects have a prefix. */
-async function openFromService(options: SessionOptions = {}) {
+async function openFromService(options: Partial<SessionOptions> = {}) {
   const shop = await openShop({ subject: userIdOf, ...options }, routes);
   const provider = {
     issuer: "https://id.example",
@@ -182,7 +182,7 @@ describe("with keepStoredSubject", () => {
 });
 
 describe("a session that another application has moved", () => {
-  async function openMoved(options: SessionOptions, login = LOGIN) {
+  async function openMoved(options: Partial<SessionOptions>, login = LOGIN) {
     const both = await openMigration({ subject: userIdOf }, routes);
     await both.visitor.open(login);
     await both.at(both.current);
@@ -239,6 +239,8 @@ it("lets a store without a middleware read such a session only with the option",
 it("refuses a value that is not a boolean", () => {
   const [sessions, options] = [connect("127.0.0.1:1"), { keepStoredSubject: "false" as never }];
 
-  expect(() => session(sessions, options)).toThrow(/Invalid keepStoredSubject.*true or false/);
+  expect(() => session(sessions, { subject: "passport", ...options })).toThrow(
+    /Invalid keepStoredSubject.*true or false/,
+  );
   expect(() => new SessionStore(sessions, options)).toThrow("Invalid keepStoredSubject");
 });

@@ -63,7 +63,10 @@ function replacement(sessions: SessionClient, rule?: Rule): RequestHandler[] {
     if (rule !== undefined) await req.coatcheck.require(rule);
     next();
   };
-  return [session(sessions, { policy: "default", cookie: { secure: true } }), applyRule];
+  return [
+    session(sessions, { subject: "passport", policy: "default", cookie: { secure: true } }),
+    applyRule,
+  ];
 }
 
 function nodeListener(sessions: SessionClient, handler: Handler, rule?: Rule) {

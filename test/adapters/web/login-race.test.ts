@@ -276,7 +276,11 @@ describe("reset, then log in", () => {
           .catch(() => response.destroy());
       },
     ],
-    ...Object.entries({ Express: forExpress, "the express-session replacement": session }).map(
+    ...Object.entries({
+      Express: forExpress,
+      "the express-session replacement": (sessions: SessionClient) =>
+        session(sessions, { subject: "passport" }),
+    }).map(
       ([name, adapter]): [string, (sessions: SessionClient, route: Route) => express.Express] => [
         name,
         (sessions, route) =>

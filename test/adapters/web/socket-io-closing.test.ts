@@ -26,7 +26,8 @@ const TRANSPORTS: [string, string[]][] = [
 const MOUNTS = {
   "auth.require()": (sessions) => coatcheck(sessions).require(),
   auth: (sessions) => coatcheck(sessions),
-  "the replacement": (sessions) => session(sessions, { cookie: { secure: true } }),
+  "the replacement": (sessions) =>
+    session(sessions, { subject: "passport", cookie: { secure: true } }),
   "a middleware for handshakes only": (sessions) => {
     const auth = coatcheck(sessions).require();
     return (request: Request, response: Response, next: () => void) => {
@@ -100,7 +101,9 @@ describe.for(TRANSPORTS)("over %s", ([, transports]) => {
       const share = createRequire(import.meta.url)("express-socket.io-session") as (
         middleware: unknown,
       ) => () => void;
-      site.sockets.use(share(session(site.sessions, { cookie: { secure: true }, logger })));
+      site.sockets.use(
+        share(session(site.sessions, { subject: "passport", cookie: { secure: true }, logger })),
+      );
 
       const client = dial(site, transports);
       await eventually(() => client.connected);

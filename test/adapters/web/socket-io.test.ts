@@ -28,7 +28,11 @@ async function start({
 }: ExpressOptions & { use?: "required" | "optional" | "replacement" }) {
   const { sessions, clock } = await openSite(onNode);
   const auth = coatcheck(sessions, { clock, ...options });
-  const replacement = session(sessions, { policy: "default", cookie: { secure: true } });
+  const replacement = session(sessions, {
+    subject: "passport",
+    policy: "default",
+    cookie: { secure: true },
+  });
   const server = createServer();
   const sockets = new Server(server);
   sockets.engine.use({ required: auth.require(), optional: auth, replacement }[use]);

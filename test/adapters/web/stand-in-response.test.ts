@@ -32,7 +32,8 @@ function through(middleware: Middleware): Open {
 }
 
 const ADAPTERS = {
-  "express-session": (sessions) => through(session(sessions, { cookie: { secure: true } })),
+  "express-session": (sessions) =>
+    through(session(sessions, { subject: "passport", cookie: { secure: true } })),
   Express: (sessions) => through(forExpress(sessions).require()),
   "Node's open": (sessions) => (request, response) => forNode(sessions).open(request, response, {}),
   "Node's check": (sessions) => (request, response) => forNode(sessions).check(request, response),

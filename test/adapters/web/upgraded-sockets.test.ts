@@ -64,7 +64,7 @@ const SERVERS = {
   ),
   "Express on an upgrade": onUpgrade((sessions, rule) => through(forExpress(sessions), rule)),
   "the express-session replacement": onUpgrade((sessions, rule) =>
-    through(session(sessions, { cookie: { secure: true } }), rule),
+    through(session(sessions, { subject: "passport", cookie: { secure: true } }), rule),
   ),
   "express-ws": (sessions, handler, rule) => {
     const app = express();

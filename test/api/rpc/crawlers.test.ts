@@ -36,7 +36,7 @@ it.each<[string, InstanceOptions, string]>([
       causes.add(fields?.cause);
     }
     const logger = { debug: () => 0, info: () => 0, error: () => 0, warn };
-    const application = await startApplication(session(sessions, { logger }));
+    const application = await startApplication(session(sessions, { subject: "passport", logger }));
     const visits = Array.from({ length: cause === "tenant-limit-reached" ? 600 : 30 }, () =>
       authority.api.create({ tenantId: "acme", subject: "" }),
     );

@@ -7,6 +7,7 @@ import { inject } from "vitest";
 import type { AuthorityProcess, Deployment } from "../../kit/deployment/deployment.ts";
 import { LONG_TIMING } from "../../kit/deployment/timing.ts";
 import { ROOT, startProcess, type Child } from "../../kit/process/child.ts";
+import { isSince, RELEASES } from "./releases.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -36,6 +37,12 @@ export class Build {
   /** Loads `@coatcheck/client/<name>`. The caller supplies the type of the current module. */
   async loadAdapter<Module>(name: string): Promise<Module> {
     return (await import(join(this.root, `client/dist/adapters/${name}.js`))) as Module;
+  }
+
+  /** The `subject` of a Passport application. Releases up to 0.5.0 have it only as their default. */
+  get passportSubject(): { readonly subject: "passport" } {
+    const isDefault = RELEASES.some(({ name }) => name === this.name && isSince("cdd485ce", name));
+    return { subject: isDefault ? (undefined as never) : "passport" };
   }
 
   /** Typed as the current package; a release has only a part of it. */

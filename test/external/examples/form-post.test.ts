@@ -68,7 +68,11 @@ it("brings req.session to a form_post callback behind the replacement for expres
   app.post("/callback", relayFormPost);
   app.use(
     express.urlencoded(),
-    session(sessions, { policy: "default", cookie: { secure: true, sameSite: "lax" } }),
+    session(sessions, {
+      subject: "passport",
+      policy: "default",
+      cookie: { secure: true, sameSite: "lax" },
+    }),
   );
   app.all("/:page", (request, response) => {
     if (request.params.page === "shop") Object.assign(request.session, { cart: "coat" });

@@ -24,7 +24,10 @@ app.use((_request, response, next) => {
   next();
 });
 mount("/adapter", coatcheck(sessions));
-mount("/replacement", session(sessions, { name: "my.shop-sid", saveUninitialized: false }));
+mount(
+  "/replacement",
+  session(sessions, { subject: "passport", name: "my.shop-sid", saveUninitialized: false }),
+);
 
 function mount(path: string, middleware: RequestHandler): void {
   app.use(path, middleware);

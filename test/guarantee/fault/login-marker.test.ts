@@ -58,6 +58,7 @@ async function startApplication(sessions: SessionClient, users: User[], isGuarde
   const app = express()
     .use(
       session(sessions, {
+        subject: "passport",
         cookie: { secure: false },
         ...(isGuarded && { guardLogin: ({ path }) => path === "/login" }),
       }),

@@ -35,7 +35,7 @@ async function startInstance(redisUrl: string, onReplaced: (id: number) => unkno
     done(null, user);
   });
   const app = express()
-    .use(session(sessions), passport.session() as RequestHandler)
+    .use(session(sessions, { subject: "passport" }), passport.session() as RequestHandler)
     .get("/", (request, response, next) => {
       const user = "id" in request.query ? { id: Number(request.query["id"]) } : request.user;
       if (user === undefined) response.sendStatus(401);

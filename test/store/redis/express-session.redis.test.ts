@@ -41,7 +41,9 @@ async function connectTwice() {
 async function startTwice(routes?: Routes) {
   const clients = await connectTwice();
   const instances = await Promise.all(
-    clients.map((each) => startApplication(session(each, { saveUninitialized: false }), routes)),
+    clients.map((each) =>
+      startApplication(session(each, { subject: "passport", saveUninitialized: false }), routes),
+    ),
   );
   return { instances, sessions: clients[0] ?? expect.fail("no client") };
 }
@@ -107,6 +109,7 @@ it("moves an application with Passport, flash and OpenID Connect, and logs nobod
   const moved = await Promise.all(
     clients.map(async (sessions) => {
       const middleware = session(sessions, {
+        subject: "passport",
         ...options,
         login: (_values, { user }) => {
           const { claims } = user as { claims?: IDToken };

@@ -298,7 +298,9 @@ describe("the express-session replacement", () => {
     store: expressSession.Store,
     visitor: Visitor,
   ): Promise<number | undefined> {
-    visitor.instances = [await startApplication(session(tenant("acme"), { ...options, store }))];
+    visitor.instances = [
+      await startApplication(session(tenant("acme"), { ...options, subject: "passport", store })),
+    ];
     return (await visitor.open()).user?.id;
   }
 

@@ -32,7 +32,12 @@ it("serves cached users while the primary and an instance die and a replica is p
   await sessions.ready();
   const options = { clock, maxStaleOnErrorMs: 300_000, rotation: { everyMs: 600_000 } };
   const browser = new Browser([await startSite(WEB_FRAMEWORKS["Express 5"], sessions, options)]);
-  const rolling = session(sessions, { ...options, rolling: true, cookie: { maxAge: 3_600_000 } });
+  const rolling = session(sessions, {
+    subject: "passport",
+    ...options,
+    rolling: true,
+    cookie: { maxAge: 3_600_000 },
+  });
   const visitor = new Visitor([await startApplication(rolling)]);
   async function readPages(): Promise<string[]> {
     const [page, home] = await Promise.all([browser.get("user"), visitor.read("/")]);

@@ -148,9 +148,12 @@ it("serves a route that never uses the session at 90 %, and counts and logs the 
     error: () => 0,
     warn: (...line: unknown[]) => warnings.push(line),
   };
-  const application = await startApplication(session(sessions, { logger }), (app) => {
-    app.get("/health", (_request, response) => response.send("up"));
-  });
+  const application = await startApplication(
+    session(sessions, { subject: "passport", logger }),
+    (app) => {
+      app.get("/health", (_request, response) => response.send("up"));
+    },
+  );
   const user = new Visitor([application]);
   await user.send("/login?username=7&password=right");
   await fillTo(admin, 32 * MIB, 0.9);

@@ -100,7 +100,7 @@ export function deployCoatcheck(
     login: (values) => termsOf(userIn(values, userKey)),
     ...(hasDevice && { binding: () => ({ deviceId: DEVICE_ID }) }),
     ...(options.guardsLogin && { guardLogin: checksCredential }),
-    ...(options.hasSubject && { subject: (values: object) => userIn(values, userKey)?.id }),
+    subject: options.hasSubject ? (values) => userIn(values, userKey)?.id : sdk.passportSubject,
   });
   return {
     listener: (exchange) => serveSession(exchange, { middleware, userKey, inspect }),

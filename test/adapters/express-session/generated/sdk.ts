@@ -35,6 +35,8 @@ export async function loadSdk() {
   return {
     createSessionClient,
     systemClock,
+    // Releases up to 0.5.0 have this `subject` only as their default.
+    passportSubject: RELEASES.client === undefined ? ("passport" as const) : (undefined as never),
     replacement: await load<typeof Replacement>("client", "adapters/express-session"),
     express: await load<typeof Express>("client", "adapters/express"),
     fastify: await load<typeof Fastify>("client", "adapters/fastify"),

@@ -45,7 +45,7 @@ interface Visit {
   readonly values?: object;
   readonly store?: original.Store;
   /** The options that a later release added. */
-  readonly options?: Replacement.SessionOptions;
+  readonly options?: Partial<Replacement.SessionOptions>;
 }
 
 export async function visit({ build, connectSdk }: Instance, given: Visit) {
@@ -53,7 +53,13 @@ export async function visit({ build, connectSdk }: Instance, given: Visit) {
   await using client = await connectSdk();
   await client.ready();
   const cookie = { ...COOKIE, secure: true };
-  const options = { ...OPTIONS, cookie, store: given.store, ...given.options };
+  const options = {
+    ...OPTIONS,
+    ...build.passportSubject,
+    cookie,
+    store: given.store,
+    ...given.options,
+  };
   return await request(session(client, options), given);
 }
 

@@ -26,7 +26,9 @@ it("lets visitors log in within two minutes of the idle time, and keeps an activ
   const sessions = deployment.sdk(await deployment.startAuthorityProcess({ redisUrl, env }));
   await sessions.ready();
   const options = { saveUninitialized: false, cookie: { maxAge: 14 * 86_400_000 } };
-  const application = await startApplication(session(sessions, options));
+  const application = await startApplication(
+    session(sessions, { subject: "passport", ...options }),
+  );
   async function openForm(visitor = new Visitor([application])): Promise<boolean> {
     if (!(await visitor.read("/set?cart=csrf")).startsWith("302")) return false;
     await visitor.open();

@@ -21,7 +21,9 @@ it("lets visitors log in again, and keeps a returning visitor's session", async 
   const sessions = deployment.sdk(await deployment.startAuthorityProcess({ redisUrl }));
   await sessions.ready();
   const options = { saveUninitialized: false, cookie: { maxAge: 14 * 86_400_000 } };
-  const application = await startApplication(session(sessions, options));
+  const application = await startApplication(
+    session(sessions, { subject: "passport", ...options }),
+  );
   async function openForm(visitor = new Visitor([application])): Promise<boolean> {
     return (await visitor.read("/set?cart=csrf")).startsWith("302");
   }
