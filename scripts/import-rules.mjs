@@ -66,8 +66,8 @@ const TABLE = {
     "rpc/session": `base session session/rules session/codec store/commands store store/codec
       revocations/log configuration/callers calls overload/limits overload/shedding rpc/wire
       rpc/auth rpc/validation rpc/pipeline rpc/common rpc/provider`,
-    "rpc/migration": `session session/codec store store/codec calls rpc/validation rpc/pipeline
-      rpc/provider rpc/session`,
+    "rpc/migration": `session session/codec store store/codec calls rpc/auth rpc/validation
+      rpc/pipeline rpc/common rpc/provider rpc/session`,
     "rpc/revocation": `base session session/codec store revocations/log revocations/stream
       revocations/sync configuration/callers calls overload/limits rpc/wire rpc/auth
       rpc/validation rpc/pipeline`,

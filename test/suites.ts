@@ -22,7 +22,7 @@ const LENGTHY = [
   "api/sdk/ready-warning",
   ...within(
     "adapters/express-session/",
-    "generated/ slow-old-store copies repeated-login demotion socket-activity",
+    "generated/ slow-old-store copies repeated-login demotion socket-activity unmoved",
   ),
   ...within("adapters/", "express-session/moving oidc/token-refresher web/own-writes web/stale"),
   ...within("adapters/web/", "event-streams upgraded-sockets socket-io-closing fetch-closing"),

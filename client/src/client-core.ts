@@ -6,6 +6,7 @@ import { AttributeListener, type FollowOptions } from "./follow/attribute-listen
 import { ExpiryTracker, type EndedSession } from "./follow/expiry-tracker.ts";
 import { Followers } from "./follow/followers.ts";
 import type { FollowerState } from "./follow/session-check.ts";
+import { MigrationRegistration } from "./mutations/moves.ts";
 import { Mutations } from "./mutations/mutations.ts";
 import type { ObservedDelay } from "./mutations/revocations.ts";
 import { TenantCalls } from "./mutations/tenant-calls.ts";
@@ -46,6 +47,7 @@ export class ClientCore {
   readonly followers: Followers;
   readonly watchers: Watchers;
   readonly revocationListeners: RevocationListeners;
+  readonly migration: MigrationRegistration;
   readonly observedDelay: ObservedDelay = { effectiveWithinMs: 0 };
   readonly #options: ResolvedOptions;
   readonly #transport: Transport;
@@ -118,6 +120,7 @@ export class ClientCore {
     });
     this.delegator = new Delegator({ ...context, options, validator: this.validator });
     this.followers = this.#createFollowers();
+    this.migration = new MigrationRegistration(transport, networkClock, options);
     this.#unregister =
       options.meterProvider && registerMetrics(options.meterProvider, () => this.status());
   }
@@ -193,6 +196,7 @@ export class ClientCore {
     this.synchronizer.close();
     this.watchers.close();
     this.followers.close();
+    this.migration.close();
     this.#expiryTracker.stop();
     this.#endListeners.clear();
     this.revocationListeners.clear();

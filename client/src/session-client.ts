@@ -8,6 +8,7 @@ import { ClientCore } from "./client-core.ts";
 import type { FollowOptions } from "./follow/attribute-listener.ts";
 import type { EndedSession } from "./follow/expiry-tracker.ts";
 import type { Follow } from "./follow/followers.ts";
+import { MOVES, type Moves } from "./mutations/moves.ts";
 import type {
   BeginLoginOptions,
   CreateOptions,
@@ -443,7 +444,7 @@ class AuthorityClient implements SessionClient {
   }
 
   async importSession(foreignId: string, options: ImportOptions = {}): Promise<ImportOutcome> {
-    return await this.#mutations.importSession(foreignId, options);
+    return (await this.#mutations.importSession(foreignId, options)).outcome;
   }
 
   async exchange(foreignId: string, options: ExchangeOptions = {}): Promise<Exchange> {
@@ -516,11 +517,20 @@ class AuthorityClient implements SessionClient {
   }
 
   status(): ClientStatus {
-    return this.#core.status();
+    return Object.defineProperty(this.#core.status(), MOVES, { value: this[MOVES] });
   }
 
   async close(): Promise<void> {
     await this.#core.close();
+  }
+
+  get [MOVES](): Moves {
+    return {
+      register: (onFailure) => {
+        this.#core.migration.start(onFailure);
+      },
+      move: async (...call) => await this.#mutations.importSession(...call),
+    };
   }
 
   [COUNT](counter: AdapterCounter): void {

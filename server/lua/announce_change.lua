@@ -4,18 +4,20 @@
 --
 -- KEYS[1]  head
 -- ARGV[1…2]  as lib/log.lua says
--- ARGV[3]  JSON: partition, request, arguments, event, tenant_id, subject_id, subject (a digest), the
---          values of lib/audit.lua, and completed (optional: a change as in lib/change_order.lua,
---          with its revision and updatedCount)
+-- ARGV[3]  JSON: partition, request, arguments, event, tenant_id, subject_id, subject (a digest), values
+--          (as in lib/move_marks.lua), the values of lib/audit.lua, and completed (optional: a change
+--          as in lib/change_order.lua, with its revision and updatedCount)
 --
 -- Returns {status, …}
 --   "ANNOUNCED"  the event's revision, the largest staleness bound granted, the change's order, the
---                latest creation time that it covers, and "repeated" or "new"
+--                latest creation time that it covers, and "repeated", "new", or "marked" for a new one
+--                in a tenant that is moving
 --   "COMPLETED"  the last event's revision, the largest staleness bound, the number of sessions
 --   "REUSED"     the request id was used for something else
 
 -- luacheck: read globals head now text prefix index_key head_number require_head require_same_run
 -- luacheck: read globals append_changed_subject audit recall remember record_order claim_memory ROOM_FOR_SESSIONS
+-- luacheck: read globals mark_values
 -- luacheck: globals head_changes
 
 -- @include lib/base.lua
@@ -29,6 +31,9 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/changed.lua
 -- @include lib/request.lua
 -- @include lib/change_order.lua
+-- @include lib/scope.lua
+-- @include lib/lost_imports.lua
+-- @include lib/move_marks.lua
 
 -- Must match `TRACKED_SESSIONS_MAX` in `store/commands/update-session.ts`.
 local TRACKED_SESSIONS_MAX = 100
@@ -73,4 +78,5 @@ head_changes.change_order = order
 if is_recorded then
   remember('subject', { text(order), text(now), unpack(ids) })
 end
-return { 'ANNOUNCED', revision, head.lmax, text(order), text(now), 'new' }
+local attempt = mark_values(command, revision) and 'marked' or 'new'
+return { 'ANNOUNCED', revision, head.lmax, text(order), text(now), attempt }

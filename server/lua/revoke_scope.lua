@@ -47,6 +47,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/predecessor.lua
 -- @include lib/request.lua
 -- @include lib/lost_imports.lua
+-- @include lib/move_marks.lua
 
 local CLIENT_CUTOFFS_MAX = 1000
 
@@ -97,6 +98,7 @@ end
 if redis.call('HGET', lost_key, cutoff_field(command)) then
   note_lost_cutoff(cutoff_field(command), revision, instant, command.except)
 end
+mark_cutoff(command, revision, instant)
 if command.scope == 'tenant' and not instant then
   discount(command.tenant)
 end

@@ -1,4 +1,5 @@
 import type { Clock } from "../base/clock.ts";
+import { SessionAuthorityError } from "../base/errors.ts";
 import type { Session } from "../base/session.ts";
 import type { TenantSessions } from "../session-client.ts";
 import { msUntil } from "./cookie-lifetime.ts";
@@ -16,6 +17,16 @@ export async function readRecord(store: OldStore, id: string): Promise<SessionVa
     if (Reflect.get(Object(error) as object, "code") === "ENOENT") return undefined;
     throw error;
   }
+}
+
+/** Returns the owner of a moved session. A user without an id moves as a visitor. */
+export function ownerOf(subject = ""): { readonly anonymous: true } | { readonly subject: string } {
+  return subject === "" ? { anonymous: true } : { subject };
+}
+
+/** True if a move has failed because the record or its id breaks a rule, such as a size limit. */
+export function isUnmovable(error: unknown): error is SessionAuthorityError {
+  return error instanceof SessionAuthorityError && error.reason === "invalid-field";
 }
 
 /** Ends the session that a record became, or stops its move. An id under 16 bytes never moves. */

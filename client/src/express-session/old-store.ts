@@ -2,6 +2,8 @@ import type { Request } from "express";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
 import type { Session } from "../base/session.ts";
+import { type MoveRefusal, movesOf } from "../mutations/moves.ts";
+import type { SessionClient } from "../session-client.ts";
 import { RECHECK } from "../validation/validate-options.ts";
 import type { Validation } from "../validation/validation.ts";
 import { unsignedId } from "../web/imported-cookie.ts";
@@ -9,8 +11,18 @@ import type { Reporter } from "../web/reporter.ts";
 import type { Secret } from "../web/signatures.ts";
 import { orUnavailable, type VisitState } from "../web/visit-state.ts";
 import { dateAfter } from "./cookie-lifetime.ts";
-import { callStore, canTouch, expiryOf, mayHaveExpired, readRecord } from "./old-records.ts";
+import { causeOf, isPermanent } from "./failures.ts";
+import {
+  callStore,
+  canTouch,
+  expiryOf,
+  isUnmovable,
+  mayHaveExpired,
+  ownerOf,
+  readRecord,
+} from "./old-records.ts";
 import type { OldStore, SessionOptions } from "./options.ts";
+import { issuePlaceholder, marksBeforeLogin, marksInId, type OldSetup } from "./placeholders.ts";
 import { seal, unseal } from "./sealed-id.ts";
 import {
   decodeSettings,
@@ -55,6 +67,15 @@ export class OldSessions {
     return [this.#options.secret ?? this.parserSecret ?? []].flat();
   }
 
+  /** Makes revocations and subject updates reach the sessions that have not moved yet (P-172). */
+  register(sessions: SessionClient): void {
+    if (this.#store === undefined) return;
+    movesOf(sessions).register((error) => {
+      if (isPermanent(error)) this.#reporter.warn(UNREGISTERED, causeOf(error));
+      else this.#reporter.log(UNREGISTERED, { cause: causeOf(error) });
+    });
+  }
+
   /** Returns the id in an old cookie, unless it is forged. */
   idInCookie(value: string): string | undefined {
     return unsignedId(value, this.#secrets);
@@ -91,6 +112,7 @@ export class OldSessions {
     // Since the exchange failed, another request may have moved the session and logged the user in.
     const mayBeOvertaken = hasUnknownOldCookie(state);
     if (id === undefined || record === undefined) return mayBeOvertaken;
+    if (this.#isEmptyPlaceholder(id, record)) return false;
 
     const draft = toDraft(record, id, encodeValues(record));
     const subject = subjectIfKnown(draft.values, this.#options);
@@ -103,19 +125,23 @@ export class OldSessions {
     const { policy = POLICY, clientId = "" } = this.#options;
     const { deviceId = null, ...device } = state.binding;
     const oldExpiresAtMs = canTouch(store) ? undefined : expiryOf(record);
-    const importing = state.sessions.importSession(id, {
-      ...(subject === undefined || subject === "" ? { anonymous: true } : { subject }),
+    const setup = { store, secrets: this.#secrets, options: this.#options };
+    const marksDigest = await marksBeforeLogin(state, id, setup);
+    const terms = {
+      ...ownerOf(subject),
       policy,
       clientId,
       device: { id: deviceId, ...device },
       ...lifetimeOf(draft),
       attributes: toAttributes(draft, { oldId: seal(id, this.#secrets), oldExpiresAtMs }),
-    });
+    };
     try {
-      return ["imported", "present"].includes(await orUnavailable(importing)) || mayBeOvertaken;
+      const moving = movesOf(state.sessions).move(id, terms, { marksDigest });
+      const { outcome, refusal } = await orUnavailable(moving);
+      if (refusal) await this.#discard(state, { id, record, ...refusal }, setup);
+      return !refusal && (["imported", "present"].includes(outcome) || mayBeOvertaken);
     } catch (error) {
-      if (!(error instanceof SessionAuthorityError) || error.reason !== "invalid-field")
-        throw error;
+      if (!isUnmovable(error)) throw error;
       // An error would lock the user out, even from the login page. The old record is untouched.
       this.#reporter.warn(UNMOVABLE, error.message);
       return false;
@@ -125,9 +151,32 @@ export class OldSessions {
   async destroy(...ids: readonly (string | undefined)[]): Promise<void> {
     const store = this.#store;
     for (const id of new Set(ids)) {
-      if (store !== undefined && id !== undefined)
+      if (store === undefined || id === undefined) continue;
+      const placeholder = marksInId(id) === undefined ? undefined : await readRecord(store, id);
+      if (placeholder === undefined || !this.#isEmptyPlaceholder(id, placeholder))
         await callStore((done) => store.destroy(id, done));
     }
+  }
+
+  /** Ends a session whose move was refused, also at the instances that still run express-session. */
+  async #discard(
+    state: VisitState<Request>,
+    refused: MoveRefusal & { readonly id: string; readonly record: SessionValues },
+    setup: OldSetup,
+  ): Promise<void> {
+    if (refused.overLimit) this.#reporter.warnOnce(OVER_LIMIT, OVER_LIMIT_CAUSE);
+    await this.destroy(refused.id);
+    // Without a placeholder, the user can still log in at this instance.
+    await issuePlaceholder(state, refused, setup).catch((error: unknown) => {
+      this.#reporter.warn(NO_PLACEHOLDER, errorClassOf(error));
+    });
+  }
+
+  /** Such a record stays in the old store until a login there, which must still be able to move. */
+  #isEmptyPlaceholder(id: string, record: SessionValues): boolean {
+    return (
+      marksInId(id) !== undefined && subjectIfKnown(encodeValues(record), this.#options) === ""
+    );
   }
 
   /** Keeps a moved session's old record alive, or ends the session after a logout at that record. */
@@ -157,6 +206,11 @@ export class OldSessions {
 }
 
 const UNMOVABLE = "could not move a session from the old store, so its request has no session";
+const UNREGISTERED =
+  "could not register the migration, so a revocation may miss the sessions that have not moved";
+const OVER_LIMIT = "some users whose sessions have not moved must log in again";
+const OVER_LIMIT_CAUSE = "the authority had no capacity to record a revocation or updateSubject";
+const NO_PLACEHOLDER = "could not write an empty session to the old store after a refused move";
 const UNTOUCHED = "could not touch an old record, whose expiry will log its user out";
 const UNKNOWN_USER = "moved a login whose user has no id, so revokeSubject cannot find it";
 

@@ -3,17 +3,28 @@ import { type Clock, systemClock } from "../base/clock.ts";
 import { SessionAuthorityError } from "../base/errors.ts";
 import type { Session } from "../base/session.ts";
 import { isSessionId } from "../base/token.ts";
+import { movesOf } from "../mutations/moves.ts";
 import type { TenantSessions } from "../session-client.ts";
 import { difference } from "../web/attribute-changes.ts";
 import { Baseline } from "../web/baseline.ts";
 import { Reporter } from "../web/reporter.ts";
 import { sessionDataSource } from "./baseline-source.ts";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.ts";
-import { callStore, expiryOf, mayHaveExpired, readRecord, revokeMoved } from "./old-records.ts";
+import {
+  callStore,
+  expiryOf,
+  isUnmovable,
+  mayHaveExpired,
+  ownerOf,
+  readRecord,
+  revokeMoved,
+} from "./old-records.ts";
 import type { SessionOptions, SessionStoreOptions } from "./options.ts";
+import { marksInId } from "./placeholders.ts";
 import {
   decodeSettings,
   encodeValues,
+  POLICY,
   type SessionValues,
   subjectIfKnown,
   textsOf,
@@ -62,6 +73,10 @@ export class SessionDirectory {
     return this.options?.clock ?? systemClock;
   }
 
+  get #clientId(): string {
+    return this.storeOptions.clientId ?? this.options?.clientId ?? "";
+  }
+
   get #subjectOptions(): SessionOptions | SessionStoreOptions {
     return this.options ?? this.storeOptions;
   }
@@ -75,7 +90,7 @@ export class SessionDirectory {
       const record = isKnown ? undefined : await this.#readOld(id);
       if (record === undefined && !isComplete)
         this.reporter.warn("get found no session", LOOKUP_FAILED);
-      return record ?? null;
+      return record === undefined || (await this.#isRefused(sessions, id, record)) ? null : record;
     }
     const values = valuesOf(session, this.#subjectOptions);
     if (await this.#hasOldLogout(session, id, values)) return null;
@@ -158,7 +173,8 @@ export class SessionDirectory {
 
   /** With `also`, expired sessions count as live, because a policy may allow their recovery. */
   async #find(sessions: TenantSessions, id: string, also?: "expired"): Promise<SessionsWithId> {
-    const { clientId = this.options?.clientId ?? "", allIndexed = false } = this.storeOptions;
+    const { allIndexed = false } = this.storeOptions;
+    const clientId = this.#clientId;
     const found = await sessions.lookup(id, { clientId });
     // A session that another adapter created has its own id as `req.sessionID`.
     const seenId = this.recent.get(id) ?? (isSessionId(id) ? id : undefined);
@@ -189,6 +205,21 @@ export class SessionDirectory {
       subjectIfKnown(encodeValues(each), options),
     );
     return before !== after;
+  }
+
+  /** True if a revocation or subject update has ended a session that has not moved. */
+  async #isRefused(sessions: TenantSessions, id: string, record: SessionValues): Promise<boolean> {
+    const attributes = encodeValues(record);
+    const owner = ownerOf(subjectIfKnown(attributes, this.#subjectOptions));
+    const policy = this.options?.policy ?? POLICY;
+    const terms = { ...owner, policy, clientId: this.#clientId, attributes };
+    const check = { marksDigest: marksInId(id) ?? "", isDryRun: true };
+    try {
+      return (await movesOf(sessions).move(id, terms, check)).refusal !== undefined;
+    } catch (error) {
+      if (isUnmovable(error)) return false;
+      throw error;
+    }
   }
 
   async #readOld(id: string): Promise<SessionValues | undefined> {

@@ -72,6 +72,7 @@ export class SessionLoader {
       directory.reporter,
     );
     this.#gate = createGate(sessions, this.#gateOptions(secure !== false));
+    this.#oldSessions.register(sessions);
     if (secure !== "auto") return;
     this.#plainGate = forPlainHttp(() => createGate(sessions, this.#gateOptions(false)));
     this.#plainCookies = forPlainHttp(() => new SessionCookies(gateCookie(options, false)));

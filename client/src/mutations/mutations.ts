@@ -1,5 +1,5 @@
 import { SessionAuthorityError } from "../base/errors.ts";
-import type { AttributeVersion, ImportOutcome, Session } from "../base/session.ts";
+import type { AttributeVersion, Session } from "../base/session.ts";
 import {
   sessionIdOfRecoveryToken,
   sessionIdOf,
@@ -14,7 +14,9 @@ import type {
   CreateReply,
   ForeignCall,
   GetCall,
+  ImportReply,
   LifetimeCall,
+  MoveCall,
   RecoverReply,
 } from "../transport/transport.ts";
 import {
@@ -97,10 +99,14 @@ export class Mutations {
     return toCreatedSession(reply);
   }
 
-  async importSession(rawForeignId: string, rawOptions: ImportOptions): Promise<ImportOutcome> {
+  async importSession(
+    rawForeignId: string,
+    rawOptions: ImportOptions,
+    move?: MoveCall,
+  ): Promise<ImportReply> {
     const foreignId = readForeignId(rawForeignId);
     const options = readOptions(rawOptions, IMPORT);
-    const call = { ...this.#buildCreateCall(options), foreignId };
+    const call = { ...this.#buildCreateCall(options), foreignId, move };
     return await this.#calls.transport.importSession(call, this.#calls.callOptions(options));
   }
 

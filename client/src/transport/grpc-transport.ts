@@ -195,7 +195,10 @@ function streamedWrites(
 
 function otherMutations(
   context: CallContext<SessionServiceClient>,
-): Pick<Transport, "beginLogin" | "updateSubject" | "recover" | "importSession" | "exchange"> {
+): Pick<
+  Transport,
+  "beginLogin" | "updateSubject" | "recover" | "importSession" | "registerMigration" | "exchange"
+> {
   return {
     beginLogin: async (call, options) =>
       await callWithRetries(context, options, {
@@ -219,10 +222,16 @@ function otherMutations(
     importSession: async (call, options) =>
       await callWithRetries(context, options, {
         method: "ImportSessions",
-        send: (client, ...rest) =>
-          client.importSessions(toImportRequest(call, call.foreignId), ...rest),
+        send: (client, ...rest) => client.importSessions(toImportRequest(call), ...rest),
         read: fromImportResponse,
       }),
+    registerMigration: async ({ tenantIds }, options) => {
+      await callWithRetries(context, options, {
+        method: "RegisterMigration",
+        send: (client, ...rest) => client.registerMigration({ tenantIds: [...tenantIds] }, ...rest),
+        read: () => undefined,
+      });
+    },
     exchange: async (call, options) =>
       await callWithRetries(context, options, {
         method: "ExchangeSession",

@@ -9,6 +9,8 @@ import { fromItemStatus } from "./service-error.ts";
 import type {
   ValidateCall,
   CreateCall,
+  ImportCall,
+  ImportReply,
   CreateReply,
   DelegateCall,
   DelegateReply,
@@ -64,6 +66,8 @@ const IMPORT_OUTCOMES = new Map<wire.ImportOutcome, ImportOutcome>([
   [wire.ImportOutcome.ENDED, "ended"],
   [wire.ImportOutcome.EXPIRED, "expired"],
   [wire.ImportOutcome.OVER_LIMIT, "over-limit"],
+  // This is what the dry run's import would return.
+  [wire.ImportOutcome.MISSING, "imported"],
 ]);
 
 /**
@@ -225,24 +229,25 @@ export function fromCreateResponse(response: wire.CreateSessionResponse): Create
   };
 }
 
-export function toImportRequest(call: CreateCall, foreignId: string): wire.ImportSessionsRequest {
+export function toImportRequest(call: ImportCall): wire.ImportSessionsRequest {
+  const { tenantId, foreignId, move } = call;
   const createRequest = {
     ...toCreateRequest(call),
     tenantId: "",
     requestId: "",
     retrySecret: NO_BYTES,
   };
-  const items = [{ foreignId, session: createRequest, idleExpiresAt: undefined }];
-  return { tenantId: call.tenantId, items, dryRun: false };
+  const items = [{ foreignId, session: createRequest, idleExpiresAt: undefined, move }];
+  return { tenantId, items, dryRun: move?.isDryRun === true };
 }
 
 /** Decodes the ImportSessions response for one session. Throws that session's error. */
-export function fromImportResponse({ results }: wire.ImportSessionsResponse): ImportOutcome {
+export function fromImportResponse({ results }: wire.ImportSessionsResponse): ImportReply {
   const [result] = results;
   if (result?.error !== undefined) throw fromItemStatus("ImportSessions", result.error);
   const outcome = result && IMPORT_OUTCOMES.get(result.outcome);
   if (outcome === undefined) throw unusableReply("the outcome of the import is missing");
-  return outcome;
+  return { outcome, refusal: result?.refusal };
 }
 
 function toSessionData(

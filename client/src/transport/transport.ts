@@ -278,6 +278,30 @@ export interface ForeignCall {
   readonly harmlessIfLate?: boolean;
 }
 
+/** How an import is checked against the revocations since its tenant was registered (P-172). */
+export interface MoveCall {
+  /** The `marksDigest` of a refusal after which the user has logged in, or empty. */
+  readonly marksDigest: string;
+  /** If true, the import only returns the refusal that it would get. */
+  readonly isDryRun?: boolean;
+}
+
+export interface ImportCall extends CreateCall, Pick<ForeignCall, "foreignId"> {
+  readonly move: MoveCall | undefined;
+}
+
+export interface MoveRefusal {
+  /** Identifies the revocations and updates that cover the session. */
+  readonly marksDigest: string;
+  /** True if the authority could not store one of the tenant's marks. */
+  readonly overLimit: boolean;
+}
+
+export interface ImportReply {
+  readonly outcome: ImportOutcome;
+  readonly refusal: MoveRefusal | undefined;
+}
+
 /** A response with the id of the imported session; undefined if the old id is unknown. */
 type ForeignReply<Reply> = (Reply & { readonly sessionId: string }) | undefined;
 
@@ -471,10 +495,12 @@ export interface Transport {
   /** Continues a session that expired through inactivity as a new session. */
   recover(call: RecoverCall, options: CallOptions): Promise<RecoverReply>;
   /** Imports one session from another store. */
-  importSession(
-    call: CreateCall & Pick<ForeignCall, "foreignId">,
+  importSession(call: ImportCall, options: CallOptions): Promise<ImportReply>;
+  /** Makes the authority mark the revocations of tenants that have sessions in another store. */
+  registerMigration(
+    call: { readonly tenantIds: readonly string[] },
     options: CallOptions,
-  ): Promise<ImportOutcome>;
+  ): Promise<void>;
   /** Issues the first token of an imported session. Resolves with `undefined` for an unknown id. */
   exchange(call: ForeignCall, options: CallOptions): Promise<ForeignReply<RotateReply>>;
   /** Revokes an imported session by its old id. Resolves with `undefined` for an unknown id. */

@@ -23,6 +23,8 @@ export class ResponseCookies<Native> {
   hasHiddenSession = false;
   /** Set if the request was refused because of its cookie. */
   wasRefused = false;
+  /** Further `Set-Cookie` values, which follow those of the session. */
+  readonly others: string[] = [];
   readonly #context: GateContext<Native>;
   readonly #request: GateRequest<Native>;
   #intent: CookieInputs["intent"] = "none";
@@ -107,6 +109,11 @@ export class ResponseCookies<Native> {
 
   /** Returns the `Set-Cookie` values. Call it when the response headers are about to be sent. */
   take(current: TokenState): string[] {
+    const own = this.#takeOwn(current);
+    return this.others.length === 0 ? own : [...own, ...this.others];
+  }
+
+  #takeOwn(current: TokenState): string[] {
     const { token, session } = current;
     const intent = this.#intent;
     const { validation, atMs } = this.#presented ?? {};

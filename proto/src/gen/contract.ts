@@ -1877,8 +1877,38 @@ export interface ForeignSession {
    * `session.lifetime.idle_timeout`.
    */
   idleExpiresAt: Timestamp | undefined;
+  /**
+   * If set, the import is refused if a revocation or subject update since RegisterMigration covers
+   * the session.
+   */
+  move: Move | undefined;
 }
 export const ForeignSession = messages.ForeignSession as MessageFns<ForeignSession>;
+
+/** The condition of an import that happens at a session's own request. */
+export interface Move {
+  /**
+   * The `marks_digest` of an earlier refusal, if the user has provably logged in after it. Those
+   * marks then do not refuse the session.
+   */
+  marksDigest: string;
+}
+export const Move = messages.Move as MessageFns<Move>;
+
+/** Why an import with `move` was refused. */
+export interface MoveRefusal {
+  /**
+   * Identifies the marks that cover the session, in eight base64url characters. It changes with
+   * each further mark.
+   */
+  marksDigest: string;
+  /**
+   * True if the authority could not store one of the tenant's marks, and so refuses other subjects
+   * too.
+   */
+  overLimit: boolean;
+}
+export const MoveRefusal = messages.MoveRefusal as MessageFns<MoveRefusal>;
 
 /** The sessions to import. */
 export interface ImportSessionsRequest {
@@ -1907,6 +1937,11 @@ export interface ImportResult {
    * it would have in the source store. Set only for the outcomes IMPORTED and MISSING.
    */
   shortened: boolean;
+  /**
+   * Set if `move` refused the session. The outcome is then ENDED, but nothing was stored, so delete
+   * the session from the source store.
+   */
+  refusal: MoveRefusal | undefined;
 }
 export const ImportResult = messages.ImportResult as MessageFns<ImportResult>;
 
@@ -1965,6 +2000,18 @@ export interface RevokeImportedSessionResponse {
 }
 export const RevokeImportedSessionResponse = messages.RevokeImportedSessionResponse as MessageFns<RevokeImportedSessionResponse>;
 
+/** Names the tenants that have sessions in a source store. */
+export interface RegisterMigrationRequest {
+  /** At most 64 tenants. Empty means all that the caller may access. */
+  tenantIds: string[];
+}
+export const RegisterMigrationRequest = messages.RegisterMigrationRequest as MessageFns<RegisterMigrationRequest>;
+
+/** The result of RegisterMigration. */
+export interface RegisterMigrationResponse {
+}
+export const RegisterMigrationResponse = messages.RegisterMigrationResponse as MessageFns<RegisterMigrationResponse>;
+
 import { Propagation } from "./messages.ts";
 export { Propagation };
 
@@ -2001,6 +2048,7 @@ export type SessionServiceService = {
   readonly importSessions: ServiceMethod<"/coatcheck.v1.SessionService/ImportSessions", ImportSessionsRequest, ImportSessionsResponse, false>;
   readonly exchangeSession: ServiceMethod<"/coatcheck.v1.SessionService/ExchangeSession", ExchangeSessionRequest, ExchangeSessionResponse, false>;
   readonly revokeImportedSession: ServiceMethod<"/coatcheck.v1.SessionService/RevokeImportedSession", RevokeImportedSessionRequest, RevokeImportedSessionResponse, false>;
+  readonly registerMigration: ServiceMethod<"/coatcheck.v1.SessionService/RegisterMigration", RegisterMigrationRequest, RegisterMigrationResponse, false>;
 };
 export const SessionServiceService = messages.SessionServiceService as SessionServiceService;
 
@@ -2031,6 +2079,7 @@ export interface SessionServiceServer extends grpc.UntypedServiceImplementation 
   importSessions: grpc.handleUnaryCall<ImportSessionsRequest, PartialMessage<ImportSessionsResponse>>;
   exchangeSession: grpc.handleUnaryCall<ExchangeSessionRequest, PartialMessage<ExchangeSessionResponse>>;
   revokeImportedSession: grpc.handleUnaryCall<RevokeImportedSessionRequest, PartialMessage<RevokeImportedSessionResponse>>;
+  registerMigration: grpc.handleUnaryCall<RegisterMigrationRequest, PartialMessage<RegisterMigrationResponse>>;
 }
 
 /**
@@ -2213,6 +2262,14 @@ export interface SessionServiceClient extends grpc.Client {
   revokeImportedSession(request: PartialMessage<RevokeImportedSessionRequest>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
   revokeImportedSession(request: PartialMessage<RevokeImportedSessionRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
   revokeImportedSession(request: PartialMessage<RevokeImportedSessionRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RevokeImportedSessionResponse) => void): grpc.ClientUnaryCall;
+  /**
+   * Declares that tenants have sessions in a source store that are imported at their next request.
+   * For the next 30 days, the authority marks the revocations and subject updates that could cover
+   * such a session. Call it at start-up, and repeat it while the source store is in use.
+   */
+  registerMigration(request: PartialMessage<RegisterMigrationRequest>, callback: (error: grpc.ServiceError | null, response: RegisterMigrationResponse) => void): grpc.ClientUnaryCall;
+  registerMigration(request: PartialMessage<RegisterMigrationRequest>, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: RegisterMigrationResponse) => void): grpc.ClientUnaryCall;
+  registerMigration(request: PartialMessage<RegisterMigrationRequest>, metadata: grpc.Metadata, options: Partial<grpc.CallOptions>, callback: (error: grpc.ServiceError | null, response: RegisterMigrationResponse) => void): grpc.ClientUnaryCall;
 }
 export const SessionServiceClient = messages.SessionServiceClient as ClientClass<SessionServiceClient, SessionServiceService>;
 

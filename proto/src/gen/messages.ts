@@ -11670,7 +11670,39 @@ export interface ForeignSession {
    * When the session expires without further activity, by the authority's clock. Requires
    * `session.lifetime.idle_timeout`.
    */
-  idleExpiresAt?: Timestamp | undefined;
+  idleExpiresAt?:
+    | Timestamp
+    | undefined;
+  /**
+   * If set, the import is refused if a revocation or subject update since RegisterMigration covers
+   * the session.
+   */
+  move?: Move | undefined;
+}
+
+/** The condition of an import that happens at a session's own request. */
+export interface Move {
+  /**
+   * The `marks_digest` of an earlier refusal, if the user has provably logged in after it. Those
+   * marks then do not refuse the session.
+   */
+  marksDigest?: string | undefined;
+}
+
+/** Why an import with `move` was refused. */
+export interface MoveRefusal {
+  /**
+   * Identifies the marks that cover the session, in eight base64url characters. It changes with
+   * each further mark.
+   */
+  marksDigest?:
+    | string
+    | undefined;
+  /**
+   * True if the authority could not store one of the tenant's marks, and so refuses other subjects
+   * too.
+   */
+  overLimit?: boolean | undefined;
 }
 
 /** The sessions to import. */
@@ -11708,7 +11740,14 @@ export interface ImportResult {
    * True if, without further activity, the session expires sooner under the Coatcheck policy than
    * it would have in the source store. Set only for the outcomes IMPORTED and MISSING.
    */
-  shortened?: boolean | undefined;
+  shortened?:
+    | boolean
+    | undefined;
+  /**
+   * Set if `move` refused the session. The outcome is then ENDED, but nothing was stored, so delete
+   * the session from the source store.
+   */
+  refusal?: MoveRefusal | undefined;
 }
 
 /** The results of an import. */
@@ -11771,6 +11810,16 @@ export interface RevokeImportedSessionResponse {
     | undefined;
   /** The Coatcheck id of the imported session. Empty if none was imported. */
   sessionId?: string | undefined;
+}
+
+/** Names the tenants that have sessions in a source store. */
+export interface RegisterMigrationRequest {
+  /** At most 64 tenants. Empty means all that the caller may access. */
+  tenantIds?: string[] | undefined;
+}
+
+/** The result of RegisterMigration. */
+export interface RegisterMigrationResponse {
 }
 
 function createBaseBeginLoginRequest(): BeginLoginRequest {
@@ -20520,7 +20569,7 @@ export const RecoverSessionResponse: MessageFns<RecoverSessionResponse> = {
 };
 
 function createBaseForeignSession(): ForeignSession {
-  return { foreignId: "", session: undefined, idleExpiresAt: undefined };
+  return { foreignId: "", session: undefined, idleExpiresAt: undefined, move: undefined };
 }
 
 export const ForeignSession: MessageFns<ForeignSession> = {
@@ -20533,6 +20582,9 @@ export const ForeignSession: MessageFns<ForeignSession> = {
     }
     if (message.idleExpiresAt !== undefined) {
       Timestamp.encode(message.idleExpiresAt, writer.uint32(26).fork()).join();
+    }
+    if (message.move !== undefined) {
+      Move.encode(message.move, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -20574,6 +20626,14 @@ export const ForeignSession: MessageFns<ForeignSession> = {
             message.idleExpiresAt = Timestamp.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.move = Move.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -20598,6 +20658,129 @@ export const ForeignSession: MessageFns<ForeignSession> = {
     message.idleExpiresAt = (object.idleExpiresAt !== undefined && object.idleExpiresAt !== null)
       ? Timestamp.fromPartial(object.idleExpiresAt)
       : undefined;
+    message.move = (object.move !== undefined && object.move !== null) ? Move.fromPartial(object.move) : undefined;
+    return message;
+  },
+};
+
+function createBaseMove(): Move {
+  return { marksDigest: "" };
+}
+
+export const Move: MessageFns<Move> = {
+  encode(message: Move, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.marksDigest !== undefined && message.marksDigest !== "") {
+      writer.uint32(10).string(message.marksDigest);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Move {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMove();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.marksDigest = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Move>): Move {
+    return Move.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Move>): Move {
+    const message = createBaseMove();
+    message.marksDigest = object.marksDigest ?? "";
+    return message;
+  },
+};
+
+function createBaseMoveRefusal(): MoveRefusal {
+  return { marksDigest: "", overLimit: false };
+}
+
+export const MoveRefusal: MessageFns<MoveRefusal> = {
+  encode(message: MoveRefusal, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.marksDigest !== undefined && message.marksDigest !== "") {
+      writer.uint32(10).string(message.marksDigest);
+    }
+    if (message.overLimit !== undefined && message.overLimit !== false) {
+      writer.uint32(16).bool(message.overLimit);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MoveRefusal {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMoveRefusal();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.marksDigest = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.overLimit = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MoveRefusal>): MoveRefusal {
+    return MoveRefusal.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MoveRefusal>): MoveRefusal {
+    const message = createBaseMoveRefusal();
+    message.marksDigest = object.marksDigest ?? "";
+    message.overLimit = object.overLimit ?? false;
     return message;
   },
 };
@@ -20687,7 +20870,7 @@ export const ImportSessionsRequest: MessageFns<ImportSessionsRequest> = {
 };
 
 function createBaseImportResult(): ImportResult {
-  return { outcome: 0, sessionId: "", error: undefined, shortened: false };
+  return { outcome: 0, sessionId: "", error: undefined, shortened: false, refusal: undefined };
 }
 
 export const ImportResult: MessageFns<ImportResult> = {
@@ -20703,6 +20886,9 @@ export const ImportResult: MessageFns<ImportResult> = {
     }
     if (message.shortened !== undefined && message.shortened !== false) {
       writer.uint32(32).bool(message.shortened);
+    }
+    if (message.refusal !== undefined) {
+      MoveRefusal.encode(message.refusal, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -20752,6 +20938,14 @@ export const ImportResult: MessageFns<ImportResult> = {
             message.shortened = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.refusal = MoveRefusal.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -20775,6 +20969,9 @@ export const ImportResult: MessageFns<ImportResult> = {
       ? Status.fromPartial(object.error)
       : undefined;
     message.shortened = object.shortened ?? false;
+    message.refusal = (object.refusal !== undefined && object.refusal !== null)
+      ? MoveRefusal.fromPartial(object.refusal)
+      : undefined;
     return message;
   },
 };
@@ -21131,6 +21328,109 @@ export const RevokeImportedSessionResponse: MessageFns<RevokeImportedSessionResp
       ? RevokeSessionResponse.fromPartial(object.revocation)
       : undefined;
     message.sessionId = object.sessionId ?? "";
+    return message;
+  },
+};
+
+function createBaseRegisterMigrationRequest(): RegisterMigrationRequest {
+  return { tenantIds: [] };
+}
+
+export const RegisterMigrationRequest: MessageFns<RegisterMigrationRequest> = {
+  encode(message: RegisterMigrationRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenantIds !== undefined && message.tenantIds.length !== 0) {
+      for (const v of message.tenantIds) {
+        writer.uint32(10).string(v!);
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RegisterMigrationRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRegisterMigrationRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.tenantIds!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RegisterMigrationRequest>): RegisterMigrationRequest {
+    return RegisterMigrationRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RegisterMigrationRequest>): RegisterMigrationRequest {
+    const message = createBaseRegisterMigrationRequest();
+    message.tenantIds = object.tenantIds?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseRegisterMigrationResponse(): RegisterMigrationResponse {
+  return {};
+}
+
+export const RegisterMigrationResponse: MessageFns<RegisterMigrationResponse> = {
+  encode(_: RegisterMigrationResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RegisterMigrationResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRegisterMigrationResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RegisterMigrationResponse>): RegisterMigrationResponse {
+    return RegisterMigrationResponse.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<RegisterMigrationResponse>): RegisterMigrationResponse {
+    const message = createBaseRegisterMigrationResponse();
     return message;
   },
 };
@@ -21520,6 +21820,22 @@ export const SessionServiceService = {
       Buffer.from(RevokeImportedSessionResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RevokeImportedSessionResponse => RevokeImportedSessionResponse.decode(value),
   },
+  /**
+   * Declares that tenants have sessions in a source store that are imported at their next request.
+   * For the next 30 days, the authority marks the revocations and subject updates that could cover
+   * such a session. Call it at start-up, and repeat it while the source store is in use.
+   */
+  registerMigration: {
+    path: "/coatcheck.v1.SessionService/RegisterMigration" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RegisterMigrationRequest): Buffer =>
+      Buffer.from(RegisterMigrationRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RegisterMigrationRequest => RegisterMigrationRequest.decode(value),
+    responseSerialize: (value: RegisterMigrationResponse): Buffer =>
+      Buffer.from(RegisterMigrationResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RegisterMigrationResponse => RegisterMigrationResponse.decode(value),
+  },
 } as const;
 
 export interface SessionServiceServer extends UntypedServiceImplementation {
@@ -21636,6 +21952,12 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
    * session has not been imported yet, the call prevents its import for one hour.
    */
   revokeImportedSession: handleUnaryCall<RevokeImportedSessionRequest, RevokeImportedSessionResponse>;
+  /**
+   * Declares that tenants have sessions in a source store that are imported at their next request.
+   * For the next 30 days, the authority marks the revocations and subject updates that could cover
+   * such a session. Call it at start-up, and repeat it while the source store is in use.
+   */
+  registerMigration: handleUnaryCall<RegisterMigrationRequest, RegisterMigrationResponse>;
 }
 
 export interface SessionServiceClient extends Client {
@@ -22080,6 +22402,26 @@ export interface SessionServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RevokeImportedSessionResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Declares that tenants have sessions in a source store that are imported at their next request.
+   * For the next 30 days, the authority marks the revocations and subject updates that could cover
+   * such a session. Call it at start-up, and repeat it while the source store is in use.
+   */
+  registerMigration(
+    request: RegisterMigrationRequest,
+    callback: (error: ServiceError | null, response: RegisterMigrationResponse) => void,
+  ): ClientUnaryCall;
+  registerMigration(
+    request: RegisterMigrationRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RegisterMigrationResponse) => void,
+  ): ClientUnaryCall;
+  registerMigration(
+    request: RegisterMigrationRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RegisterMigrationResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -11,6 +11,7 @@
 --   j:<file>:<pass> the progress of a journal's replay (track_journal.lua)
 --   u:<event id>    a lost updateSubject that need not end its session (reassert_update.lua)
 --   until           when the hash expires
+-- lib/move_marks.lua describes the remaining fields.
 
 -- luacheck: read globals now prefix text parse_revision is_before
 

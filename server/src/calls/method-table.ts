@@ -174,6 +174,8 @@ export const RPC_METHODS: MethodTable = {
     shed: "revoke",
     weight: 2,
   },
+  // One script in each of 16 partitions. Revocations depend on it, so it is shed as late as they are.
+  registerMigration: { roles: ["issuer"], tenants: "filter", shed: "revoke", weight: 16 },
   watchRevocations: { roles: ["validator", "admin"], tenants: "filter" },
   syncRevocations: { roles: ["validator"], tenants: "filter", shed: "sync", weight: 1 },
   streamSyncs: { roles: ["validator"], tenants: "items" },

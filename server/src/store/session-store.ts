@@ -6,6 +6,7 @@ import type {
   ProviderIndexCommand,
   ProviderIndexResult,
 } from "./commands/external-ids.ts";
+import type { MoveMarks, MoveMarksQuery, RegisterMigrationCommand } from "./commands/move-marks.ts";
 import type {
   FindQuery,
   FindStep,
@@ -100,6 +101,10 @@ export interface SessionStore {
    * void, or undefined if it does not exist. A mapping's value never changes until it expires.
    */
   upsertImportMapping(command: ImportMappingCommand): Promise<string | undefined>;
+  /** Starts or extends the time in which one partition marks tenants' revocations and subject updates. */
+  registerMigration(command: RegisterMigrationCommand): Promise<void>;
+  /** Reads the marks that cover a session which is still in an old store. */
+  readMoveMarks(query: MoveMarksQuery): Promise<MoveMarks>;
   /** Runs one step on the index of the sessions that an OpenID Connect logout ends. */
   indexProvider(command: ProviderIndexCommand): Promise<ProviderIndexResult>;
   /** Reads one page of a subject's live sessions, oldest first. */

@@ -114,6 +114,8 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
     await importOne(api, old);
     await logOut(api, old);
   },
+  // Every process repeats it, and it changes no session.
+  registerMigration: "reads",
   watchRevocations: "reads",
   syncRevocations: "reads",
   streamSyncs: "reads",

@@ -454,6 +454,7 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
     case "watchRevocations":
     case "syncRevocations":
     case "listExpiries":
+    case "registerMigration":
     case "getStats":
     case "reapSessions":
     case "listAuditEvents":
@@ -544,6 +545,7 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
       items: [{ id: 1, request: { $case: "sync", value: { tenantIds: [tenant] } } }],
     }),
     listExpiries: { tenantIds: [tenant], cursors: [] },
+    registerMigration: { tenantIds: [tenant] },
     getStats: GetStatsRequest.create({ tenantId: tenant, days: 1 }),
     reapSessions: {},
     listAuditEvents: ListAuditEventsRequest.create({ tenantId: tenant }),

@@ -19,6 +19,7 @@ import { describeFollow } from "./cases/follow-session.ts";
 import { describeHasRequest } from "./cases/has-request.ts";
 import { describeIdleTimeout } from "./cases/idle-timeout.ts";
 import { describeImportMappings } from "./cases/import-mappings.ts";
+import { describeMoveMarks } from "./cases/move-marks.ts";
 import { describeProviderIndex } from "./cases/index-provider.ts";
 import { describeLabels } from "./cases/labels.ts";
 import { describeLargeIndex } from "./cases/large-index.ts";
@@ -78,6 +79,7 @@ export function describeSessionStore(
     describeReplace(test);
     describeRecover(test);
     describeImportMappings(test);
+    describeMoveMarks(test);
     describeProviderIndex(test);
     describeErasure(test);
     describeIdleTimeout(test);

@@ -15,6 +15,7 @@ import expressSession from "express-session";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { startApplication } from "../../adapters/express-session/application.ts";
+import { collectWarnings } from "../../adapters/express-session/shop.ts";
 import { Visitor } from "../../adapters/express-session/visitor.ts";
 import { invoke, type SessionApi } from "../../kit/clients/session-api.ts";
 import { Deployment } from "../../kit/deployment/deployment.ts";
@@ -322,6 +323,79 @@ describe("the express-session replacement", () => {
     expect(await userAt(after, store, revoked)).toBeUndefined();
     expect(await userAt(after, store, onlyOldCookie)).toBeUndefined();
     expect(await userAt(after, store, other)).toBe(8);
+  });
+
+  describe("with sessions that have not moved", () => {
+    /** Starts the application, and logs the users 7, 8 and 9 in at the old one. */
+    async function switchOver({ tenant }: Instance) {
+      const store = new expressSession.MemoryStore();
+      const visitors = [await logIn(store, 7), await logIn(store, 8), await logIn(store, 9)];
+      session(tenant("acme"), { ...options, subject: "passport", store });
+      await eventually(async () => (await lostHashes()).length === PARTITION_COUNT);
+      return async (instance: Instance) => {
+        const users = [];
+        for (const visitor of visitors) users.push(await userAt(instance, store, visitor));
+        return users;
+      };
+    }
+
+    async function lostHashes(): Promise<string[]> {
+      return (await scanKeys(server.admin, "t:*}:l")).filter((key) => key.endsWith(":l"));
+    }
+
+    async function banAndDemote({ tenant }: Instance): Promise<void> {
+      await tenant("acme").revokeSubject("7");
+      await tenant("acme").updateSubject("8", { set: { role: "guest" } });
+    }
+
+    it("keeps their marks across a restart of the authority, for 30 days", async () => {
+      const first = await start();
+      const usersAt = await switchOver(first);
+      await banAndDemote(first);
+      await first.stop();
+
+      expect(await usersAt(await start())).toEqual([undefined, undefined, 9]);
+      for (const key of await lostHashes())
+        expect(Math.round((await server.admin.pttl(key)) / DAY_MS)).toBe(30);
+    });
+
+    it("replays the marks that a failover has lost", async () => {
+      const instance = await start();
+      const usersAt = await switchOver(instance);
+      const failOver = await backUp(server);
+      await banAndDemote(instance);
+
+      await failOver();
+      await instance.opened();
+
+      expect(await usersAt(instance)).toEqual([undefined, undefined, 9]);
+    });
+
+    it("replays them from a journal into a backup from before the switch", async () => {
+      const first = await start("journal");
+      const restore = await backUp(server);
+      const usersAt = await switchOver(first);
+      await banAndDemote(first);
+      await first.stop();
+
+      await restore();
+      await apply("journal");
+
+      expect(await usersAt(await start("journal"))).toEqual([undefined, undefined, 9]);
+    });
+
+    it("refuses moves rather than forget a revocation on a full Redis", async () => {
+      const instance = await start();
+      const usersAt = await switchOver(instance);
+      const warnings = collectWarnings();
+      await instance.tenant("acme").create({ subject: "7" });
+      await server.admin.config("SET", "maxmemory", "1");
+      await instance.tenant("acme").revokeSubject("7");
+      await server.admin.config("SET", "maxmemory", "0");
+
+      expect((await usersAt(instance))[0]).toBeUndefined();
+      expect(warnings.join()).toContain("must log in again");
+    });
   });
 
   it("leaves two mappings for 430 days, and an import with an expiry for 30 days more", async () => {

@@ -7,11 +7,13 @@ import {
   type ImportResult,
   type ImportSessionsRequest,
   InitiatingEntity,
+  type Move,
   RevocationReason,
   RevokeSessionRequest,
   type Timestamp,
 } from "@coatcheck/proto";
 
+import { RpcError } from "../../calls/status.ts";
 import { floorMillis } from "../../session/codec/convert.ts";
 import {
   creationMappingKey,
@@ -21,6 +23,7 @@ import {
   VOID_MAPPING,
 } from "../../session/foreign-id.ts";
 import type { SessionPolicy } from "../../session/policy.ts";
+import type { Revision } from "../../session/revision.ts";
 import { mintSessionId } from "../../session/token.ts";
 import { afterFirstWrite } from "../../store/steps.ts";
 import type { AdmittedCall } from "../pipeline/admitted-call.ts";
@@ -42,6 +45,7 @@ import {
 } from "../session/session-context.ts";
 import { enforceRules, type RuleTable } from "../validation/field-rules.ts";
 import { IMPORT_ITEM_RULES } from "../validation/migration-rules.ts";
+import { checkMove } from "./moves.ts";
 
 /*
  * Implements ImportSessions, which imports each old session at most once.
@@ -65,6 +69,9 @@ const MAPPING_MARGIN_MS = 30 * DAY_MS;
 /** The longest remaining lifetime assumed for an old session. Browsers cap cookies at 400 days. */
 const FOREIGN_LIFE_MAX_MS = 400 * DAY_MS;
 
+/** The most checks of one move, each of which an event in its partition can outdate. */
+const MOVE_ATTEMPTS_MAX = 8;
+
 /** One ImportSessions call, with the validation rules of CreateSession. */
 interface ImportCall {
   readonly context: SessionContext;
@@ -78,6 +85,7 @@ interface ImportJob extends ImportCall {
   readonly id: ForeignId;
   readonly session: CreateSessionRequest;
   readonly idleExpiresAt: Timestamp | undefined;
+  readonly move: Move | undefined;
   /** The partition and key of the creation mapping. */
   readonly mapping: { readonly partition: number; readonly mappingKey: string };
   readonly keepMs: number;
@@ -96,7 +104,7 @@ interface JobResult {
 export async function importSession(call: ImportCall, item: ForeignSession): Promise<ImportResult> {
   enforceRules(IMPORT_ITEM_RULES, item);
   const { context, request } = call;
-  const { session: input = CreateSessionRequest.create(), foreignId, idleExpiresAt } = item;
+  const { session: input = CreateSessionRequest.create(), foreignId, idleExpiresAt, move } = item;
   const { tenantId } = request;
   const leftMs = Math.min(msUntil(call, idleExpiresAt), msUntil(call, input.lifetime?.notAfter));
   if (leftMs <= 0) return toResult(ImportOutcome.EXPIRED);
@@ -107,12 +115,27 @@ export async function importSession(call: ImportCall, item: ForeignSession): Pro
   enforceRules(call.rules, session);
   const mapping = { partition: partitionFor(session), mappingKey };
   const keepMs = Math.min(leftMs, FOREIGN_LIFE_MAX_MS) + MAPPING_MARGIN_MS;
-  const job = { ...call, id, session, idleExpiresAt, mapping, keepMs };
+  const job = { ...call, id, session, idleExpiresAt, move, mapping, keepMs };
   if (request.dryRun) return await preview(job);
 
   const known = await context.store.upsertImportMapping({ ...mapping, keepMs });
-  const found = known === undefined ? await create(job) : await lookUp(job, known);
-  return await afterFirstWrite(publish(job, found));
+  const found = known === undefined ? await createUnlessMarked(job) : await lookUp(job, known);
+  return found.result.refusal ? found.result : await afterFirstWrite(publish(job, found));
+}
+
+/** The store repeats the check for the events since its read, atomically with the creation. */
+async function createUnlessMarked(job: ImportJob): Promise<JobResult> {
+  for (let attempt = 0; attempt < MOVE_ATTEMPTS_MAX; attempt += 1) {
+    const { refusal, head } = (await checkMarks(job)) ?? {};
+    if (refusal) return { result: { ...toResult(ImportOutcome.ENDED), refusal } };
+    const created = await create(job, head);
+    if (created !== "outdated") return created;
+  }
+  throw new RpcError("BEHIND", "Revocations kept arriving while the session was checked; retry");
+}
+
+async function checkMarks({ context, session, move, mapping }: ImportJob) {
+  return move && (await checkMove(context, session, { ...move, partition: mapping.partition }));
 }
 
 async function preview(job: ImportJob): Promise<ImportResult> {
@@ -123,6 +146,8 @@ async function preview(job: ImportJob): Promise<ImportResult> {
   if (published !== undefined) {
     return published === known ? (await lookUp(job, known)).result : toResult(ImportOutcome.ENDED);
   }
+  const { refusal } = (await checkMarks(job)) ?? {};
+  if (refusal) return { ...toResult(ImportOutcome.ENDED), refusal };
   return { ...toResult(ImportOutcome.MISSING), shortened: isShortened(job, importPolicy(job)) };
 }
 
@@ -144,7 +169,7 @@ function importPolicy({ context, session }: ImportJob): SessionPolicy {
   return { ...policy, limitAction: "deny", deviceLimitAction: "deny" };
 }
 
-async function create(job: ImportJob): Promise<JobResult> {
+async function create(job: ImportJob, checkedThrough?: Revision): Promise<JobResult | "outdated"> {
   const { context, call, session, mapping, keepMs } = job;
   const { tenantId, subject } = session;
   refuseWhileStopped(context);
@@ -162,10 +187,12 @@ async function create(job: ImportJob): Promise<JobResult> {
       recoveryToken: undefined,
       request: undefined,
       imported: { mappingKey: mapping.mappingKey, keepMs, unusedMs },
+      checkedThrough,
       audit: { ...call.origin, origin: session.origin },
     },
     call,
   );
+  if (result.kind === "outdated") return "outdated";
   if (result.kind === "claimed") return await lookUp(job, result.sessionId);
   if (result.kind === "limit-reached" || result.kind === "device-full") {
     // Void the mapping so that later imports also skip this session. Otherwise it could be imported
@@ -242,5 +269,5 @@ function msUntil({ context }: ImportCall, at: Timestamp | undefined): number {
 }
 
 function toResult(outcome: ImportOutcome, sessionId = VOID_MAPPING): ImportResult {
-  return { outcome, sessionId, error: undefined, shortened: false };
+  return { outcome, sessionId, error: undefined, shortened: false, refusal: undefined };
 }

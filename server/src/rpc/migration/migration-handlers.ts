@@ -10,6 +10,7 @@ import { enforceRules } from "../validation/field-rules.ts";
 import { IMPORT_RULES } from "../validation/migration-rules.ts";
 import { clockDependentRules } from "../validation/session-rules.ts";
 import { exchangeAndIndex, importAndIndex } from "./index-imported.ts";
+import { registerMigration } from "./moves.ts";
 import { revokeImportedSession } from "./revoke-imported-session.ts";
 
 /** Creates the `SessionService` handlers for migrating sessions from another store. */
@@ -31,6 +32,9 @@ export function createMigrationHandlers(
     }),
     exchangeSession: unary(calls, (request, call) =>
       exchangeAndIndex(withTracedStore(context), request, call),
+    ),
+    registerMigration: unary(calls, (request, call) =>
+      registerMigration(withTracedStore(context), request, call),
     ),
     revokeImportedSession: unary(calls, (request, call) =>
       revokeImportedSession(withTracedStore(context), request, call),

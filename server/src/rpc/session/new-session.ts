@@ -33,7 +33,14 @@ import type { SessionContext } from "./session-context.ts";
 /** The parts of a new session that differ between creation, login, recovery and import. */
 export interface NewSession extends Pick<
   CreateCommand,
-  "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "succeeds" | "imported"
+  | "tokenDigest"
+  | "request"
+  | "audit"
+  | "claim"
+  | "recovers"
+  | "succeeds"
+  | "imported"
+  | "checkedThrough"
 > {
   readonly policy: EffectivePolicy;
   readonly data: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout" | "subjectUpdateVersion">;
@@ -96,6 +103,7 @@ export async function storeNewSession(
     recovers: session.recovers,
     succeeds: session.succeeds,
     imported: session.imported,
+    checkedThrough: session.checkedThrough,
     tenantSessionsMax: tenantSessionsMax(context, data),
     eventId: randomBase62(22),
     audit: session.audit,
@@ -178,7 +186,7 @@ export function refuseUnlessCreated(outcome: CreateResult): Created {
       );
     case "version-conflict":
       throw subjectUpdateConflict();
-    // Only a recovery gets this result, because `LoginMarkers` handles it for a login.
+    // Only a recovery gets this result, because a login and an import handle it themselves.
     case "outdated":
       throw new RpcError("BEHIND", "The session was changed while it was being recovered; retry");
     case "superseded":

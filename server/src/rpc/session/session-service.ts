@@ -46,7 +46,11 @@ import { validateSession } from "./validate-session.ts";
 type HotMethod = "validateSession" | "batchValidateSessions";
 
 /** The methods whose handlers are in `rpc/migration`. */
-export type MigrationMethod = "importSessions" | "exchangeSession" | "revokeImportedSession";
+export type MigrationMethod =
+  | "importSessions"
+  | "exchangeSession"
+  | "revokeImportedSession"
+  | "registerMigration";
 
 /** The service's handlers. The two validation methods return already encoded responses. */
 type SessionHandlers = Pick<

@@ -11,6 +11,8 @@ import { toWireRevision } from "../../session/codec/convert.ts";
 import { awaitsSuccessor } from "../../session/outcome.ts";
 import { keyDigest } from "../../session/partition.ts";
 import { sortedAttributes } from "../../store/codec/session-codec.ts";
+import { markedValue } from "../../store/codec/values-digest.ts";
+import type { MarkedValues } from "../../store/commands/move-marks.ts";
 import type { ListCursor } from "../../store/commands/read-sessions.ts";
 import type { SessionRecord } from "../../store/commands/session-record.ts";
 import type {
@@ -78,7 +80,8 @@ export async function updateSubjectSessions(
   await context.rateLimits.countChange(attempt);
   call.check();
   const target = targetOf(request);
-  const first = await announce(context, { ...target, audit: call.origin });
+  const values = valuesToMark(context, request);
+  const first = await announce(context, { ...target, values, audit: call.origin });
   const { revision, updatedCount } =
     first.kind === "completed" ? first : await updateAll(context, first, { request, call, target });
   const committed = { revisions: [revision], leaseMaxMs: first.leaseMaxMs };
@@ -148,6 +151,17 @@ async function updateAll(
 
 function keyDigestsOf({ subject, set, remove }: UpdateSubjectSessionsRequest): readonly string[] {
   return [...set.keys(), ...remove].map((key) => keyDigest(subject, key));
+}
+
+/** Returns the digests by which a session that has not moved yet is compared with the change. */
+function valuesToMark(
+  { keyring }: SessionContext,
+  request: UpdateSubjectSessionsRequest,
+): MarkedValues {
+  const changed = { subject: request.subject, attributes: request.set };
+  return Object.fromEntries(
+    keyDigestsOf(request).map((key) => [key, markedValue(changed, key, keyring.writeKey?.key)]),
+  );
 }
 
 /**

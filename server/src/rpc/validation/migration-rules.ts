@@ -3,6 +3,7 @@ import {
   type ExchangeSessionRequest,
   type ForeignSession,
   type ImportSessionsRequest,
+  type RegisterMigrationRequest,
   type RevokeImportedSessionRequest,
 } from "@coatcheck/proto";
 
@@ -16,6 +17,7 @@ import {
   type RuleTable,
 } from "./field-rules.ts";
 import { TENANT_ID_BOUNDS } from "./session-rules.ts";
+import { TENANT_RULES } from "./watch-rules.ts";
 
 /** The maximum batch size. A batch's scripts are queued in Redis together and delay other calls. */
 const IMPORT_ITEMS_MAX = 64;
@@ -76,4 +78,8 @@ export const REVOKE_IMPORTED_RULES = rulesOf<RevokeImportedSessionRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
   // The id is only hashed, as in ExchangeSession.
   foreignId: [],
+});
+
+export const REGISTER_MIGRATION_RULES = rulesOf<RegisterMigrationRequest>({
+  tenantIds: TENANT_RULES,
 });

@@ -28,7 +28,7 @@ const STALE_ACCEPTS_END = 2n ** 32n;
 
 const EXPIRY_CURSOR = /^(?:[\da-f]{8}-[\da-f]{8}(?:-[\da-z]{1,11}){3})?$/;
 
-const TENANT_RULES: readonly FieldRule<Pick<PositionedRequest, "tenantIds">>[] = [
+export const TENANT_RULES: readonly FieldRule<Pick<PositionedRequest, "tenantIds">>[] = [
   itemCount("tenant_ids", (m) => m.tenantIds, TENANTS_MAX),
   withDetail(
     mustBe("tenant_ids", "a list of tenant ids of 1 to 128 bytes each", (m) =>

@@ -1,5 +1,6 @@
 import type { Revision } from "../../session/revision.ts";
 import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.ts";
+import type { MarkedValues } from "./move-marks.ts";
 import type { EarlierVersion, HeldRecord, SessionRecord } from "./session-record.ts";
 import type { ValidateReply } from "./validate-session.ts";
 
@@ -72,6 +73,8 @@ export interface AnnounceCommand extends Audited {
   readonly subject: string;
   readonly eventId: string;
   readonly request?: IdempotentRequest | undefined;
+  /** The changed values, which a first announcement marks if the tenant is moving (P-172). */
+  readonly values?: MarkedValues;
   /** If set, the store appends nothing, and records that every session has this change. */
   readonly completed?: SubjectChange & CompletedChange;
 }

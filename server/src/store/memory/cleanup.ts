@@ -86,6 +86,7 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
   }
   partition.requests.forgetExpired(nowMs);
   partition.importMappings.forgetExpired(nowMs, limit);
+  partition.moveMarks.forgetExpired(nowMs);
   partition.providerLogins.forgetExpired(nowMs, limit);
   partition.providerLogouts.forgetExpired(nowMs, limit);
   partition.changeOrders.forgetExpired(nowMs, limit);

@@ -41,6 +41,7 @@ import { measurePartition, readStatistics, setIncident } from "./admin.ts";
 import { eraseSession, reapSessions, sweepSessions } from "./cleanup.ts";
 import { type CreateProgress, createSession } from "./create-session.ts";
 import { indexProvider, upsertImportMapping } from "./external-ids.ts";
+import { readMoveMarks, registerMigration } from "./move-marks.ts";
 import { activeIncident, MemoryPartition } from "./partition/memory-partition.ts";
 import {
   findSessions,
@@ -267,6 +268,12 @@ class InProcessStore implements MemoryStore {
         this.#respond(() => hasRequest(this.#byIndex(partition), key)),
       upsertImportMapping: (command) =>
         this.#respond(() => upsertImportMapping(this.#byIndex(command.partition), command)),
+      registerMigration: (command) =>
+        this.#respond(() => {
+          registerMigration(this.#byIndex(command.partition), command);
+        }),
+      readMoveMarks: (query) =>
+        this.#respond(() => readMoveMarks(this.#byIndex(query.partition), query)),
       indexProvider: (command) =>
         this.#respond(() => indexProvider(this.#byIndex(command.partition), command)),
       list: (query) => this.#respond(() => listSessions(this.#bySubject(query), query)),

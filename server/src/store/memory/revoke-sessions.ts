@@ -215,6 +215,7 @@ export function revokeScope(
     return { kind: "no-sessions" };
   }
   const revision = append(partition, command, { createdBeforeMs, nowMs });
+  partition.moveMarks.markRevocation(command.scope, { revision, nowMs });
   const countEstimate =
     command.scope.kind === "tenant"
       ? (command.scope.countEstimate ??

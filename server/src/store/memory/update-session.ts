@@ -168,6 +168,7 @@ export function announceChange(
       known.sessionIds.some((id) => partition.records.get(id)?.ended?.end.reason === "replaced");
     return { ...shared, order: known.order, createdUntilMs: mayHaveCopies ? atMs : known.atMs };
   }
+  partition.moveMarks.markValues(command, command.values ?? {}, { revision, nowMs: atMs });
   const order = partition.nextNumber();
   const tracked = partition.indexOf(subjectKey)?.after(undefined, TRACKED_SESSIONS_MAX) ?? [];
   const sessionIds = tracked.map(({ sessionId }) => sessionId);

@@ -45,7 +45,10 @@ export async function upsertImportMapping(
 }
 
 /** Copies a mapping to memory and the journal. */
-async function rememberMapping({ state }: ScriptRunner, mapping: WrittenMapping): Promise<void> {
+export async function rememberMapping(
+  { state }: ScriptRunner,
+  mapping: WrittenMapping,
+): Promise<void> {
   state.imports.remember(mapping);
   await state.waitForJournalFlush?.();
 }

@@ -39,6 +39,7 @@ import { LossRepair, type RepairSources } from "./failover/loss-repair.ts";
 import { ReplicaWaits } from "./failover/replica-waits.ts";
 import { HeldRecords } from "./held-records.ts";
 import { HistoryTrimmer } from "./history/history-trimmer.ts";
+import { readMoveMarks, registerMigration } from "./move-marks.ts";
 import {
   findSessions,
   hasRequest,
@@ -431,6 +432,8 @@ class RedisStore implements Store {
       held: (sessionId) => held.get(sessionId),
       hasRequest: (partition, key) => hasRequest(revocations, partition, key),
       upsertImportMapping: trimmer.makingRoom((command) => upsertImportMapping(runner, command)),
+      registerMigration: (command) => registerMigration(runner, command),
+      readMoveMarks: (query) => readMoveMarks(runner, query),
       indexProvider: (command) =>
         indexProvider(command.step === "logout" ? revocations : runner, command),
       list: (query) => listSessions(runner, query),

@@ -18,6 +18,7 @@ import {
   unexpectedStatus,
 } from "./connection/mutation.ts";
 import type { ScriptRunner } from "./connection/script-runner.ts";
+import { rememberMapping } from "./external-ids.ts";
 import type { HeldRecords } from "./held-records.ts";
 import { decodeRecord, packHistory } from "./scripts/decode-session.ts";
 import { decodeRevision, encodeRevision, ReplyList } from "./scripts/reply.ts";
@@ -97,9 +98,10 @@ function decodeCurrentToken(sessionId: string, reply: ReplyList): CurrentToken {
 /** Appends the `changed` event of a whole subject, or records that its change is complete. */
 export async function announceChange(
   runner: ScriptRunner,
-  { tenantId, subject, eventId, audit, request, completed }: AnnounceCommand,
+  { tenantId, subject, eventId, audit, request, completed, values = {} }: AnnounceCommand,
 ): Promise<AnnounceResult> {
   const partition = subjectPartition(tenantId, subject);
+  const subjectDigest = keyDigest(tenantId, subject);
   const reply = await mutate(runner, {
     script: "announce_change",
     attempt: "change a subject's sessions",
@@ -109,7 +111,8 @@ export async function announceChange(
       event: eventId,
       tenant_id: tenantId,
       subject_id: subject,
-      subject: keyDigest(tenantId, subject),
+      subject: subjectDigest,
+      values,
       completed: completed && { ...completed, revision: encodeRevision(completed.revision) },
       ...encodeRequest(request),
       ...runner.auditArgument(audit),
@@ -122,7 +125,13 @@ export async function announceChange(
   if (status === "COMPLETED")
     return { kind: "completed", ...shared, updatedCount: reply.number(3) };
   const [order, createdUntilMs] = [reply.number(3), reply.number(4)];
-  return { kind: "announced", ...shared, order, createdUntilMs, isRetry: reply.text(5) !== "new" };
+  const attempt = reply.text(5);
+  if (attempt === "marked") {
+    // The event is not replayed. If Redis loses the mark, a revocation's mark takes its place.
+    const effect = { scope: "subject", subject: subjectDigest, cutoff: encodeRevision(revision) };
+    await rememberMapping(runner, { revision, effect });
+  }
+  return { kind: "announced", ...shared, order, createdUntilMs, isRetry: attempt === "repeated" };
 }
 
 /** Replaces a session's stored data and its earlier versions, for example after re-encryption. */

@@ -162,6 +162,10 @@ export class FakeTransport implements Transport {
     return Promise.reject(authorityError("not-implemented"));
   }
 
+  registerMigration(): ReturnType<Transport["registerMigration"]> {
+    return Promise.reject(authorityError("not-implemented"));
+  }
+
   revokeProvider(): ReturnType<Transport["revokeProvider"]> {
     return Promise.reject(authorityError("not-implemented"));
   }

@@ -24,6 +24,7 @@ import {
   type Verdict,
 } from "./memory-record.ts";
 import { MemoryStatistics } from "./memory-statistics.ts";
+import { MoveMarkTable } from "./move-marks.ts";
 import { ReapQueue } from "./reap-queue.ts";
 import { LabelIndex, SubjectIndex } from "./session-index.ts";
 import { TenantCounts } from "./tenant-counts.ts";
@@ -77,6 +78,7 @@ export class MemoryPartition {
   readonly requests: IdempotencyRecords;
   readonly cutoffs = new CutoffTable();
   readonly importMappings = new ImportMappings();
+  readonly moveMarks = new MoveMarkTable();
   /** For each provider index, the provider's time of each session's login, by session id. */
   readonly providerLogins = new ExpiringMap<Map<string, number>>();
   /** For each provider index, the provider's time of the latest logout. */
