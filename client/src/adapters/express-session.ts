@@ -56,7 +56,7 @@ export function session(sessions: SessionClient, given: SessionOptions): Session
     const request: Request & { sessionStore: unknown } = state.request.native as never;
     request.coatcheck = visit.coatcheck;
     request.sessionStore = options.tenantId ? storeOfTenant(store, state.sessions) : store;
-    const tracker = new SessionTracker(loaded);
+    const tracker = new SessionTracker(loaded, response);
     followConnection(visit, request, response);
     if (!isHttpResponse(response)) {
       // A WebSocket handshake has no response to hold, so its handlers must call `save`.

@@ -251,7 +251,7 @@ function surrogateFor(response: ServerResponse): ServerResponse {
 }
 
 /** Stores the status and headers of a `writeHead` call unsent, and returns its other arguments. */
-function applyHead(response: ServerResponse, args: unknown[]): unknown[] {
+export function applyHead(response: ServerResponse, args: unknown[]): unknown[] {
   const parser = { writeHead: (...rest: unknown[]): unknown[] => rest };
   onHeaders(parser as unknown as ServerResponse, () => undefined);
   return parser.writeHead.apply(response, args);

@@ -1,7 +1,14 @@
 import type { ServerResponse } from "node:http";
 import type { Readable } from "node:stream";
 
-import { callbackOf, HeldOutput, type Method, type Output, refuseLate } from "./held-output.ts";
+import {
+  applyHead,
+  callbackOf,
+  HeldOutput,
+  type Method,
+  type Output,
+  refuseLate,
+} from "./held-output.ts";
 
 /** The work that a response waits for. */
 interface Hold {
@@ -79,10 +86,11 @@ export class HeldResponse {
     if (phase !== "unsent" && output !== "end") return this.#pass(output, args);
     this.#phase = output === "end" ? "ended" : "streaming";
     try {
-      const status = output === "writeHead" ? Number(args[0]) : this.#response.statusCode;
-      if (this.#held === undefined) this.#prepare(status);
+      // `prepare` must see the status and the headers that `writeHead` passes.
+      const rest = output === "writeHead" ? applyHead(this.#response, args) : args;
+      if (this.#held === undefined) this.#prepare(this.#response.statusCode);
       else this.#isPrepareDue = true;
-      return this.#pass(output, args);
+      return this.#pass(output, rest);
     } catch (error) {
       // The arguments were invalid, and an error handler must still be able to respond.
       this.#phase = this.#response.headersSent ? "streaming" : "unsent";

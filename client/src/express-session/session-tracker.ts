@@ -1,3 +1,5 @@
+import type { ServerResponse } from "node:http";
+
 import type { Request } from "express";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
@@ -10,6 +12,7 @@ import { warnOfRevokedLogin } from "../web/login-check.ts";
 import { SessionRefusal } from "../web/refusal.ts";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.ts";
 import type { VisitState } from "../web/visit-state.ts";
+import { clearsSessionCookie } from "./cookie-clearing.ts";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.ts";
 import { causeOf, explainOutage, isPermanent, outageOf } from "./failures.ts";
 import type { OldSessions } from "./old-store.ts";
@@ -47,12 +50,18 @@ function randomId(): string {
 export class SessionTracker implements Operations {
   readonly #state: VisitState<Request>;
   readonly #request: SessionRequest;
+  readonly #response: ServerResponse;
   readonly #options: SessionOptions;
   readonly #oldSessions: OldSessions;
   readonly #recent: SessionDirectory["recent"];
   readonly #reporter: SessionDirectory["reporter"];
   readonly #stored: StoredSession;
   readonly #valuesOf: LoadedRequest["valuesOf"];
+  /** The session with which the handler started, and its draft. */
+  readonly #firstSessionId: string | undefined;
+  readonly #firstDraft: Draft | undefined;
+  /** True once the application has logged out by clearing the cookie. */
+  #isCleared = false;
   /** The id of the session that may be saved. It is undefined after `destroy`. */
   #id: string | undefined;
   /** A draft that is saved only if it changes, such as a new session's first. */
@@ -70,7 +79,7 @@ export class SessionTracker implements Operations {
   /** The report of activity in flight. There is only one, so that messages cannot flood the old store. */
   #report: Promise<void> | undefined;
 
-  constructor(loaded: LoadedRequest) {
+  constructor(loaded: LoadedRequest, response: ServerResponse) {
     const { state, options } = loaded;
     this.#oldSessions = loaded.old;
     this.#recent = loaded.directory.recent;
@@ -78,11 +87,14 @@ export class SessionTracker implements Operations {
     this.#valuesOf = loaded.valuesOf;
     this.#state = state;
     this.#request = state.request.native as SessionRequest;
+    this.#response = response;
     this.#options = options;
     this.#stored = new StoredSession(loaded);
     state.sessionData = this;
     if (state.session !== undefined) {
       this.#load(state.session);
+      this.#firstSessionId = state.session.sessionId;
+      this.#firstDraft = this.#lastDraft;
       return;
     }
     const created = this.#generate();
@@ -95,6 +107,7 @@ export class SessionTracker implements Operations {
       this.#report ??= this.#reportActivity().then(end, end);
     }
     this.#run(done, async () => {
+      if (this.#isCleared && session.id === this.#firstDraft?.id) return;
       if (session.id !== this.#id) {
         throw new Error("Cannot save a session that has been destroyed or regenerated");
       }
@@ -131,13 +144,7 @@ export class SessionTracker implements Operations {
   /** Throws if a call with this session would act for the user whom an unsaved login replaces. */
   expectSameUser(): void {
     const subject = this.#state.session?.subject ?? "";
-    let user: string | undefined;
-    try {
-      const { session } = this.#request;
-      user = session ? subjectIfKnown(SessionObject.draftOf(session).values, this.#options) : "";
-    } catch {
-      // The handler may still remove a value that cannot be saved.
-    }
+    const user = this.#currentUser();
     if (user === undefined || user === "" || user === subject) return;
     if (
       subject !== "" &&
@@ -161,6 +168,7 @@ export class SessionTracker implements Operations {
     try {
       if (this.#lastOperation !== undefined)
         return this.#lastOperation.then(() => this.prepare(status));
+      if (this.#isCookieLogout()) return this.#logOutByCookie().then(() => this.prepare(status));
       return this.#saveIfNeeded(status)?.then(() => this.#checkToken()) ?? this.#checkToken();
     } catch (error) {
       // A value that JSON cannot encode must reach the error handler like any other failure.
@@ -243,6 +251,47 @@ export class SessionTracker implements Operations {
   #checkToken(): Promise<void> | undefined {
     const state = this.#state;
     return state.hasResponded ? undefined : state.cookies?.check(state, this.#wantsRenewal());
+  }
+
+  /** Returns the user whom `req.session` names, "" for a guest, or undefined if that is unknown. */
+  #currentUser(): string | undefined {
+    const { session } = this.#request;
+    try {
+      return session ? subjectIfKnown(SessionObject.draftOf(session).values, this.#options) : "";
+    } catch {
+      // The handler may still remove a value that cannot be saved.
+      return undefined;
+    }
+  }
+
+  /** True if the application clears the cookie, and has neither started a session nor a login. */
+  #isCookieLogout(): boolean {
+    const [state, first] = [this.#state, this.#firstDraft];
+    // Sent headers include the adapter's own clearing. A bearer token does not depend on a cookie.
+    if (this.#isCleared || state.hasResponded || state.cookies === undefined) return false;
+    if (!clearsSessionCookie(this.#response, state, this.#options)) return false;
+    // A move or a rotation issues a token too, but keeps the session.
+    if (state.session && state.session.sessionId !== this.#firstSessionId) return false;
+    const user = this.#currentUser() ?? "";
+    if (user === "" || this.#failure !== undefined) return true;
+    if (first === undefined || first.id !== this.#id) return false;
+    return user === subjectIfKnown(first.values, this.#options);
+  }
+
+  async #logOutByCookie(): Promise<void> {
+    this.#isCleared = true;
+    const isOnlyLogout = Boolean(this.#state.session?.subject) && Boolean(this.#currentUser());
+    // As in express-session, the data goes with the cookie, unless it belongs to a new session.
+    if (this.#id !== undefined && this.#id !== this.#firstDraft?.id)
+      await this.#stored.end("user-logout");
+    else if (this.#id !== undefined || this.#failure !== undefined) await this.#end("user-logout");
+    // The browser may have withheld its cookie from this request.
+    this.#state.forget();
+    if (!isOnlyLogout) return;
+    this.#reporter.warnOnce(
+      "logged a user out, because the application cleared the session cookie",
+      "remove any code that only tidies express-session's old cookie. In a logout, call req.session.destroy() to avoid this warning",
+    );
   }
 
   async #end(reason: "user-logout" | "replaced"): Promise<void> {
