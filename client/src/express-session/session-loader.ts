@@ -7,6 +7,7 @@ import { BoundedMap } from "../base/bounded-map.ts";
 import type { Session } from "../base/session.ts";
 import { tokenDigest } from "../base/token.ts";
 import type { SessionClient } from "../session-client.ts";
+import { isSafeMethod } from "../web/csrf.ts";
 import type { GateContext, GateRequest } from "../web/gate-context.ts";
 import type { GateOptions } from "../web/gate-options.ts";
 import { describeRoutedRequest } from "../web/node-http.ts";
@@ -22,6 +23,7 @@ import {
   revoke,
 } from "./old-store.ts";
 import { gateCookie, oldCookieName, type SessionOptions } from "./options.ts";
+import { explainCrossOrigin, lacksCookies } from "./origin-check.ts";
 import type { SharedValues } from "./request-values.ts";
 import { textsOf } from "./session-data.ts";
 import type { SessionDirectory } from "./session-directory.ts";
@@ -50,6 +52,8 @@ export class SessionLoader {
   /** The gate for requests without HTTPS, if `cookie.secure` is `"auto"`. */
   readonly #plainGate: GateContext<Request> | undefined;
   readonly #plainCookies: SessionCookies | undefined;
+  /** The cookies that can identify a session. */
+  readonly #cookieNames: string[];
   readonly #directory: SessionDirectory;
   readonly #oldSessions: OldSessions;
   readonly #subjectCheck: SubjectCheck;
@@ -73,9 +77,11 @@ export class SessionLoader {
     );
     this.#gate = createGate(sessions, this.#gateOptions(secure !== false));
     this.#oldSessions.register(sessions);
+    this.#cookieNames = [oldCookieName(options), this.#gate.cookies.nameOf()];
     if (secure !== "auto") return;
     this.#plainGate = forPlainHttp(() => createGate(sessions, this.#gateOptions(false)));
     this.#plainCookies = forPlainHttp(() => new SessionCookies(gateCookie(options, false)));
+    this.#cookieNames.push(this.#plainCookies.nameOf());
   }
 
   /** Rejects with a `SessionRefusal` if the request must stop, or with the old store's error. */
@@ -121,9 +127,11 @@ export class SessionLoader {
   }
 
   #accept(visit: Visit): LoadedRequest {
-    if (visit.refusal !== undefined) throw visit.refusal;
     const actions = SessionActions.of<Request>(visit.coatcheck);
     const state = SessionActions.stateOf<Request>(actions);
+    if (visit.refusal?.code === "cross-origin")
+      explainCrossOrigin(visit.refusal, state.request.header("origin"), this.#directory.reporter);
+    if (visit.refusal !== undefined) throw visit.refusal;
     const options = this.#options;
     // Separate secrets made applications ignore each other's sessions. The client id does that here.
     if (state.session && state.session.clientId !== (options.clientId ?? "")) state.detach();
@@ -183,7 +191,8 @@ export class SessionLoader {
   #gateOptions(secure: boolean): GateOptions<Request> {
     const options = this.#options;
     const { rotation, guardLogin, clientId, tenantId, binding, logger, clock } = options;
-    const { csrf = { exempt: () => true }, alwaysHttps, maxStaleOnErrorMs, passive } = options;
+    const exempt = (request: Request): boolean => lacksCookies(request, this.#cookieNames);
+    const { csrf = { exempt }, alwaysHttps, maxStaleOnErrorMs, passive } = options;
     const imported = {
       name: oldCookieName(options),
       idOf: (value: string) => this.#oldSessions.idInCookie(value),
@@ -204,7 +213,13 @@ export class SessionLoader {
 
 /** Describes a request, or the Socket.IO handshake that express-socket.io-session passes as one. */
 function describe(request: Request, response: ServerResponse): GateRequest<Request> {
-  if ("socket" in (request as object)) return describeRoutedRequest(request, request, response);
+  if ("socket" in (request as object)) {
+    const described = describeRoutedRequest(request, request, response);
+    // method-override lets a forged form pass for a GET.
+    const { originalMethod: method = "GET" } = request as { originalMethod?: string };
+    const isDisguised = !isSafeMethod(method) && isSafeMethod(described.method);
+    return isDisguised ? { ...described, method } : described;
+  }
   const { headers, address, secure } = request as Request & { address?: string };
   return {
     native: request,
