@@ -40,6 +40,9 @@ export interface Cut {
   readonly keep: number;
 }
 
+/** The fraction of `maxmemory` that is worth another round. A trickle of updates leaves less. */
+const BACKLOG_MIN = 0.01;
+
 export const SECURITY_PARTS: readonly HistoryPart[] = ["audit", "expired"];
 export const ROUTINE_PARTS: readonly HistoryPart[] = ["routine", "routine_expired"];
 
@@ -73,6 +76,16 @@ export function hasCostlyUpdates(node: NodeMemory): boolean {
   const count = node.reduce((sum, { updates }) => sum + updates, 0);
   return (
     isUnderPressure(node) && count * UPDATE_BYTES > ROOM_FOR_UPDATES * totalsOf(node).limitBytes
+  );
+}
+
+/** True if another round would free a useful amount at once, as after writes during the last one. */
+export function hasBacklog(node: NodeMemory): boolean {
+  return TIERS.some(
+    (tier) =>
+      tier.outlastsSpikes !== true &&
+      evictableBytes(node, tier) > BACKLOG_MIN * totalsOf(node).limitBytes &&
+      planCuts(node, tier).length > 0,
   );
 }
 

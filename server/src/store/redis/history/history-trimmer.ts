@@ -13,6 +13,7 @@ import type { ScriptRunner } from "../connection/script-runner.ts";
 import { type ClockReading, reportClockJump } from "./clock-jumps.ts";
 import {
   type Cut,
+  hasBacklog,
   hasCostlyUpdates,
   isUnderPressure,
   planCuts,
@@ -34,7 +35,10 @@ const STEPS_MAX = 100;
 /** The longest time that a refused call waits for a round before its retry, in ms. */
 const RETRY_WAIT_MS = 250;
 
-/** How long refused calls start no round after one that could not free enough, in ms. */
+/** The most retries of a refused call. Their waits fit into the SDK's default deadline. */
+const RETRIES_MAX = 3;
+
+/** How long refused calls start no round after one that left too little to evict, in ms. */
 const RETRY_SPACING_MS = 500;
 
 /** The number of session records per partition whose size is measured. */
@@ -87,13 +91,15 @@ export class HistoryTrimmer {
    */
   makingRoom<Args extends unknown[], Result>(
     operation: (...args: Args) => Promise<Result>,
+    retries = RETRIES_MAX,
   ): (...args: Args) => Promise<Result> {
     return (...args) =>
       operation(...args).catch(async (error: unknown) => {
-        const round = error instanceof StoreFullError ? this.#trimForRetry() : undefined;
+        const mayRetry = error instanceof StoreFullError && retries > 0;
+        const round = mayRetry ? this.#trimForRetry() : undefined;
         if (round === undefined) throw error;
         await waitWithDeadline(systemClock.monotonicMs() + RETRY_WAIT_MS, round);
-        return await operation(...args);
+        return await this.makingRoom(operation, retries - 1)(...args);
       });
   }
 
@@ -112,9 +118,11 @@ export class HistoryTrimmer {
     const nodes = await successesOf(
       [...groups].map(([id, partitions]) => this.#trimNode(id, partitions, isForecastDue)),
     );
-    const isFull = nodes.some((node) => isUnderPressure(node, ROOM_FOR_ANONYMOUS));
-    this.#retriesFromMs = isFull ? systemClock.monotonicMs() + RETRY_SPACING_MS : -Infinity;
-    if (isFull) this.#warn("full", FULL_WARNING);
+    // A round evicts only the excess that it measured, so a fast writer can refill a node meanwhile.
+    const full = nodes.filter((node) => isUnderPressure(node, ROOM_FOR_ANONYMOUS));
+    const isFutile = full.some((node) => !hasBacklog(node));
+    this.#retriesFromMs = isFutile ? systemClock.monotonicMs() + RETRY_SPACING_MS : -Infinity;
+    if (full.length > 0) this.#warn("full", FULL_WARNING);
     this.costlyUpdates.clear();
     for (const { partition } of nodes.filter(hasCostlyUpdates).flat())
       this.costlyUpdates.add(partition);
