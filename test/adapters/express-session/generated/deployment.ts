@@ -97,6 +97,8 @@ export function deployCoatcheck(
     ...common,
     store,
     cookie: { maxAge: options.maxAge, secure: true, sameSite },
+    // The cross-site forms stand for callbacks, which an application exempts from the origin check.
+    csrf: { exempt: ({ headers }) => headers.origin === "https://other.example" },
     login: (values) => termsOf(userIn(values, userKey)),
     ...(hasDevice && { binding: () => ({ deviceId: DEVICE_ID }) }),
     ...(options.guardsLogin && { guardLogin: checksCredential }),
