@@ -49,9 +49,15 @@ export async function loginTerms(
   if (previous === undefined || isAuthentication(given, previous, request))
     return { ...terms, isReported: "authenticatedAtMs" in details || given.aal !== undefined };
   const kept = { ...terms, isReported: wasReported(previous, options) };
-  if (state.login?.onlyFor === undefined)
+  if (state.login?.marker !== undefined)
     return { ...kept, authentication: authenticationOf(previous) };
   warnOfIgnored(given, previous, request);
+  if (ending.predecessorOf(subject) === undefined) {
+    // After a logout or a revocation, the authority passes on no deadline, and the AAL is lost.
+    const notAfterMs = Math.min(details.notAfterMs ?? Infinity, previous.absoluteExpiresAtMs);
+    const authentication = weakerOf(previous, { ...details, aal: details.aal ?? 0 });
+    return { ...kept, details: { ...details, notAfterMs }, authentication };
+  }
   const authentication = weakerOf(previous, given);
   if (!isDeepStrictEqual(authentication, authenticationOf(previous)))
     state.context.reporter.warnOnce(
@@ -73,8 +79,7 @@ function warnOfIgnored(
 ): void {
   const ignored = {
     "a higher AAL": (given.aal ?? 0) > previous.aal,
-    "a later authenticatedAtMs":
-      Math.floor(given.authenticatedAtMs ?? 0) > (previous.authenticatedAtMs ?? 0),
+    "a later authenticatedAtMs": isLater(given, previous),
     "a new AMR": given.amr?.some((method) => !previous.amr.includes(method)) === true,
     "a later notAfterMs":
       (given.notAfterMs ?? 0) > (limitsOf(previous, options).notAfterMs ?? Infinity),
@@ -83,7 +88,7 @@ function warnOfIgnored(
   if (what === undefined) return;
   state.context.reporter.warnOnce(
     `ignored ${what} from \`login\`, because the request has no login marker`,
-    "make guardLogin select your step-up routes, or call coatcheck.beginLogin() before they check the credential",
+    "a route that checks a credential must call coatcheck.beginLogin() before that check",
   );
 }
 
@@ -110,12 +115,31 @@ function isAuthentication(
   previous: Session,
   { state: { login }, options, ending }: LoginRequest,
 ): boolean {
-  const isSuccessor = ending.predecessorOf(previous.subject) !== undefined;
-  // `guardLogin` has not selected the request, and the handler has taken no marker.
-  if (isSuccessor && login?.onlyFor !== undefined) return false;
+  // `guardLogin` requires a marker of every login, whatever it reports.
+  if (login?.marker === undefined) return !options.guardLogin && isNewProof(given, previous);
   if (given.authenticatedAtMs !== undefined || given.aal !== undefined) return true;
-  if (isSuccessor && wasReported(previous, options)) return false;
-  return (isSuccessor && login !== undefined) || !inheritsPolicy(given, previous, options);
+  return ending.predecessorOf(previous.subject) === undefined
+    ? !inheritsPolicy(given, previous, options)
+    : !wasReported(previous, options);
+}
+
+/** False for values that `login` may repeat at every call. Any login has AAL 1, so that is no step-up. */
+function isNewProof(given: LoginDetails, previous: Session): boolean {
+  return isLater(given, previous) || (given.aal ?? 0) > Math.max(previous.aal, 1);
+}
+
+function isLater({ authenticatedAtMs = 0 }: LoginDetails, previous: Session): boolean {
+  return Math.floor(authenticatedAtMs) > (previous.authenticatedAtMs ?? 0);
+}
+
+/** Explains a refusal right after a repeated login, which would otherwise send its user in a circle. */
+export function warnOfKeptTime({ session, context }: VisitState<Request>, maxAgeMs: number): void {
+  if (session === undefined || decodeSettings(session.attributes)?.lineage === undefined) return;
+  if (context.clock.wallMs() - session.createdAtMs > maxAgeMs) return;
+  context.reporter.warnOnce(
+    "maxAuthAgeMs refused a user whose repeated login was no new authentication",
+    "if that login checked a credential, call coatcheck.beginLogin() before the check. If the login option reports authenticatedAtMs or aal elsewhere, also report them there",
+  );
 }
 
 /** True if `login` reported the authentication that a session has. */

@@ -115,9 +115,9 @@ export interface SessionOptions extends SharedOptions {
    */
   readonly keepStoredSubject?: boolean;
   /**
-   * Returns further details for the session of a user who logs in, such as `provider`. If it has
-   * reported `authenticatedAtMs` or `aal`, and reports neither when the same user is logged in again,
-   * the new session keeps the previous authentication.
+   * Returns further details for the session of a user who logs in, such as `provider`. When the
+   * same user is logged in again, a later `authenticatedAtMs` or a step-up's `aal` counts as a new
+   * authentication, so return them only in a request that has checked a credential.
    */
   readonly login?: (
     values: SessionValues,

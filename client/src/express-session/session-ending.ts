@@ -130,9 +130,8 @@ export class SessionEnding {
   async #endLoaded(session: Session, reason: EndReason): Promise<void> {
     const state = this.#state;
     const { token = "" } = state;
-    // `guardLogin` lets any request continue its user's login, which `revocationCheck` guards.
-    const isGuarded = state.context.options.guardLogin !== undefined && session.subject !== "";
-    if (isGuarded && reason === "replaced")
+    // Any request may continue its user's login without a marker, which `revocationCheck` guards.
+    if (reason === "replaced" && session.subject !== "")
       await (state.login ??= { onlyFor: session.subject }).marker;
     const loss = await this.#revoke(session, token, reason);
     if (session.subject !== "") {

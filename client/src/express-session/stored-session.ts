@@ -12,7 +12,13 @@ import type { SessionActions } from "../web/session-actions.ts";
 import { orUnavailable, type VisitState } from "../web/visit-state.ts";
 import { sessionDataSource } from "./baseline-source.ts";
 import { deadlineOf, idleMsOf, limitsOf, maxIdleMsOf } from "./login-limits.ts";
-import { authenticationOf, loginTerms, type LoginTerms, wasReported } from "./login-terms.ts";
+import {
+  authenticationOf,
+  loginTerms,
+  type LoginTerms,
+  warnOfKeptTime,
+  wasReported,
+} from "./login-terms.ts";
 import type { OldSessions } from "./old-store.ts";
 import type { LoginDetails, SessionOptions } from "./options.ts";
 import {
@@ -64,6 +70,7 @@ export class StoredSession {
     this.#actions = actions;
     this.#options = options;
     this.#ending = new SessionEnding(state, old);
+    state.onAuthenticationTooOld = warnOfKeptTime;
   }
 
   get exists(): boolean {
@@ -254,13 +261,13 @@ export class StoredSession {
   }
 
   /**
-   * With `guardLogin`, applies the changes that the replaced session of the same user received during
-   * this request, whoever made them.
+   * Applies the changes that the replaced session of the same user received during this request,
+   * whoever made them.
    */
   #withLateChanges(draft: Draft, subject: string): Draft {
     const { latest } = this.#ending;
     const known = this.#endedValues;
-    if (!this.#options.guardLogin || !known || latest?.subject !== subject) return draft;
+    if (!known || latest?.subject !== subject) return draft;
     const { set, remove } = difference(known, textsOf(latest, this.#options));
     const values = new Map(draft.values);
     for (const [key, text] of set) if (values.get(key) === known.get(key)) values.set(key, text);
@@ -310,8 +317,8 @@ export class StoredSession {
       return;
     }
     const source = this.#sourceOf(replaced.session);
-    // Any other marker may guard data that the handler read before this request's version.
-    const continuesLogin = this.#state.login?.onlyFor !== undefined;
+    // A marker may guard data that the handler read before this request's version.
+    const continuesLogin = this.#state.login?.marker === undefined && authentication !== undefined;
     const checks = { ...check, continuesLogin, keepsDeadline: continuesLogin };
     try {
       await this.baseline.succeed(values, source, (merged, baseVersion) =>

@@ -381,7 +381,11 @@ export class SessionActions<Native> implements RequestSession {
     const { validation, session } = state;
     return andThen(state.revalidate(requirements, allowsStale), (result) => {
       const isAccepted = result.kind === "valid" || (result.kind === "stale" && allowsStale);
-      if (!isAccepted) throw state.refuse(result);
+      if (!isAccepted) {
+        if (result.kind === "invalid" && result.outcome === "authentication-too-old")
+          state.onAuthenticationTooOld?.(state, requirements.maxAuthAgeMs ?? 0);
+        throw state.refuse(result);
+      }
       // The cache may still hold an older version than the one that this request has reread.
       const isOlder =
         validation.kind === "valid" && result.session.version < validation.session.version;

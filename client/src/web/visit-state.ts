@@ -106,6 +106,8 @@ export class VisitState<Native> {
   admitted: Admission | undefined;
   /** Set if the handler has a copy of the session's data, which it may have changed. */
   sessionData: { expectSameUser(): void } | undefined;
+  /** Set if the adapter can explain a refusal by `maxAuthAgeMs` to the developer. */
+  onAuthenticationTooOld: ((state: this, maxAuthAgeMs: number) => void) | undefined;
   /** Set if the adapter closes the connection when the session ends. */
   closer: ConnectionCloser | undefined;
   readonly #cookieHeader: string | undefined;

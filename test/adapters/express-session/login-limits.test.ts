@@ -16,6 +16,10 @@ async function openWith(options: Partial<SessionOptions>) {
     );
     app.get("/renew", changing(renew));
     app.get(
+      "/confirm",
+      changing((request) => request.coatcheck.beginLogin().then(() => renew(request))),
+    );
+    app.get(
       "/unset",
       changing((request) => Reflect.set(request, "session", null)),
     );
@@ -32,7 +36,10 @@ async function openWith(options: Partial<SessionOptions>) {
 }
 
 function atLogin(details: object): Partial<SessionOptions> {
-  return { login: (_values, request) => (request.path === "/login" ? details : undefined) };
+  return {
+    login: (_values, request) =>
+      ["/login", "/confirm"].includes(request.path) ? details : undefined,
+  };
 }
 
 describe("a change of maxAge", () => {
@@ -129,7 +136,7 @@ it("gives a new login a new deadline", async () => {
   const before = await stored();
 
   clock.shiftMs = HOUR_MS / 2;
-  await visitor.logIn(7);
+  await visitor.open("/confirm");
 
   expect((await stored()).absoluteExpiresAtMs - before.absoluteExpiresAtMs).toBeGreaterThanOrEqual(
     HOUR_MS / 2,

@@ -109,7 +109,6 @@ describe("the authentication of a user who is logged in again", () => {
   });
 
   it.each([
-    [undefined, undefined, 0],
     [{ aal: 1, amr: ["pwd"] }, { aal: 2 }, 2],
     [{ aal: 2, policy: "strong" }, { aal: 3 }, 3],
   ])("is renewed after %j by a login that reports %j", async (first, next, aal) => {

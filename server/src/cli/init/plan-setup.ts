@@ -174,7 +174,7 @@ function configuration(tenant: string, callers: readonly Caller[]): string {
     "# see reference/configuration.md in the manual.",
     "policies:",
     "  express-session:",
-    "    # The built-in values. With guardLogin, a lower absolute_timeout makes active users log in again.",
+    "    # The built-in values. A lower absolute_timeout makes active users log in again.",
     "    idle_timeout: 400d",
     "    absolute_timeout: 400d",
     "    max_sessions_per_subject: 0",

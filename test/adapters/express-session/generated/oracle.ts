@@ -438,7 +438,10 @@ export class Oracle implements Observer {
     const source = exchange.did("regenerate") ? sameUser : current;
     if (!this.#isPlain && source?.hasSubject === true && source.user.id === made.user.id)
       made.deriveFrom(source);
-    const lacksMarker = exchange.options.guardsLogin && !exchange.checksCredential;
+    // Without `guardLogin`, a reported time or AAL can stand in for the marker.
+    const lacksMarker = exchange.options.guardsLogin
+      ? !exchange.checksCredential
+      : (reported?.aal ?? reported?.authenticatedAtMs) === undefined;
     // Without a marker, a higher AAL is ignored.
     if (lacksMarker && sameUser && reported?.aal !== undefined)
       made.terms = { ...made.terms, aal: Math.min(reported.aal, sameUser.terms?.aal ?? 0) };

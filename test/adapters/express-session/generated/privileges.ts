@@ -48,7 +48,7 @@ interface Circumstances {
   readonly policySource?: Authentication | undefined;
   /** True if the request has not dropped or replaced that user in between. */
   readonly isDirect?: boolean;
-  /** True if `guardLogin` is set and does not select the request. */
+  /** True if the request has no marker, and no report that counts instead. */
   readonly lacksMarker?: boolean;
 }
 
