@@ -1,37 +1,77 @@
+import { argumentError } from "../base/invalid-argument.ts";
+import { settingsOf, timeoutOf } from "./old-settings.ts";
 import type { OldStore, SessionOptions } from "./options.ts";
-import { idleTimeoutOf } from "./session-data.ts";
+import { IDLE_MAX_MS, idleTimeoutOf } from "./session-data.ts";
 
-type Settings = Readonly<Record<string, unknown>>;
+type Protection = NonNullable<SessionOptions["acknowledgeDropped"]>[number];
 
-/** Returns the old store's options that Coatcheck does not apply, each with its replacement. */
-export function droppedOptions(store: OldStore, { cookie = {} }: SessionOptions): string[] {
-  // A store keeps its options either as properties or in `options`.
-  const all: Settings = { ...store, ...(Reflect.get(store, "options") as Settings | undefined) };
-  const { ttl, serializer = JSON, stringify, crypto } = all;
-  const lifetime = ["ttl", "expiration", "expires"].find((key) => Number(all[key]) > 0) ?? "";
-  // memorystore counts `ttl` in ms. It and connect-memcached prefer `ttl` to the cookie's lifetime.
-  const isMemorystore = "checkPeriod" in all;
-  const prefersTtl =
-    isMemorystore ||
-    (store as { constructor?: { name: string } }).constructor?.name === "MemcachedStore";
-  const ms = Number(all[lifetime]) * (lifetime === "ttl" && !isMemorystore ? 1_000 : 1);
-  const applies = ms > 0 && (prefersTtl || (cookie.maxAge ?? cookie.expires ?? null) === null);
-  const secrets = [all["secret"], all["cryptoAdapter"], (Object(crypto) as Settings)["secret"]];
+const REPLACEMENTS: Readonly<Record<Protection, string>> = {
+  ttlFunction:
+    "ttl function. Set req.session.cookie.maxAge, or return idleTimeoutMs from the login option",
+  disableTouch:
+    "disableTouch. Select requests with the passive option, or return absoluteTimeoutMs from the login option",
+  encryption:
+    "encryption (crypto, cryptoAdapter or secret). Turn on encryption at rest in the authority",
+};
+
+/** Throws if Coatcheck would drop a protection of the old store, and warns of its other options. */
+export function checkOldStore(store: OldStore, options: SessionOptions): void {
+  const dropped = protectionsOf(store);
+  const open = dropped.filter((name) => options.acknowledgeDropped?.includes(name) !== true);
+  if (open.length > 0) {
+    const advice = open.map(
+      (name) => `Coatcheck cannot apply the old store's ${REPLACEMENTS[name]}.`,
+    );
+    throw argumentError(
+      "store",
+      `Invalid store: ${advice.join(" ")} Then set acknowledgeDropped: ${JSON.stringify(dropped)} in the middleware's options`,
+    );
+  }
+  for (const warning of [timeoutWarning(store, options), ...otherWarnings(store)])
+    if (warning !== undefined) process.emitWarning(warning);
+}
+
+function protectionsOf(store: OldStore): Protection[] {
+  const { ttl, disableTTL, disableTouch, secret, cryptoAdapter, crypto } = settingsOf(store);
+  const neverExpires = Boolean(disableTTL);
+  const secrets = [secret, cryptoAdapter, (Object(crypto) as { secret?: unknown }).secret];
   return [
-    applies &&
-      ms !== idleTimeoutOf(cookie.maxAge ?? null) &&
-      `${lifetime}. To keep that idle timeout, set cookie.maxAge: ${ms} and rolling: true, or return idleTimeoutMs: ${ms} from the login option`,
-    typeof ttl === "function" &&
-      "ttl function. Set req.session.cookie.maxAge, or return idleTimeoutMs from the login option",
+    !neverExpires && typeof ttl === "function" && ("ttlFunction" as const),
+    !neverExpires && Boolean(disableTouch) && ("disableTouch" as const),
+    secrets.some(Boolean) && ("encryption" as const),
+  ].filter((name) => name !== false);
+}
+
+/** Gives the setting that keeps the store's timeout: now if it is longer, and otherwise without the store. */
+function timeoutWarning(store: OldStore, options: SessionOptions): string | undefined {
+  const timeout = timeoutOf(store);
+  if (timeout === undefined) return undefined;
+  const { option, overridesCookie } = timeout;
+  const ms = idleTimeoutOf(timeout.ms);
+  const { cookie = {}, defaultIdleTimeoutMs } = options;
+  const lifetimeMs = cookie.maxAge ?? (cookie.expires ? IDLE_MAX_MS : null);
+  const maxAge = overridesCookie ? lifetimeMs : null;
+  if (maxAge === null && defaultIdleTimeoutMs !== undefined) return undefined;
+  const setting =
+    maxAge === null ? `defaultIdleTimeoutMs: ${ms}` : `cookie: { maxAge: ${ms} }, rolling: true`;
+  if (ms < idleTimeoutOf(maxAge))
+    return `Coatcheck applies the old store's ${option} as an idle timeout. Before you remove oldStore, set ${setting} in the middleware's options`;
+  const isIgnored = ms > idleTimeoutOf(maxAge) && (overridesCookie || lifetimeMs === null);
+  return isIgnored
+    ? `Coatcheck ignores the old store's ${option}. To keep that idle timeout, set ${setting} in the middleware's options`
+    : undefined;
+}
+
+function otherWarnings(store: OldStore): string[] {
+  const { serializer = JSON, stringify, ...all } = settingsOf(store);
+  return [
     Boolean(all["disableTTL"]) && "disableTTL. Set a long cookie.maxAge",
-    Boolean(all["disableTouch"]) &&
-      "disableTouch. Select requests with the passive option, or return absoluteTimeoutMs from the login option",
     Boolean(all["touchAfter"]) && "touchAfter. Set the policy's touch_interval",
     (serializer !== JSON ||
       stringify === false ||
       Boolean(all["serialize"] ?? all["unserialize"])) &&
       "serializer (or serialize, unserialize, stringify). Store only JSON values in req.session",
-    secrets.some(Boolean) &&
-      "encryption (crypto, cryptoAdapter or secret). Turn on encryption at rest in the authority",
-  ].filter((explanation) => explanation !== false);
+  ]
+    .filter((explanation) => explanation !== false)
+    .map((explanation) => `Coatcheck ignores the old store's ${explanation}`);
 }

@@ -96,7 +96,9 @@ export function idleMsOf({ idleExpiresAtMs = Infinity, lastSeenAtMs }: Session):
 
 /** Returns the longest idle timeout that `maxAge` may give a session. */
 export function maxIdleMsOf(session: Session): number {
-  const { maxIdleMs, idleMs } = decodeSettings(session.attributes) ?? {};
+  const { maxIdleMs, idleMs, oldId } = decodeSettings(session.attributes) ?? {};
+  // No login has limited a moved session, whose timeout may be the old store's.
+  if (oldId !== undefined) return maxIdleMs ?? IDLE_MAX_MS;
   // Without a record, a timeout that did not come from `maxAge` came from the login or the policy.
   return maxIdleMs ?? (idleMsOf(session) === idleMs ? IDLE_MAX_MS : idleMsOf(session));
 }

@@ -132,7 +132,7 @@ export class OldSessions {
       policy,
       clientId,
       device: { id: deviceId, ...device },
-      ...lifetimeOf(draft),
+      ...lifetimeOf(draft, { ...this.#options, oldStore: store }),
       attributes: toAttributes(draft, { oldId: seal(id, this.#secrets), oldExpiresAtMs }),
     };
     try {

@@ -4,8 +4,10 @@ import { argumentError, wrongValue } from "../base/invalid-argument.ts";
 import {
   callback,
   flag,
+  listOf,
   type OptionValidator,
   name,
+  numberInRange,
   oneOf,
   text,
   withMethods,
@@ -14,7 +16,7 @@ import { nested, readOptions, type Schema } from "../options/read-options.ts";
 import { type CsrfOptions, type GateOptions, gateOptionSchema } from "../web/gate-options.ts";
 import type { LoginOptions } from "../web/request-session.ts";
 import { cookieName, type CookieOptions } from "../web/session-cookies.ts";
-import type { SessionValues } from "./session-data.ts";
+import { IDLE_MAX_MS, type SessionValues } from "./session-data.ts";
 
 /** The methods of an express-session store that are needed to move its sessions. */
 export interface OldStore {
@@ -30,7 +32,10 @@ export interface OldStore {
 
 /** The options of a `SessionStore`. */
 export interface SessionStoreOptions {
-  /** The store that you used with express-session. Each session moves at its next request. */
+  /**
+   * The store that you used with express-session. Each session moves at its next request. The store's
+   * timeout, such as `ttl`, applies to moved and new sessions if it is shorter than Coatcheck's.
+   */
   readonly oldStore?: OldStore;
   /** The application's `clientId`. It is needed only in a process that has no middleware. */
   readonly clientId?: string;
@@ -132,6 +137,16 @@ export interface SessionOptions extends SharedOptions {
    * store itself also moves its sessions, but causes a warning, because its methods cannot end them.
    */
   readonly store?: OldStore | undefined;
+  /**
+   * The idle timeout of a session whose cookie has no lifetime, like a store's `ttl`. Defaults to one
+   * day, or to the old store's timeout if that is shorter.
+   */
+  readonly defaultIdleTimeoutMs?: number;
+  /**
+   * The protections of the old store that you have replaced or do without. Coatcheck cannot apply them,
+   * so the middleware does not start while the old store has one that is not listed here.
+   */
+  readonly acknowledgeDropped?: readonly ("ttlFunction" | "disableTouch" | "encryption")[];
   /** Verifies express-session's old cookies. Defaults to the secret of cookie-parser. */
   readonly secret?: string | Buffer | readonly (string | Buffer)[] | undefined;
   /** The name of express-session's old cookie. The new cookie's name is derived from it. */
@@ -224,6 +239,8 @@ const OPTIONS: Schema<SessionOptions> = {
   login: callback(),
   policy: name,
   store: anyStore,
+  defaultIdleTimeoutMs: numberInRange(1_000, IDLE_MAX_MS, "ms"),
+  acknowledgeDropped: listOf(oneOf({ ttlFunction: 1, disableTouch: 1, encryption: 1 }), 0, 3),
   secret: unlessFalsy((input, option) => {
     const secrets: unknown[] = [input].flat().filter(Boolean);
     if (secrets.length > 0 && secrets.every(isSecret)) return secrets;

@@ -1,6 +1,7 @@
 import { describeValue } from "../base/invalid-argument.ts";
 import type { Session } from "../base/session.ts";
 import { PERSISTENT_ATTRIBUTE } from "../web/session-cookies.ts";
+import { timeoutOf } from "./old-settings.ts";
 import { lazyValues } from "./request-values.ts";
 import { decode, encode, isReserved } from "./value-codec.ts";
 
@@ -52,23 +53,39 @@ export interface Draft {
 /** The shipped policy for applications that come from express-session. */
 export const POLICY = "express-session";
 
-/** The idle timeout of a session whose cookie ends with the browser, as in connect-redis. */
+/** The default idle timeout of a session whose cookie ends with the browser, as in connect-redis. */
 const DAY_MS = 86_400_000;
 
 /** The longest idle timeout that the adapter asks for. */
 export const IDLE_MAX_MS = 400 * DAY_MS;
 
-/** Returns the idle timeout for a cookie lifetime, within the range that the authority accepts. */
-export function idleTimeoutOf(maxAge: number | null): number {
-  return Math.min(Math.max(maxAge ?? DAY_MS, 1_000), IDLE_MAX_MS);
+/** The settings that decide an idle timeout, besides the cookie's lifetime. */
+export interface IdleOptions {
+  readonly defaultIdleTimeoutMs?: number | undefined;
+  readonly oldStore?: object | undefined;
+}
+
+/**
+ * Returns the idle timeout for a cookie lifetime, within the range that the authority accepts. The
+ * old store's timeout shortens it if that store would have applied its timeout.
+ */
+export function idleTimeoutOf(maxAge: number | null, options: IdleOptions = {}): number {
+  const { ms: oldMs = Infinity, overridesCookie = false } = timeoutOf(options.oldStore) ?? {};
+  const ms =
+    maxAge === null
+      ? (options.defaultIdleTimeoutMs ?? Math.min(DAY_MS, oldMs))
+      : Math.min(maxAge, overridesCookie ? oldMs : Infinity);
+  return Math.min(Math.max(Math.ceil(ms), 1_000), IDLE_MAX_MS);
 }
 
 /** Returns the timeouts of a new session. */
 export function lifetimeOf(
   { maxAge }: Draft,
+  options: IdleOptions,
   maxIdleTimeoutMs = IDLE_MAX_MS,
 ): { readonly idleTimeoutMs: number; readonly maxIdleTimeoutMs: number } {
-  return { idleTimeoutMs: Math.min(idleTimeoutOf(maxAge), maxIdleTimeoutMs), maxIdleTimeoutMs };
+  const idleTimeoutMs = Math.min(idleTimeoutOf(maxAge, options), maxIdleTimeoutMs);
+  return { idleTimeoutMs, maxIdleTimeoutMs };
 }
 
 /** Takes a snapshot of `req.session`, or of a record in express-session's store. */
@@ -94,7 +111,7 @@ export function isSameDraft({ id, maxAge, values }: Draft, other: Draft | undefi
 /** Returns the attributes of a new session. For a moved session, `oldId` replaces the plain id. */
 export function toAttributes(
   { id, maxAge, values }: Draft,
-  more: Omit<Settings, "maxAge" | "idleMs">,
+  more: Partial<Omit<Settings, "maxAge">>,
 ): Map<string, string> {
   const settings = JSON.stringify({ maxAge, idleMs: idleTimeoutOf(maxAge), ...more });
   const attributes = new Map(values).set("cookie", settings);

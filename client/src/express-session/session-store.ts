@@ -5,7 +5,7 @@ import { flag, name, withMethods } from "../options/option-validators.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type { TenantSessions } from "../session-client.ts";
 import { Reporter } from "../web/reporter.ts";
-import { droppedOptions } from "./dropped-options.ts";
+import { checkOldStore } from "./dropped-options.ts";
 import { causeOf, isPermanent } from "./failures.ts";
 import {
   anyStore,
@@ -112,11 +112,10 @@ export function storeFor(sessions: TenantSessions, options: SessionOptions): Ses
   if (usedClientId !== undefined && usedClientId !== clientId) {
     throw argumentError("store", "Invalid store: it is for another clientId. Create one for each");
   }
+  const { oldStore } = directory.storeOptions;
+  if (oldStore) checkOldStore(oldStore, options);
   directory.options = options;
   directory.reporter = new Reporter(logger);
-  const { oldStore } = directory.storeOptions;
-  for (const explanation of oldStore ? droppedOptions(oldStore, options) : [])
-    process.emitWarning(`Coatcheck ignores the old store's ${explanation}`);
   return store;
 }
 

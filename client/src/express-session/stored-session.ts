@@ -24,6 +24,7 @@ import type { LoginDetails, SessionOptions } from "./options.ts";
 import {
   decodeSettings,
   type Draft,
+  type IdleOptions,
   idleTimeoutOf,
   isSameDraft,
   lifetimeOf,
@@ -51,6 +52,7 @@ export class StoredSession {
   readonly #options: SessionOptions;
   readonly #reporter: Reporter;
   readonly #oldSessions: OldSessions;
+  readonly #idleOptions: IdleOptions;
   readonly #ending: SessionEnding;
   /** The draft that the authority has, as far as this request knows. */
   #saved: Draft | undefined;
@@ -66,6 +68,8 @@ export class StoredSession {
   constructor({ state, actions, options, old, directory }: LoadedRequest) {
     this.#reporter = directory.reporter;
     this.#oldSessions = old;
+    const { defaultIdleTimeoutMs } = options;
+    this.#idleOptions = { defaultIdleTimeoutMs, oldStore: directory.storeOptions.oldStore };
     this.#state = state;
     this.#actions = actions;
     this.#options = options;
@@ -162,7 +166,7 @@ export class StoredSession {
       return;
     }
     const maxIdleMs = maxIdleMsOf(session);
-    const idleTimeoutMs = Math.min(idleTimeoutOf(draft.maxAge), maxIdleMs);
+    const idleTimeoutMs = Math.min(idleTimeoutOf(draft.maxAge, this.#idleOptions), maxIdleMs);
     reserved.set("cookie", JSON.stringify({ ...settings, maxAge: draft.maxAge, maxIdleMs }));
     try {
       const updated = await write({ idleTimeoutMs });
@@ -208,7 +212,7 @@ export class StoredSession {
     const details = {
       ...this.#login,
       policy: session.policy,
-      ...lifetimeOf(draft, maxIdleMsOf(session)),
+      ...lifetimeOf(draft, this.#idleOptions, maxIdleMsOf(session)),
       ...(provider && { provider }),
       notAfterMs: deadlineOf(session, limits),
     };
@@ -279,13 +283,14 @@ export class StoredSession {
     const { details, limits, authentication } = login;
     const { policy = POLICY } = this.#options;
     const maxIdleMs = details.maxIdleTimeoutMs ?? details.idleTimeoutMs;
-    const terms = { policy, ...lifetimeOf(draft, maxIdleMs), ...details };
+    const terms = { policy, ...lifetimeOf(draft, this.#idleOptions, maxIdleMs), ...details };
+    const idle = { idleMs: idleTimeoutOf(draft.maxAge, this.#idleOptions), maxIdleMs };
     const { previous, anonymousLoss } = this.#ending;
     if (anonymousLoss === "revoked") throw new SessionRefusal("revoked");
     if (subject === "") {
       // A replaced session is no obstacle, because the second request of a double click must succeed.
       if (anonymousLoss === "other") throw new SessionRefusal("revoked");
-      await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, { maxIdleMs }) });
+      await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, idle) });
       return;
     }
     const isRevoked = this.#ending.loss === "revoked";
@@ -298,7 +303,7 @@ export class StoredSession {
       throw new SessionRefusal("revoked");
     }
     const isReported = this.#options.login && login.isReported;
-    const settings = { maxIdleMs, ...limits, isReported, lineage: previous && lineageOf(previous) };
+    const settings = { ...idle, ...limits, isReported, lineage: previous && lineageOf(previous) };
     const create = async (values: Draft["values"], predecessor?: Predecessor): Promise<Session> => {
       const all = toAttributes({ ...draft, values }, settings);
       const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), all);

@@ -115,11 +115,11 @@ export function matching<Text extends string = string>(
 }
 
 /** Accepts an array of strings that each pass the `item` validator. */
-export function listOf(
-  item: OptionValidator<string>,
+export function listOf<Item extends string>(
+  item: OptionValidator<Item>,
   itemsMin: number,
   itemsMax: number,
-): OptionValidator<readonly string[]> {
+): OptionValidator<readonly Item[]> {
   return (input, option) =>
     stringList(itemsMin, itemsMax)(input, option).map((one) => item(one, option));
 }

@@ -225,7 +225,8 @@ it('keeps a moved session if secure: "auto" gives each protocol its own cookie',
 describe.each([{ touch: undefined }, { disableTouch: true }])("an old store with %o", (flaw) => {
   async function openMoved() {
     const oldStore = Object.assign(new expressSession.MemoryStore(), flaw);
-    const both = await openMigration({ cookie: { maxAge: 600_000 } }, undefined, oldStore);
+    const options = { cookie: { maxAge: 600_000 }, acknowledgeDropped: ["disableTouch" as const] };
+    const both = await openMigration(options, undefined, oldStore);
     const { id } = await both.visitor.logIn(7);
     await both.at(both.current);
     both.clock.shiftMs = 400_000;

@@ -100,6 +100,7 @@ export function deployCoatcheck(
     // The cross-site forms stand for callbacks, which an application exempts from the origin check.
     csrf: { exempt: ({ headers }) => headers.origin === "https://other.example" },
     login: (values) => termsOf(userIn(values, userKey)),
+    ...(program.oldStore === "disable-touch" && sdk.acknowledgesDisableTouch),
     ...(hasDevice && { binding: () => ({ deviceId: DEVICE_ID }) }),
     ...(options.guardsLogin && { guardLogin: checksCredential }),
     subject: options.hasSubject ? (values) => userIn(values, userKey)?.id : sdk.passportSubject,

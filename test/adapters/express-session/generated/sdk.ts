@@ -37,6 +37,9 @@ export async function loadSdk() {
     systemClock,
     // Releases up to 0.5.0 have this `subject` only as their default.
     passportSubject: RELEASES.client === undefined ? ("passport" as const) : (undefined as never),
+    acknowledgesDisableTouch: RELEASES.client === undefined && {
+      acknowledgeDropped: ["disableTouch" as const],
+    },
     replacement: await load<typeof Replacement>("client", "adapters/express-session"),
     express: await load<typeof Express>("client", "adapters/express"),
     fastify: await load<typeof Fastify>("client", "adapters/fastify"),
