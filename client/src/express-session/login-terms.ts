@@ -5,6 +5,7 @@ import type { Request } from "express";
 import type { Session } from "../base/session.ts";
 import type { Authentication } from "../web/session-actions.ts";
 import type { VisitState } from "../web/visit-state.ts";
+import { msUntil } from "./cookie-lifetime.ts";
 import { inherit, inheritsPolicy, limitsIn, limitsOf, type LoginLimits } from "./login-limits.ts";
 import type { LoginDetails, SessionOptions } from "./options.ts";
 import { decodeSettings, decodeValues, type Draft } from "./session-data.ts";
@@ -135,7 +136,7 @@ function isLater({ authenticatedAtMs = 0 }: LoginDetails, previous: Session): bo
 /** Explains a refusal right after a repeated login, which would otherwise send its user in a circle. */
 export function warnOfKeptTime({ session, context }: VisitState<Request>, maxAgeMs: number): void {
   if (session === undefined || decodeSettings(session.attributes)?.lineage === undefined) return;
-  if (context.clock.wallMs() - session.createdAtMs > maxAgeMs) return;
+  if (msUntil(new Date(session.createdAtMs + maxAgeMs), context.clock) < 0) return;
   context.reporter.warnOnce(
     "maxAuthAgeMs refused a user whose repeated login was no new authentication",
     "if that login checked a credential, call coatcheck.beginLogin() before the check. If the login option reports authenticatedAtMs or aal elsewhere, also report them there",

@@ -103,7 +103,11 @@ describe("the old store's timeout", () => {
     app.get(
       "/for/:minutes",
       changing(({ session: { cookie }, params }) =>
-        Reflect.set(cookie, "maxAge", Number(params["minutes"]) * MINUTE_MS || null),
+        Reflect.set(
+          cookie,
+          "maxAge",
+          params["minutes"] === "0" ? null : Number(params["minutes"]) * MINUTE_MS,
+        ),
       ),
     );
   };
@@ -165,8 +169,9 @@ describe("the old store's timeout", () => {
   });
 
   it("yields to the idle timeout that login returns", async () => {
-    const login = () => ({ idleTimeoutMs: 30 * MINUTE_MS });
-    const { minutesAfter } = await open(other({ ttl: 900 }), { login });
+    const { minutesAfter } = await open(other({ ttl: 900 }), {
+      login: () => ({ idleTimeoutMs: 30 * MINUTE_MS }),
+    });
 
     expect(await minutesAfter(LOGIN)).toEqual([30]);
   });

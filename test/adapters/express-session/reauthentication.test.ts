@@ -81,7 +81,9 @@ const RENEWED = { isRecent: true, isExtended: true };
 const KEPT = { isRecent: false, isExtended: false };
 
 describe("the step-ups of the manual of 0.5.0", () => {
-  const guardLogin = ({ path }: Request): boolean => path === "/verify";
+  function guardLogin({ path }: Request): boolean {
+    return path === "/verify";
+  }
 
   it.each([{}, { guardLogin }])("counts a reported time and AAL with %o", async (options) => {
     const first = `/verify?aal=1&authenticatedAtMs=${Date.now()}`;

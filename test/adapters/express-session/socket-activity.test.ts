@@ -1,8 +1,8 @@
 import type { Server as HttpServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
-import { coatcheck } from "@coatcheck/client/express";
 import type { SessionClient } from "@coatcheck/client";
+import { coatcheck } from "@coatcheck/client/express";
 import { session, type SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
 import { Server } from "socket.io";
