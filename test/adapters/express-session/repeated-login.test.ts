@@ -82,7 +82,7 @@ describe("the authentication of a user who is logged in again", () => {
     const { before, again, sensitive } = await start(first);
     const { authenticatedAtMs, aal, amr } = before;
 
-    for (const path of ["/profile", "/renew", "/profile"]) {
+    for (const path of ["/profile", "/renew", "/step-up", "/profile"]) {
       expect(await again(path, { amr: ["mfa"] })).toMatchObject({ authenticatedAtMs, aal, amr });
     }
     expect(await sensitive()).toBe(403);
