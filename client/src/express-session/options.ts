@@ -24,7 +24,7 @@ export interface OldStore {
   get(id: string, done: (error: unknown, values?: SessionValues | null) => void): unknown;
   /** Deletes a session. */
   destroy(id: string, done: (error?: unknown) => void): unknown;
-  /** Writes a session. It is called only if your application calls `set` on the `SessionStore`. */
+  /** Writes a session: for the `SessionStore`'s `set`, and an empty one in place of a revoked one. */
   set?(id: string, values: never, done: (error?: unknown) => void): unknown;
   /** Extends a session's life. */
   touch?(id: string, values: never, done: (error?: unknown) => void): unknown;
@@ -101,9 +101,9 @@ type SharedOptions = Pick<
 
 /**
  * The options of express-session, and those that Coatcheck adds. Unlike in the other adapters,
- * there is no CSRF protection unless you set `csrf`, and only sessions with the adapter's
- * `clientId` are accepted. Calls by subject span client ids, so separate user tables need separate
- * tenants.
+ * a request without a session cookie skips the origin check unless you set `csrf`, and only sessions
+ * with the adapter's `clientId` are accepted. Calls by subject span client ids, so separate user
+ * tables need separate tenants.
  */
 export interface SessionOptions extends SharedOptions {
   /**
@@ -128,7 +128,11 @@ export interface SessionOptions extends SharedOptions {
     values: SessionValues,
     request: Request,
   ) => LoginDetails | undefined | Promise<LoginDetails | undefined>;
-  /** Turns on protection against cross-site request forgery. `{}` checks the request's origin. */
+  /**
+   * Protection against cross-site request forgery. By default, the origin check applies to requests
+   * with the old or the new session cookie. With this option, it applies to all requests, so select
+   * each cross-site callback with `exempt`.
+   */
   readonly csrf?: CsrfOptions<Request>;
   /** The policy of new sessions. Defaults to `"express-session"`. */
   readonly policy?: string;

@@ -57,9 +57,8 @@ export interface GateOptions<Native> {
   /**
    * Makes a later step of a login fail with an error unless it has the first step's marker from
    * `continueLogin`. It must select the first step of every login, sign-up, provider callback and
-   * impersonation, each of which costs a call. A login in one request needs no option. In the
-   * express-session replacement, a repeated login on another route is then no new authentication.
-   * Requires the `issuer` role.
+   * impersonation, each of which costs a call. A login in one request needs no option. Requires the
+   * `issuer` role.
    */
   readonly guardLogin?: (request: Native) => boolean;
   /**

@@ -97,7 +97,7 @@ it.each(["2048", "64"])(
     expect(Math.abs((Number(reported) * MIB) / actual - 1)).toBeLessThan(0.2);
 
     let fitted = 0;
-    // A login waits only 250 ms for history to be evicted, so the first refusal can come early.
+    // A login waits only 750 ms for history to be evicted, so the first refusal can come early.
     for (const burst of ["first", "second"]) {
       const filling = times(100_000, async (index) => {
         await sessions.create({ subject: `${burst}-${index}`, attributes });
