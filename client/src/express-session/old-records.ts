@@ -19,7 +19,7 @@ export async function readRecord(store: OldStore, id: string): Promise<SessionVa
   }
 }
 
-/** Returns the owner of a moved session. A user without an id moves as a visitor. */
+/** Returns the owner of a session that is to move. */
 export function ownerOf(subject = ""): { readonly anonymous: true } | { readonly subject: string } {
   return subject === "" ? { anonymous: true } : { subject };
 }

@@ -121,7 +121,11 @@ export class OldSessions {
       state.warnIfPlainHttp();
       return false;
     }
-    if (subject === undefined) this.#reporter.warn(UNKNOWN_USER, "pass a `subject` function");
+    if (subject === undefined) {
+      // No revocation could find the session. The record stays, and moves once `subject` is fixed.
+      this.#reporter.warn(UNMOVABLE, "its user has no id, so pass a `subject` function");
+      return false;
+    }
     const { policy = POLICY, clientId = "" } = this.#options;
     const { deviceId = null, ...device } = state.binding;
     const oldExpiresAtMs = canTouch(store) ? undefined : expiryOf(record);
@@ -212,7 +216,6 @@ const OVER_LIMIT = "some users whose sessions have not moved must log in again";
 const OVER_LIMIT_CAUSE = "the authority had no capacity to record a revocation or updateSubject";
 const NO_PLACEHOLDER = "could not write an empty session to the old store after a refused move";
 const UNTOUCHED = "could not touch an old record, whose expiry will log its user out";
-const UNKNOWN_USER = "moved a login whose user has no id, so revokeSubject cannot find it";
 
 /** Ends the request's session before its handler runs. */
 export async function revoke(

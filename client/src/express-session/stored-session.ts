@@ -116,7 +116,7 @@ export class StoredSession {
     // A handler may have started the session itself, through `req.coatcheck`.
     const saved = this.#saved ?? (session && { ...draft, values: new Map<string, string>() });
     const previousSubject = saved === undefined ? "" : subjectIfKnown(saved.values, this.#options);
-    // A moved login may have a user without an id. A new login must not.
+    // A login that 0.5.0 has moved may have a user without an id. A new login must not.
     const read = previousSubject === undefined ? subjectIfKnown : subjectOf;
     const subject = read(draft.values, this.#options);
     if (subject === "" && previousSubject !== "") {

@@ -1,7 +1,9 @@
+import type { SessionValues } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import { describe, expect, it, vi } from "vitest";
 
 import { connect } from "../web/site.ts";
+import type { Routes } from "./application.ts";
 import { call, changing, collectWarnings, openMigration, renew, userIdOf } from "./shop.ts";
 
 const DAY_MS = 86_400_000;
@@ -301,24 +303,45 @@ it("serves a moved user if the old store cannot be touched, and warns", async ()
   expect(warnings).toEqual([expect.stringMatching(/could not touch .*: RangeError$/)]);
 });
 
-it("lets a Passport user without an id stay logged in and sign out", async () => {
-  const { oldStore, visitor, at, current } = await openMigration({}, (app) => {
+describe("a Passport user without an id", () => {
+  const passport = { user: { name: "ada" } };
+  const routes: Routes = (app) => {
     app.get(
       "/old",
-      changing((request) => Reflect.set(request.session, "passport", { user: { name: "ada" } })),
+      changing((request) => Reflect.set(request.session, "passport", passport)),
     );
+  };
+
+  it("does not move until `subject` names that user", async () => {
+    const { sessions, visitor, at, current, start, newOptions } = await openMigration({}, routes);
+    await visitor.open("/old");
+    const warnings = collectWarnings();
+
+    expect((await at(current)).user).toBeUndefined();
+
+    expect(warnings).toEqual([expect.stringContaining("pass a `subject` function")]);
+    expect(await visitor.copy().read("/old")).toMatch(/^500 .*Pass a `subject` function/);
+    const subject = (values: SessionValues) => values["passport"]?.user?.name;
+    const fixed = await start({ ...newOptions, subject }, sessions);
+    expect((await at(fixed)).user).toEqual({ id: passport.user });
+    expect((await sessions.list("ada")).sessions).toHaveLength(1);
   });
-  await visitor.open("/old");
-  const thief = visitor.copy();
-  const warnings = collectWarnings();
 
-  expect(await at(current, "/set?cart=hat")).toMatchObject({ user: { id: { name: "ada" } } });
-  expect((await at(current, "/logout")).user).toBeUndefined();
+  it("can sign out of the anonymous session that 0.5.0 has made of it", async () => {
+    const { sessions, visitor, at, current } = await openMigration({}, routes);
+    const attributes = { passport: JSON.stringify(passport) };
+    const { token } = await sessions.create({ anonymous: true, attributes });
+    visitor.jar.setCookieSync(
+      `__Host-session=${token.reveal()}; Secure; Path=/`,
+      "https://shop.example",
+    );
+    const thief = visitor.copy();
 
-  expect((await at(current, "/", thief)).user).toBeUndefined();
-  expect(Object.keys(Reflect.get(oldStore, "sessions") as object)).toEqual([]);
-  expect(warnings).toEqual([expect.stringContaining("pass a `subject` function")]);
-  expect(await visitor.read("/old")).toMatch(/^500 .*Pass a `subject` function/);
+    expect(await at(current, "/set?cart=hat")).toMatchObject({ user: { id: passport.user } });
+    expect((await at(current, "/logout")).user).toBeUndefined();
+
+    expect((await at(current, "/", thief)).user).toBeUndefined();
+  });
 });
 
 it.each([
