@@ -6,7 +6,7 @@ import { unsignedId } from "../web/imported-cookie.ts";
 import { readCookie } from "../web/session-cookies.ts";
 import { type Secret, sign } from "../web/signatures.ts";
 import type { VisitState } from "../web/visit-state.ts";
-import { dateAfter } from "./cookie-lifetime.ts";
+import { dateAfter, msUntil } from "./cookie-lifetime.ts";
 import { callStore, readRecord } from "./old-records.ts";
 import { oldCookieName, type OldStore, type SessionOptions } from "./options.ts";
 import type { SessionValues } from "./session-data.ts";
@@ -53,7 +53,7 @@ export async function marksBeforeLogin(
   const placeholderId = unsignedId(value ?? "", secrets) ?? "";
   const { seconds, digest = "" } = PLACEHOLDER_ID.exec(placeholderId)?.groups ?? {};
   if (seconds === undefined) return "";
-  const ageMs = context.clock.wallMs() - Number.parseInt(seconds, 36) * 1_000;
+  const ageMs = -msUntil(new Date(Number.parseInt(seconds, 36) * 1_000), context.clock);
   const isGone = ageMs < waitMs(options) && (await readRecord(store, placeholderId)) === undefined;
   return isGone ? digest : "";
 }
@@ -70,18 +70,18 @@ export async function issuePlaceholder(
   const secret = secrets.find((each) => unsignedId(presented, [each]) !== undefined);
   // With `exactName`, old instances cannot run beside this one.
   if (secret === undefined || store.set === undefined || options.exactName === true) return;
-  const seconds = Math.floor(context.clock.wallMs() / 1_000).toString(36);
+  const seconds = Math.floor(dateAfter(0, context.clock).getTime() / 1_000).toString(36);
   const id = `cc-${seconds}-${marksDigest}-${pooledRandomBytes(12).toString("base64url")}`;
   const maxAge = options.cookie?.maxAge ?? null;
   const expires = maxAge === null ? null : dateAfter(maxAge, context.clock);
-  const stored = Object(record["cookie"]) as SessionValues;
+  const stored = Object(record["cookie"]) as Readonly<Record<string, unknown>>;
   const cookie = { ...stored, originalMaxAge: maxAge, maxAge, expires };
   await callStore((done) => store.set?.(id, { cookie } as never, done));
 
   const signature = Buffer.from(sign(id, secret), "base64url").toString("base64");
   const { path = "/", domain, secure, sameSite, partitioned } = stored;
   const scope = { path, domain, secure, sameSite, partitioned } as object;
-  const shared = { ...scope, httpOnly: true, value: `s:${id}.${signature.replace(/=+$/, "")}` };
+  const shared = { ...scope, httpOnly: true, value: `s:${id}.${signature.replace("=", "")}` };
   cookies?.others.push(
     stringifySetCookie({ ...shared, name }),
     stringifySetCookie({

@@ -39,12 +39,19 @@ const RENEWAL_MS = 30_000;
 /** The first delay after a failure, in ms. Revocations are not marked until a call succeeds. */
 const RETRY_MS = 250;
 
+/** The longest delay while the authority is unreachable, because it may return with an empty store. */
+const OUTAGE_RETRY_MAX_MS = 1_000;
+
 /** Repeats `RegisterMigration` in the background. Its timer does not keep the process alive. */
 export class MigrationRegistration {
   readonly #transport: Transport;
   readonly #clock: Clock;
   readonly #options: ResolvedOptions;
-  #state: "new" | "running" | "closed" = "new";
+  /** Set by `start`. */
+  #onFailure: ((error: SessionAuthorityError) => void) | undefined;
+  #isClosed = false;
+  /** The number of failures since the last success. */
+  #failures = 0;
   #timer: Timer | undefined;
 
   constructor(transport: Transport, clock: Clock, options: ResolvedOptions) {
@@ -54,32 +61,34 @@ export class MigrationRegistration {
   }
 
   start(onFailure: (error: SessionAuthorityError) => void): void {
-    if (this.#state !== "new") return;
-    this.#state = "running";
-    void this.#register(onFailure, RETRY_MS);
+    if (this.#onFailure !== undefined || this.#isClosed) return;
+    this.#onFailure = onFailure;
+    this.#register();
   }
 
   close(): void {
-    this.#state = "closed";
+    this.#isClosed = true;
     this.#timer?.cancel();
   }
 
-  async #register(
-    onFailure: (error: SessionAuthorityError) => void,
-    retryMs: number,
-  ): Promise<void> {
-    const { tenantIds, deadlineMs, randomness } = this.#options;
-    const failure = await this.#transport
+  readonly #register = (): void => {
+    const { tenantIds, deadlineMs } = this.#options;
+    this.#transport
       .registerMigration({ tenantIds }, { deadlineMs })
-      .then(() => undefined, toSessionAuthorityError);
-    if (this.#state === "closed") return;
-    if (failure) onFailure(failure);
+      .then(() => undefined, toSessionAuthorityError)
+      .then(this.#onResult)
+      // Only the application's logger can throw.
+      .catch(() => undefined);
+  };
+
+  readonly #onResult = (failure: SessionAuthorityError | undefined): void => {
+    if (this.#isClosed) return;
     const isOutage = failure?.reason === "unreachable" || failure?.reason === "timeout";
-    // An outage of the authority keeps the retries fast, because it may come back with an empty store.
-    const nextRetryMs = Math.min(retryMs * 2, isOutage ? 4 * RETRY_MS : RENEWAL_MS);
-    const delayMs = (failure ? retryMs : RENEWAL_MS) * (0.5 + randomness.fraction() / 2);
-    this.#timer = this.#clock.setTimer(delayMs, () => {
-      void this.#register(onFailure, failure ? nextRetryMs : RETRY_MS);
-    });
-  }
+    const maxMs = isOutage ? OUTAGE_RETRY_MAX_MS : RENEWAL_MS;
+    const delayMs = failure ? Math.min(RETRY_MS * 2 ** this.#failures, maxMs) : RENEWAL_MS;
+    this.#failures = failure ? this.#failures + 1 : 0;
+    const jitter = 1 - this.#options.randomness.fraction() / 2;
+    this.#timer = this.#clock.setTimer(delayMs * jitter, this.#register);
+    if (failure) this.#onFailure?.(failure);
+  };
 }

@@ -321,7 +321,9 @@ describe("a Passport user without an id", () => {
 
     expect(warnings).toEqual([expect.stringContaining("pass a `subject` function")]);
     expect(await visitor.copy().read("/old")).toMatch(/^500 .*Pass a `subject` function/);
-    const subject = (values: SessionValues) => values["passport"]?.user?.name;
+    function subject(values: SessionValues): string | undefined {
+      return (values["passport"] as typeof passport | undefined)?.user.name;
+    }
     const fixed = await start({ ...newOptions, subject }, sessions);
     expect((await at(fixed)).user).toEqual({ id: passport.user });
     expect((await sessions.list("ada")).sessions).toHaveLength(1);

@@ -44,7 +44,7 @@ it("refuses a marked move without storing anything, and no plain import", async 
 
   expect(await move("", key)).toMatchObject({
     outcome: ImportOutcome.ENDED,
-    refusal: { marksDigest: expect.stringMatching(/^[\w-]{8}$/), overLimit: false },
+    refusal: { marksDigest: expect.stringMatching(/^[\w-]{8}$/) as string, overLimit: false },
   });
 
   expect((await exchange(api, key)).token).toBe("");

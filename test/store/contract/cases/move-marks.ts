@@ -60,7 +60,9 @@ export function describeMoveMarks(test: ContractCase): void {
     test("a wider revocation marks exactly its scope, whatever its creation time", async (world) => {
       await register(world);
       const others = [{ subject: "" }, { clientId: "app" }, { tenantId: "other" }];
-      const covered = () => Promise.all(others.map((other) => isRevoked(world, other)));
+      async function covered(): Promise<boolean[]> {
+        return await Promise.all(others.map((other) => isRevoked(world, other)));
+      }
 
       await world.revokeTenant({ clientId: "web", createdBeforeMs: 1 });
       expect(await covered()).toEqual([true, false, false]);
@@ -131,7 +133,8 @@ export function describeMoveMarks(test: ContractCase): void {
 
       await world.revokeSubject();
 
-      expect(await marksOf(world)).toMatchObject({ revocations: [], overflow: expect.any(String) });
+      const { revocations, overflow } = await marksOf(world);
+      expect([revocations, typeof overflow]).toEqual([[], "string"]);
       const other = { tenantId: "other", subject: SUBJECT };
       await world.revokeScope({ kind: "subject", ...other, exceptSessionId: undefined });
       expect((await marksOf(world, other)).overflow).toBeUndefined();
