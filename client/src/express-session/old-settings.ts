@@ -18,12 +18,13 @@ export function timeoutOf(store: object | undefined): OldTimeout | undefined {
   const settings = store ? settingsOf(store) : {};
   const option = ["ttl", "expiration", "expires"].find((key) => Number(settings[key]) > 0);
   if (option === undefined || Boolean(settings["disableTTL"])) return undefined;
-  // memorystore counts `ttl` in ms. It and connect-memcached prefer `ttl` to the cookie's lifetime.
+  // memorystore counts `ttl` in ms. It, connect-memcached and connect-typeorm prefer `ttl` to the cookie's lifetime.
   const isMemorystore = "checkPeriod" in settings;
   const { constructor } = store as { constructor?: { name: string } };
   return {
     option,
     ms: Number(settings[option]) * (option === "ttl" && !isMemorystore ? 1_000 : 1),
-    overridesCookie: isMemorystore || constructor?.name === "MemcachedStore",
+    overridesCookie:
+      isMemorystore || ["MemcachedStore", "TypeormStore"].includes(constructor?.name ?? ""),
   };
 }

@@ -22,7 +22,13 @@ import {
   readRecord,
 } from "./old-records.ts";
 import type { OldStore, SessionOptions } from "./options.ts";
-import { issuePlaceholder, marksBeforeLogin, marksInId, type OldSetup } from "./placeholders.ts";
+import {
+  isEmptyPlaceholder,
+  issuePlaceholder,
+  marksBeforeLogin,
+  marksInId,
+  type OldSetup,
+} from "./placeholders.ts";
 import { seal, unseal } from "./sealed-id.ts";
 import {
   decodeSettings,
@@ -112,7 +118,7 @@ export class OldSessions {
     // Since the exchange failed, another request may have moved the session and logged the user in.
     const mayBeOvertaken = hasUnknownOldCookie(state);
     if (id === undefined || record === undefined) return mayBeOvertaken;
-    if (this.#isEmptyPlaceholder(id, record)) return false;
+    if (isEmptyPlaceholder(id, record, this.#options)) return false;
 
     const draft = toDraft(record, id, encodeValues(record));
     const subject = subjectIfKnown(draft.values, this.#options);
@@ -157,7 +163,7 @@ export class OldSessions {
     for (const id of new Set(ids)) {
       if (store === undefined || id === undefined) continue;
       const placeholder = marksInId(id) === undefined ? undefined : await readRecord(store, id);
-      if (placeholder === undefined || !this.#isEmptyPlaceholder(id, placeholder))
+      if (placeholder === undefined || !isEmptyPlaceholder(id, placeholder, this.#options))
         await callStore((done) => store.destroy(id, done));
     }
   }
@@ -174,13 +180,6 @@ export class OldSessions {
     await issuePlaceholder(state, refused, setup).catch((error: unknown) => {
       this.#reporter.warn(NO_PLACEHOLDER, errorClassOf(error));
     });
-  }
-
-  /** Such a record stays in the old store until a login there, which must still be able to move. */
-  #isEmptyPlaceholder(id: string, record: SessionValues): boolean {
-    return (
-      marksInId(id) !== undefined && subjectIfKnown(encodeValues(record), this.#options) === ""
-    );
   }
 
   /** Keeps a moved session's old record alive, or ends the session after a logout at that record. */

@@ -45,8 +45,8 @@ export interface SessionStoreOptions {
    */
   readonly allIndexed?: boolean;
   /**
-   * The application's `subject`. It applies only in a process that has no middleware, where the store
-   * otherwise recognises only Passport's user in a session's data.
+   * The application's `subject`. It applies only in a process that has no middleware. Without it, the
+   * store recognises only Passport's user, and `get` fails for any other record of `oldStore`.
    */
   readonly subject?: SessionOptions["subject"];
   /** The application's `keepStoredSubject`. It applies only in a process that has no middleware. */

@@ -8,8 +8,14 @@ import { type Secret, sign } from "../web/signatures.ts";
 import type { VisitState } from "../web/visit-state.ts";
 import { dateAfter, msUntil } from "./cookie-lifetime.ts";
 import { callStore, readRecord } from "./old-records.ts";
+import { settingsOf, timeoutOf } from "./old-settings.ts";
 import { oldCookieName, type OldStore, type SessionOptions } from "./options.ts";
-import type { SessionValues } from "./session-data.ts";
+import {
+  encodeValues,
+  type SessionValues,
+  subjectIfKnown,
+  type SubjectOption,
+} from "./session-data.ts";
 
 /*
  * Recognizes a login at an instance that still runs express-session, after a refused move.
@@ -20,7 +26,7 @@ import type { SessionValues } from "./session-data.ts";
  *
  * - The login has kept the id, so the placeholder itself has a user.
  * - The login has regenerated the session, so the placeholder is gone. A second cookie still has its id.
- *   The middleware never destroys an empty placeholder, so only an old instance can have done that.
+ *   The adapter never destroys an empty placeholder, so only an old instance can have done that.
  */
 
 /** The time in seconds, the digest, and a random part. Sequelize's store allows 36 characters. */
@@ -41,12 +47,23 @@ export function marksInId(id: string): string | undefined {
   return PLACEHOLDER_ID.exec(id)?.groups?.["digest"];
 }
 
+/** True for a placeholder without a user. It neither moves nor ends, because it awaits a login. */
+export function isEmptyPlaceholder(
+  id: string,
+  record: SessionValues,
+  options: SubjectOption,
+): boolean {
+  // A `subject` function may throw for a session without data.
+  return PLACEHOLDER_ID.test(id) && (subjectIfKnown(encodeValues(record), options) ?? "") === "";
+}
+
 /** Returns the digest of the marks that the login of the old session `id` has followed, or "". */
 export async function marksBeforeLogin(
   { request, context }: VisitState<Request>,
   id: string,
-  { store, secrets, options }: OldSetup,
+  setup: OldSetup,
 ): Promise<string> {
+  const { store, secrets, options } = setup;
   const own = marksInId(id);
   if (own !== undefined) return own;
   const value = readCookie(request.header("cookie"), secondCookieName(options));
@@ -54,7 +71,7 @@ export async function marksBeforeLogin(
   const { seconds, digest = "" } = PLACEHOLDER_ID.exec(placeholderId)?.groups ?? {};
   if (seconds === undefined) return "";
   const ageMs = -msUntil(new Date(Number.parseInt(seconds, 36) * 1_000), context.clock);
-  const isGone = ageMs < waitMs(options) && (await readRecord(store, placeholderId)) === undefined;
+  const isGone = ageMs < waitMs(setup) && (await readRecord(store, placeholderId)) === undefined;
   return isGone ? digest : "";
 }
 
@@ -96,6 +113,12 @@ function secondCookieName(options: SessionOptions): string {
   return `${oldCookieName(options)}.refused`;
 }
 
-function waitMs({ cookie }: SessionOptions): number {
-  return Math.min(cookie?.maxAge ?? Infinity, LOGIN_WAIT_MS);
+/** Returns the time for which a placeholder cannot have expired. */
+function waitMs({ store, options }: OldSetup): number {
+  if (typeof settingsOf(store)["ttl"] === "function") return 0;
+  return Math.min(
+    options.cookie?.maxAge ?? Infinity,
+    timeoutOf(store)?.ms ?? Infinity,
+    LOGIN_WAIT_MS,
+  );
 }

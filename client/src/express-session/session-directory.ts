@@ -1,3 +1,5 @@
+import { randomUUID } from "node:crypto";
+
 import { BoundedMap } from "../base/bounded-map.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 import { SessionAuthorityError } from "../base/errors.ts";
@@ -20,7 +22,7 @@ import {
   revokeMoved,
 } from "./old-records.ts";
 import type { SessionOptions, SessionStoreOptions } from "./options.ts";
-import { marksInId } from "./placeholders.ts";
+import { isEmptyPlaceholder, marksInId } from "./placeholders.ts";
 import {
   decodeSettings,
   encodeValues,
@@ -40,6 +42,9 @@ export const NO_SESSION = "";
 
 const LOOKUP_FAILED =
   "the authority has no index entry for this id, so an older version may have created the session. Set allIndexed once no such session can be live";
+
+const NO_SUBJECT =
+  "Cannot tell whether a session in the old store was revoked: pass the application's subject option to the SessionStore";
 
 /** A failure whose message is fixed, and so may be logged. */
 export class StoreError extends Error {}
@@ -151,8 +156,9 @@ export class SessionDirectory {
     const isGiven = Boolean(id);
     if (!isGiven || !isPossible) return;
     const { oldStore } = this.storeOptions;
-    const hasRecord = (await this.#readOld(id)) !== undefined;
-    if (hasRecord) {
+    const record = await this.#readOld(id);
+    const hasRecord = record !== undefined;
+    if (hasRecord && !isEmptyPlaceholder(id, record, this.#subjectOptions)) {
       await callStore((done) => oldStore?.destroy(id, done));
       await revokeMoved(sessions, id);
     }
@@ -210,16 +216,24 @@ export class SessionDirectory {
   /** True if a revocation or subject update has ended a session that has not moved. */
   async #isRefused(sessions: TenantSessions, id: string, record: SessionValues): Promise<boolean> {
     const attributes = encodeValues(record);
-    const owner = ownerOf(subjectIfKnown(attributes, this.#subjectOptions));
-    const policy = this.options?.policy ?? POLICY;
-    const terms = { ...owner, policy, clientId: this.#clientId, attributes };
+    const subject = subjectIfKnown(attributes, this.#subjectOptions);
+    if (subject === "" && this.#subjectOptions.subject === undefined)
+      throw new StoreError(NO_SUBJECT);
+    const terms = {
+      ...ownerOf(subject),
+      policy: this.options?.policy ?? POLICY,
+      clientId: this.#clientId,
+    };
     const check = { marksDigest: marksInId(id) ?? "", isDryRun: true };
-    try {
-      return (await movesOf(sessions).move(id, terms, check)).refusal !== undefined;
-    } catch (error) {
-      if (isUnmovable(error)) return false;
-      throw error;
-    }
+    // A record that cannot move is checked too, so the check uses neither its id nor oversized data.
+    const [moves, checkId] = [movesOf(sessions), randomUUID()];
+    const { refusal } = await moves
+      .move(checkId, { ...terms, attributes }, check)
+      .catch((error: unknown) => {
+        if (!isUnmovable(error)) throw error;
+        return moves.move(checkId, terms, check);
+      });
+    return refusal !== undefined;
   }
 
   async #readOld(id: string): Promise<SessionValues | undefined> {

@@ -4,7 +4,8 @@
 -- The marks share the hash of lib/lost_imports.lua, because a replay stores every lost cutoff there,
 -- also at an older release. A revocation uses its cutoff field. The other fields are:
 --   moving:<tenant>  when the tenant's registration expires. An empty tenant means all.
---   v:<subject>      JSON: for each key digest that updateSubject has changed, its value's digest
+--   v:<subject>      JSON: revision (of the latest updateSubject), and values (for the digest of each
+--                    key that such a call has changed, the digest of its value)
 --   marks:<tenant>   the tenant's number of marks
 --   full:<tenant>    the revision of the latest mark that could not be stored
 -- <tenant> is the SHA-1 of its name, because the commands for a subject have no digest of it.
@@ -45,13 +46,13 @@ local function mark_cutoff(scope, revision, instant)
   if redis.call('EXISTS', lost_key) == 0 or (scope.scope ~= 'all' and not is_moving(scope.tenant_id)) then
     return
   end
+  -- The values no longer matter, and an erasure must not leave their digests.
+  if scope.scope == 'subject' and redis.call('HDEL', lost_key, 'v:' .. scope.subject) == 1 then
+    redis.call('HINCRBY', lost_key, tenant_field('marks', scope.tenant_id), -1)
+  end
   local field = cutoff_field(scope)
   if scope.scope ~= 'subject' or claim_mark(field, scope.tenant_id, revision) then
     note_lost_cutoff(field, revision, instant, scope.except)
-  end
-  if scope.scope == 'subject' then
-    -- The values no longer matter, and an erasure must not leave their digests.
-    redis.call('HDEL', lost_key, 'v:' .. scope.subject)
   end
 end
 
@@ -62,7 +63,7 @@ local function mark_values(update, revision)
     return false
   end
   local field = 'v:' .. update.subject
-  local values, count = cjson.decode(redis.call('HGET', lost_key, field) or '{}'), 0
+  local values, count = cjson.decode(redis.call('HGET', lost_key, field) or '{}').values or {}, 0
   for key, digest in pairs(update.values) do
     values[key] = digest
   end
@@ -72,7 +73,7 @@ local function mark_values(update, revision)
   if count > MARKED_KEYS_MAX then
     mark_cutoff({ scope = 'subject', subject = update.subject, tenant_id = update.tenant_id }, revision)
   elseif claim_mark(field, update.tenant_id, revision) then
-    write_lost(field, cjson.encode(values))
+    write_lost(field, cjson.encode({ revision = revision, values = values }))
   end
   return true
 end

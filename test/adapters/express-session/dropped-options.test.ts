@@ -23,6 +23,11 @@ class MemcachedStore extends expressSession.MemoryStore {
   readonly ttl = 900;
 }
 
+/** Imitates connect-typeorm in the same way. */
+class TypeormStore extends expressSession.MemoryStore {
+  readonly ttl = 900;
+}
+
 function start(oldStore: expressSession.Store, options: Partial<SessionOptions> = {}): void {
   const sessions = connect("127.0.0.1:1");
   session(sessions, {
@@ -146,6 +151,7 @@ describe("the old store's timeout", () => {
       ["expiration in ms", () => other({ expiration: 900_000 }), [15, 600, 5, 15, 15, 600]],
       ["memorystore's ttl", () => other({ ttl: 900_000, checkPeriod: 1 }), [15, 15, 5, 15, 15, 15]],
       ["connect-memcached's ttl", () => new MemcachedStore(), [15, 15, 5, 15, 15, 15]],
+      ["connect-typeorm's ttl", () => new TypeormStore(), [15, 15, 5, 15, 15, 15]],
       ["a longer ttl", () => other({ ttl: 1_209_600 }), [1_440, 600, 5, 1_440, 1_440, 600]],
       [
         "disableTTL",

@@ -122,6 +122,30 @@ it("hides a revoked old session from the store's get, also in another process", 
   expect((await sessions.list("8")).sessions).toEqual([]);
 });
 
+it("checks an old session that cannot move in the store's get, and needs `subject` for that", async () => {
+  const { sessions, oldStore } = await open();
+  const records = {
+    short: { userId: 7 },
+    [randomUUID()]: { userId: 7, cart: "x".repeat(300_000) },
+  };
+  for (const [id, record] of Object.entries(records)) oldStore.set(id, record as never);
+  const store = new SessionStore(sessions, { oldStore, subject: userIdOf });
+  async function users(): Promise<unknown[]> {
+    return await Promise.all(
+      Object.keys(records).map(async (id) => userIdOf((await store.get(id)) ?? {})),
+    );
+  }
+  expect(await users()).toEqual([7, 7]);
+
+  await sessions.revokeSubject("7");
+
+  expect(await users()).toEqual([undefined, undefined]);
+  collectWarnings();
+  await expect(new SessionStore(sessions, { oldStore }).get("short")).rejects.toThrow(
+    "subject option",
+  );
+});
+
 it.each([
   [{ set: { theme: "light" } }, undefined],
   [{ remove: ["theme"] }, undefined],
@@ -220,14 +244,45 @@ describe("a login at an old instance after a refused move", () => {
     },
   );
 
-  it("is not faked by waiting until the empty session has expired", async () => {
-    const { sessions, clock, oldStore, old, at, device, userAt } = await open();
+  it("is not faked through the store, or if `subject` throws for an empty session", async () => {
+    const { sessions, store, old, current, at, device, userAt } = await open(
+      { subject: (values) => (values["passport"] as { user: number }).user },
+      (app) =>
+        app.get("/destroy", (request, response) => request.session.destroy(() => response.end())),
+    );
+    const [first, second] = [await device(7), await device(7)];
+    await sessions.revokeSubject("7");
+    await userAt(first);
+    const mixed = withOldCookie(first, second);
+
+    await store.destroy((await at(old, "/", first)).id);
+    first.instances = [current];
+    await first.send("/destroy");
+
+    expect(await userAt(mixed)).toBeUndefined();
+  });
+
+  it.each([
+    ["ten minutes", {}, {}, 600_000],
+    ["the cookie's lifetime", { cookie: { maxAge: 60_000 } }, {}, 60_000],
+    ["the store's ttl", {}, { ttl: 60 }, 60_000],
+    [
+      "any ttl function",
+      { acknowledgeDropped: ["ttlFunction" as const] },
+      { ttl: () => 60 },
+      1_000,
+    ],
+  ])("is not faked by the empty session's expiry after %s", async (...row) => {
+    const [, options, settings, waitMs] = row;
+    collectWarnings();
+    const oldStore = Object.assign(new expressSession.MemoryStore(), settings);
+    const { sessions, clock, old, at, device, userAt } = await open(options, undefined, oldStore);
     const [first, second] = [await device(7), await device(7)];
     await sessions.revokeSubject("7");
     await userAt(first);
 
     await promisify(oldStore.destroy.bind(oldStore))((await at(old, "/", first)).id);
-    clock.shiftMs = 600_000;
+    clock.shiftMs = waitMs;
 
     expect(await userAt(withOldCookie(first, second))).toBeUndefined();
   });

@@ -61,6 +61,16 @@ it("accepts a refusal's digest until the next mark", async () => {
   expect((await move(marksDigest)).refusal).toBeDefined();
 });
 
+it("does not accept a digest after the same update has been repeated", async () => {
+  await demote();
+  const marksDigest = (await move()).refusal?.marksDigest;
+  expect((await move(marksDigest)).outcome).toBe(ImportOutcome.IMPORTED);
+
+  await demote();
+
+  expect((await move(marksDigest)).refusal).toBeDefined();
+});
+
 it.each([
   ["revocation", () => api.revokeSubject({ subject: "alice" })],
   ["subject update", demote],

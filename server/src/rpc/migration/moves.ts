@@ -53,17 +53,20 @@ export async function checkMove(
 ): Promise<MoveCheck> {
   const { tenantId, clientId, subject } = session;
   const marks = await store.readMoveMarks({ partition, tenantId, clientId, subject });
-  const values = Object.entries(marks.values).toSorted(([one], [other]) => (one < other ? -1 : 1));
+  const { revocations, update } = marks;
   // A mark may have been written before encryption was turned on, or with an earlier key.
   const keys = [undefined, ...keyring.keys.values()];
-  const hasValues = values.every(([name, digest]) =>
+  const hasValues = Object.entries(update?.values ?? {}).every(([name, digest]) =>
     keys.some((key) => markedValue(session, name, key) === digest),
   );
   // Only the marks of subjects overflow.
   const overflow = subject === "" ? undefined : marks.overflow;
   const overLimit = overflow !== undefined;
-  const marksDigest = keyDigest(JSON.stringify([marks.revocations, values, overflow])).slice(0, 8);
-  const isCovered = marks.revocations.length > 0 || !hasValues || overLimit;
+  const marksDigest = keyDigest(JSON.stringify([revocations, update?.revision, overflow])).slice(
+    0,
+    8,
+  );
+  const isCovered = revocations.length > 0 || !hasValues || overLimit;
   const isRefused = isCovered && marksDigest !== seenDigest;
   return { head: marks.head, refusal: isRefused ? { marksDigest, overLimit } : undefined };
 }

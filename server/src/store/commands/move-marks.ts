@@ -26,12 +26,18 @@ export interface MoveMarksQuery {
 /** For each digest of an attribute key, the digest of its value or absence. */
 export type MarkedValues = Readonly<Record<string, string>>;
 
+export interface MarkedUpdate {
+  readonly revision: string;
+  readonly values: MarkedValues;
+}
+
 /** The marks that cover a session of an old store. Each string changes when its mark is repeated. */
 export interface MoveMarks {
   /** The log's head at the time of the read. */
   readonly head: Revision;
   readonly revocations: readonly string[];
-  readonly values: MarkedValues;
+  /** The latest subject update, with the values of all those since the subject's last revocation. */
+  readonly update: MarkedUpdate | undefined;
   /** Set if the store could not keep the mark of some subject in this tenant and partition. */
   readonly overflow: string | undefined;
 }

@@ -1,6 +1,6 @@
 import { keyDigest } from "../../session/partition.ts";
 import type {
-  MarkedValues,
+  MarkedUpdate,
   MoveMarks,
   MoveMarksQuery,
   RegisterMigrationCommand,
@@ -38,14 +38,14 @@ export async function readMoveMarks(
       args: [JSON.stringify(command)],
     }),
   );
-  const [head = "", values = "", overflow = "", ...cutoffs] = Array.from(
+  const [head = "", update = "", overflow = "", ...cutoffs] = Array.from(
     { length: reply.length },
     (_, index) => reply.text(index),
   );
   return {
     head: decodeRevision(partition, head),
     revocations: cutoffs.filter((cutoff) => cutoff !== ""),
-    values: values === "" ? {} : (JSON.parse(values) as MarkedValues),
+    update: update === "" ? undefined : (JSON.parse(update) as MarkedUpdate),
     overflow: overflow === "" ? undefined : overflow,
   };
 }

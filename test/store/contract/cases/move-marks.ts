@@ -23,8 +23,12 @@ async function isRevoked(world: World, overrides: Partial<MoveMarksQuery> = {}) 
   return (await marksOf(world, overrides)).revocations.length > 0;
 }
 
-async function change({ store }: World, values: MarkedValues, key?: string): Promise<void> {
-  const owner = { tenantId: TENANT, subject: SUBJECT };
+async function change(
+  { store }: World,
+  values: MarkedValues,
+  { key, subject = SUBJECT }: { key?: string; subject?: string } = {},
+): Promise<void> {
+  const owner = { tenantId: TENANT, subject };
   const idempotent = key === undefined ? undefined : request(key);
   await store.sessions.announceChange({ ...owner, eventId: "e", values, request: idempotent });
 }
@@ -40,7 +44,7 @@ export function describeMoveMarks(test: ContractCase): void {
       await change(world, { role: "guest" });
       await register(world, [TENANT]);
       const head = await world.head();
-      expect(await marksOf(world)).toEqual({ head, revocations: [], values: {} });
+      expect(await marksOf(world)).toEqual({ head, revocations: [] });
 
       await world.revokeSubject();
 
@@ -84,17 +88,17 @@ export function describeMoveMarks(test: ContractCase): void {
 
     test("a change marks the latest value of each key, until a revocation", async (world) => {
       await register(world);
-      await change(world, { role: "admin", plan: "gold" }, "first");
+      await change(world, { role: "admin", plan: "gold" }, { key: "first" });
       await change(world, { role: "guest" });
-      await change(world, { role: "admin", plan: "gold" }, "first");
+      await change(world, { role: "admin", plan: "gold" }, { key: "first" });
       expect(await marksOf(world)).toMatchObject({
         revocations: [],
-        values: { role: "guest", plan: "gold" },
+        update: { values: { role: "guest", plan: "gold" } },
       });
 
       await world.revokeSubject();
 
-      expect((await marksOf(world)).values).toEqual({});
+      expect((await marksOf(world)).update).toBeUndefined();
     });
 
     test("a change of too many keys counts as a revocation", async (world) => {
@@ -124,6 +128,11 @@ export function describeMoveMarks(test: ContractCase): void {
 
     test("at its limit, a tenant forgets no revocation and costs other tenants nothing", async (world) => {
       await register(world);
+      // A revocation releases the mark of an update.
+      for (let round = 0; round < 3; round += 1) {
+        await change(world, { role: "guest" }, { subject: "s0" });
+        await world.revokeSubject({ subject: "s0" });
+      }
       for (let first = 0; first < MOVE_MARKS_MAX; first += 500) {
         const subjects = Array.from({ length: 500 }, (_, index) => `s${first + index}`);
         await Promise.all(subjects.map((subject) => world.revokeSubject({ subject })));

@@ -2,6 +2,7 @@ import { keyDigest } from "../../../session/partition.ts";
 import type { Revision } from "../../../session/revision.ts";
 import {
   MARKED_KEYS_MAX,
+  type MarkedUpdate,
   type MarkedValues,
   MOVE_MARKS_MAX,
   type MoveMarks,
@@ -15,6 +16,11 @@ const ALL = "";
 
 type Subject = Pick<MoveMarksQuery, "tenantId" | "subject">;
 
+interface TenantMarks {
+  count: number;
+  overflow?: string;
+}
+
 interface LoggedAt {
   readonly revision: Revision;
   readonly nowMs: number;
@@ -27,8 +33,8 @@ interface LoggedAt {
 export class MoveMarkTable {
   readonly #movingUntilMs = new Map<string, number>();
   readonly #revocations = new Map<string, string>();
-  readonly #values = new Map<string, MarkedValues>();
-  readonly #tenants = new Map<string, { count: number; overflow?: string }>();
+  readonly #updates = new Map<string, MarkedUpdate>();
+  readonly #tenants = new Map<string, TenantMarks>();
 
   register({ tenantIds = [ALL], keepMs }: RegisterMigrationCommand, nowMs: number): void {
     this.forgetExpired(nowMs);
@@ -38,19 +44,20 @@ export class MoveMarkTable {
   markRevocation(scope: RevocationScope, at: LoggedAt): void {
     if (scope.kind === "all" ? this.#movingUntilMs.size === 0 : !this.#isMoving(scope, at)) return;
     const key = keyOf(scope);
+    // The values no longer matter, and an erasure must not leave their digests.
+    if (scope.kind === "subject" && this.#updates.delete(key)) this.#tenantOf(scope).count -= 1;
     if (scope.kind !== "subject" || this.#revocations.has(key) || this.#claim(scope, at))
       this.#revocations.set(key, String(at.revision.sequence));
-    // The values no longer matter, and an erasure must not leave their digests.
-    this.#values.delete(key);
   }
 
   markValues(owner: Subject, changed: MarkedValues, at: LoggedAt): void {
     if (Object.keys(changed).length === 0 || !this.#isMoving(owner, at)) return;
     const scope = subjectScope(owner);
     const key = keyOf(scope);
-    const values = { ...this.#values.get(key), ...changed };
+    const values = { ...this.#updates.get(key)?.values, ...changed };
     if (Object.keys(values).length > MARKED_KEYS_MAX) this.markRevocation(scope, at);
-    else if (this.#values.has(key) || this.#claim(owner, at)) this.#values.set(key, values);
+    else if (this.#updates.has(key) || this.#claim(owner, at))
+      this.#updates.set(key, { revision: String(at.revision.sequence), values });
   }
 
   read(query: MoveMarksQuery, nowMs: number): Omit<MoveMarks, "head"> {
@@ -60,14 +67,14 @@ export class MoveMarkTable {
     const keys = [ALL, clientKey(tenantId, ""), clientKey(tenantId, clientId), own];
     return {
       revocations: [...new Set(keys)].flatMap((key) => this.#revocations.get(key) ?? []),
-      values: this.#values.get(own) ?? {},
+      update: this.#updates.get(own),
       overflow: this.#tenants.get(tenantId)?.overflow,
     };
   }
 
   forgetExpired(nowMs: number): void {
     if (this.#movingUntilMs.values().some((untilMs) => nowMs < untilMs)) return;
-    for (const map of [this.#movingUntilMs, this.#revocations, this.#values, this.#tenants])
+    for (const map of [this.#movingUntilMs, this.#revocations, this.#updates, this.#tenants])
       map.clear();
   }
 
@@ -76,13 +83,18 @@ export class MoveMarkTable {
   }
 
   /** True if a further subject may be marked. Otherwise all of the tenant's subjects count as marked. */
-  #claim({ tenantId }: Subject, { revision }: LoggedAt): boolean {
-    const tenant = this.#tenants.get(tenantId) ?? { count: 0 };
-    this.#tenants.set(tenantId, tenant);
+  #claim(owner: Subject, { revision }: LoggedAt): boolean {
+    const tenant = this.#tenantOf(owner);
     const isFull = tenant.count >= MOVE_MARKS_MAX;
     if (isFull) tenant.overflow = String(revision.sequence);
     else tenant.count += 1;
     return !isFull;
+  }
+
+  #tenantOf({ tenantId }: Subject): TenantMarks {
+    const tenant = this.#tenants.get(tenantId) ?? { count: 0 };
+    this.#tenants.set(tenantId, tenant);
+    return tenant;
   }
 }
 
