@@ -290,7 +290,7 @@ export class SessionTracker implements Operations {
     if (!isOnlyLogout) return;
     this.#reporter.warnOnce(
       "logged a user out, because the application cleared the session cookie",
-      "remove any code that only tidies express-session's old cookie. In a logout, call req.session.destroy() to avoid this warning",
+      "in a logout, call req.session.destroy() to avoid this warning. Otherwise remove any code that only tidies express-session's old cookie",
     );
   }
 

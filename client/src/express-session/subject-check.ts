@@ -2,6 +2,10 @@ import type { Session } from "../base/session.ts";
 import type { Reporter } from "../web/reporter.ts";
 import type { SessionStoreOptions } from "./options.ts";
 import { encodeValues, type SessionValues, subjectIfKnown } from "./session-data.ts";
+import { decode } from "./value-codec.ts";
+
+/** The keys under which applications commonly store a login. */
+const LOGIN_KEYS = ["user", "userId", "user_id", "userid", "username"];
 
 type SubjectOptions = Pick<SessionStoreOptions, "subject" | "keepStoredSubject">;
 
@@ -21,6 +25,7 @@ export class SubjectCheck {
    */
   rejects(session: Session): boolean {
     const user = this.#userIn(session.attributes);
+    if (user === "" && session.subject === "") this.#warnOfMissedLogin(session.attributes);
     return user !== "" && user !== session.subject && this.#rejectsMismatch(session);
   }
 
@@ -30,6 +35,19 @@ export class SubjectCheck {
     if (user === session.subject) return false;
     const hasUserChanged = user !== this.#userIn(session.attributes);
     return hasUserChanged || this.#rejectsMismatch(session);
+  }
+
+  /** This cannot be an error, because `subject` rightly returns nothing before a second factor. */
+  #warnOfMissedLogin(values: ReadonlyMap<string, string>): void {
+    const key =
+      subjectIfKnown(values, { subject: "passport" }) === ""
+        ? LOGIN_KEYS.find((each) => Boolean(decode(values.get(each) ?? "null")))
+        : "passport.user";
+    if (key === undefined) return;
+    this.#reporter.warnOnce(
+      "`subject` returns no user for a session that looks logged in, so revokeSubject cannot find it",
+      `it has req.session.${key}. Correct the subject option, unless that login is still incomplete`,
+    );
   }
 
   #userIn(values: ReadonlyMap<string, string>): string {

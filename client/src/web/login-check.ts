@@ -60,6 +60,6 @@ export async function explainRefusal<Native>(
 export function warnOfRevokedLogin(reporter: Reporter): void {
   reporter.warnOnce(
     "refused a login, because the user's sessions were revoked or changed during the request",
-    "if the handler caused that, call coatcheck.beginLogin() afterwards. The adapter cannot see a call that another service makes, or one after a callback that loses the request's context, as those of bcrypt and connection pools do",
+    "that is right after a ban or a password reset. If the handler caused it, call coatcheck.beginLogin() afterwards. The adapter cannot see a call that another service makes, or one after a callback that loses the request's context, as those of bcrypt and connection pools do",
   );
 }

@@ -129,6 +129,14 @@ describe("a refusal", () => {
     expect(warnings[0]).toContain(BLOG);
   });
 
+  it("names the referrer policy that hides a form's origin", async () => {
+    const { visitor, warnings } = await start();
+
+    await post(visitor, { origin: "null" });
+
+    expect(warnings).toEqual([expect.stringContaining("Referrer-Policy: no-referrer")]);
+  });
+
   it.for([`${BLOG}\u009B2J`, `https://${"a".repeat(5_000)}`])(
     "does not log a hostile origin",
     async (origin) => {

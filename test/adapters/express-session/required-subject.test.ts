@@ -81,3 +81,20 @@ it("applies a store's own subject in a process without the middleware", async ()
 
   expect((await stored()).state).toBe("revoked");
 });
+
+it.each([
+  ["passport.user", userIdOf, "/login?username=7&password=right"],
+  ["userId", "passport", "/set?userId=7"],
+  ["user", false, "/set?user=ada"],
+] as const)("warns once if `subject` misses a login in %s", async (key, subject, path) => {
+  const { visitor, start } = await openShop();
+  visitor.instances = [await start({ subject })];
+  const warnings = collectWarnings();
+  await visitor.open("/set?cart=coat&username=");
+  expect(warnings).toEqual([]);
+
+  await visitor.open(path);
+  await visitor.open("/set?cart=hat");
+
+  expect(warnings).toEqual([expect.stringContaining(`it has req.session.${key}. Correct`)]);
+});

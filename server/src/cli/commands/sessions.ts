@@ -173,10 +173,14 @@ function addRevokeSubject(sessions: Command, run: Runner): void {
       // The authority has checked that an exempt session belongs to this subject.
       if (except !== undefined)
         warn("The subject had no active session besides the one in --except.");
-      else warnNoMatch("active session", { tenant: tenantId, subject, device });
+      else if (device !== undefined)
+        warnNoMatch("active session", { tenant: tenantId, subject, device });
+      else warnNoMatch("active session", { tenant: tenantId, subject }, UNMOVED_NOTE);
     });
   });
 }
+
+const UNMOVED_NOTE = "The count omits sessions that are still in express-session's store.";
 
 function scopeOf({ except, device }: SubjectOptions): RevokeSubjectSessionsRequest["scope"] {
   if (device !== undefined) return { $case: "deviceId", value: device };

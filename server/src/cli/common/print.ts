@@ -57,12 +57,13 @@ export function warn(sentence: string): void {
 export function warnNoMatch(
   sessions: string,
   filters: Readonly<Record<string, string | undefined>>,
+  note = "",
 ): void {
   const given = Object.entries(filters).flatMap(([name, value = ""]) =>
     value === "" ? [] : [`${name} ${JSON.stringify(value)}`],
   );
   warn(
-    `No ${sessions} matched ${given.join(", ")}. Check each value, including its case and spaces.`,
+    `No ${sessions} matched ${given.join(", ")}. Check each value, including its case and spaces. ${note}`.trimEnd(),
   );
 }
 
