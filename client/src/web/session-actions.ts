@@ -179,6 +179,7 @@ export class SessionActions<Native> implements RequestSession {
       subject,
     };
     if (session === undefined) return await this.#create(createOptions);
+    let mayHaveNewerCookie = false;
     // A session keeps its client id, so only carry over an anonymous session of this adapter's
     // client.
     if (session.subject === "" && session.clientId === (context.options.clientId ?? "")) {
@@ -194,14 +195,16 @@ export class SessionActions<Native> implements RequestSession {
     } else {
       // The reason `replaced` keeps requests in flight with the old token from clearing the new
       // cookie.
-      await sessions.revoke({ token }, { reason: "replaced" });
+      const { alreadyRevoked } = await sessions.revoke({ token }, { reason: "replaced" });
+      mayHaveNewerCookie = alreadyRevoked;
     }
     try {
       return await this.#create(createOptions);
     } catch (error) {
       // The old token is revoked but validates as `rotated`, which never clears a cookie, so
-      // clear it here.
-      this.#state.forget();
+      // clear it here, unless another request's login may have replaced it first.
+      if (mayHaveNewerCookie) this.#state.detach();
+      else this.#state.forget();
       throw error;
     }
   }

@@ -112,6 +112,18 @@ describe.each(["new", "guest"] as const)("the login of a %s visitor", (visitor) 
 });
 
 describe("a login", () => {
+  it("that is refused keeps the cookie of a login that has overtaken it", async () => {
+    const { browser, logInAfter } = await start(onNode, "user");
+
+    function overtake() {
+      return browser.post((c) => c.login({ subject: "bob" }));
+    }
+
+    expect(await logInAfter(byAnother(overtake), byAnother(demote))).toBe("401 revoked");
+
+    expect((await browser.post(() => Promise.resolve())).is).toBe("200 bob");
+  });
+
   it("ignores the revocations of other users and of older sessions", async () => {
     const { logInAfter } = await start();
 
