@@ -53,14 +53,15 @@ export async function loginTerms(
   if (state.login?.marker !== undefined)
     return { ...kept, authentication: authenticationOf(previous) };
   warnOfIgnored(given, previous, request);
+  const proven = { ...authenticationOf(previous), aal: provenAal(given, previous, options) };
   if (ending.predecessorOf(subject) === undefined) {
     // After a logout or a revocation, the authority passes on no deadline, and the AAL is lost.
     const notAfterMs = Math.min(details.notAfterMs ?? Infinity, previous.absoluteExpiresAtMs);
-    const authentication = weakerOf(previous, { ...details, aal: details.aal ?? 0 });
+    const authentication = weakerOf(proven, { ...details, aal: details.aal ?? 0 });
     return { ...kept, details: { ...details, notAfterMs }, authentication };
   }
-  const authentication = weakerOf(previous, given);
-  if (!isDeepStrictEqual(authentication, authenticationOf(previous)))
+  const authentication = weakerOf(proven, given);
+  if (!isDeepStrictEqual(authentication, proven))
     state.context.reporter.warnOnce(
       "`login` weakened an authentication with a lower AAL, an earlier time or fewer methods, which undoes a step-up",
       "unless that is intended, return aal, amr and authenticatedAtMs only in the request that has checked the credential",
@@ -73,13 +74,18 @@ export async function loginTerms(
   return { ...kept, details: { ...details, ...deadline }, authentication };
 }
 
+/** A reported AAL of 1 counts, as for a moved session that has none, but renews no time. */
+function provenAal({ aal = 0 }: LoginDetails, previous: Session, options: SessionOptions): number {
+  return options.guardLogin ? previous.aal : Math.max(previous.aal, Math.min(aal, 1));
+}
+
 function warnOfIgnored(
   given: LoginDetails,
   previous: Session,
   { state, options }: LoginRequest,
 ): void {
   const ignored = {
-    "a higher AAL": (given.aal ?? 0) > previous.aal,
+    "a higher AAL": (given.aal ?? 0) > provenAal(given, previous, options),
     "a later authenticatedAtMs": isLater(given, previous),
     "a new AMR": given.amr?.some((method) => !previous.amr.includes(method)) === true,
     "a later notAfterMs":

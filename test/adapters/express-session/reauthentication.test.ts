@@ -152,7 +152,7 @@ describe("a repeated login without a marker", () => {
   );
 
   it.each(["/profile", "/out-and-in"])(
-    "does not authenticate a moved session at %s, if login always returns aal: 1",
+    "gives a moved session the AAL but no time at %s, if login always returns aal: 1",
     async (path) => {
       const { visitor, at, current, stored } = await openMigration(
         { login: () => ({ aal: 1 }) },
@@ -163,7 +163,7 @@ describe("a repeated login without a marker", () => {
 
       await at(current, path);
 
-      expect(await stored()).toMatchObject({ subject: "7", authenticatedAtMs: undefined });
+      expect(await stored()).toMatchObject({ subject: "7", authenticatedAtMs: undefined, aal: 1 });
     },
   );
 
