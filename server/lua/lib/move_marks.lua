@@ -10,12 +10,13 @@
 --   full:<tenant>    the revision of the latest mark that could not be stored
 -- <tenant> is the SHA-1 of its name, because the commands for a subject have no digest of it.
 
--- luacheck: read globals now lost_key write_lost note_lost_cutoff cutoff_field claim_memory
+-- luacheck: read globals now lost_key write_lost note_lost_cutoff cutoff_field has_room
 
 -- Must match `MOVE_MARKS_MAX` and `MARKED_KEYS_MAX` in `store/commands/move-marks.ts`.
 local MOVE_MARKS_MAX = 20000
 local MARKED_KEYS_MAX = 64
--- Far above the share for sessions, so that a spike of logins does not cost a tenant its moves.
+-- Far above the share for sessions, so that a spike of logins does not cost a tenant its moves. For the
+-- same reason, a mark goes by the measured memory, and not by the estimate for Redis Enterprise.
 local ROOM_FOR_MARKS = 0.95
 
 local function tenant_field(name, tenant_id)
@@ -33,7 +34,7 @@ local function claim_mark(field, tenant_id, revision)
     return true
   end
   local counter = tenant_field('marks', tenant_id)
-  if tonumber(redis.call('HGET', lost_key, counter) or 0) < MOVE_MARKS_MAX and claim_memory(ROOM_FOR_MARKS) then
+  if tonumber(redis.call('HGET', lost_key, counter) or 0) < MOVE_MARKS_MAX and has_room(ROOM_FOR_MARKS) then
     redis.call('HINCRBY', lost_key, counter, 1)
     return true
   end
