@@ -30,10 +30,12 @@ import {
  */
 
 /** The time in seconds, the digest, and a random part. Sequelize's store allows 36 characters. */
-const PLACEHOLDER_ID = /^cc-(?<seconds>[\da-z]{6})-(?<digest>[\w-]{8})-[\w-]{16}$/;
+const PLACEHOLDER_ID = /^cc-(?<seconds>[\da-z]{6,7})-(?<digest>[\w-]{8})-[\w-]{16}$/;
 
 /** The longest time in which a placeholder's absence counts as a login, and not as its expiry. */
 const LOGIN_WAIT_MS = 600_000;
+
+const AS_EXPRESS_SESSION = { encode: encodeURIComponent };
 
 /** An old store, with the secrets and options of its cookie. */
 export interface OldSetup {
@@ -100,12 +102,15 @@ export async function issuePlaceholder(
   const scope = { path, domain, secure, sameSite, partitioned } as object;
   const shared = { ...scope, httpOnly: true, value: `s:${id}.${signature.replace("=", "")}` };
   cookies?.others.push(
-    stringifySetCookie({ ...shared, name }),
-    stringifySetCookie({
-      ...shared,
-      name: secondCookieName(options),
-      maxAge: LOGIN_WAIT_MS / 1_000,
-    }),
+    stringifySetCookie({ ...shared, name }, AS_EXPRESS_SESSION),
+    stringifySetCookie(
+      {
+        ...shared,
+        name: secondCookieName(options),
+        maxAge: LOGIN_WAIT_MS / 1_000,
+      },
+      AS_EXPRESS_SESSION,
+    ),
   );
 }
 

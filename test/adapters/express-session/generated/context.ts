@@ -6,6 +6,7 @@ import type { AddressInfo } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { systemRandomness } from "#client/base/random.ts";
+import { MOVES, type Moves, movesOf } from "#client/mutations/moves.ts";
 import {
   type Clock,
   type SessionClient,
@@ -22,6 +23,9 @@ import { loadSdk } from "./sdk.ts";
 /** Only the SDK's timers that report touches and refusals have this delay. */
 const TOUCH_FLUSH_MS = 4_321;
 
+/** The delay between two registrations of a migration, with these clients' jitter. */
+const RENEWAL_MS = 22_500;
+
 const LONG = { idleTimeoutMs: 400 * DAY, absoluteTimeoutMs: 400 * DAY, maxSessionsPerSubject: 0 };
 
 const REAL_CLOCK: Clock = { ...systemClock };
@@ -29,12 +33,14 @@ const REAL_CLOCK: Clock = { ...systemClock };
 /** Moves only in `advance`. express-session has no clock option, so this clock also controls `Date`. */
 class SteppedClock implements Clock {
   readonly touchReports = new Set<() => void>();
+  readonly renewals = new Set<() => void>();
   readonly monotonicMs = (): number => Date.now();
   readonly wallMs = (): number => Date.now();
   readonly setTimer: Clock["setTimer"] = (delayMs, run, keepsAlive) => {
-    if (delayMs !== TOUCH_FLUSH_MS) return REAL_CLOCK.setTimer(delayMs, run, keepsAlive);
-    this.touchReports.add(run);
-    return { cancel: () => void this.touchReports.delete(run) };
+    const held = { [TOUCH_FLUSH_MS]: this.touchReports, [RENEWAL_MS]: this.renewals }[delayMs];
+    if (held === undefined) return REAL_CLOCK.setTimer(delayMs, run, keepsAlive);
+    held.add(run);
+    return { cancel: () => void held.delete(run) };
   };
 
   advance(ms: number): void {
@@ -80,6 +86,14 @@ class Stalls {
         const send = call.bind(client, ...args);
         return this.running?.beforeCall()?.then(send) ?? send();
       });
+    }
+    const moves = Reflect.get(client, MOVES) as Moves | undefined;
+    if (moves !== undefined) {
+      const move: Moves["move"] = async (...args) => {
+        await this.running?.beforeCall();
+        return await moves.move(...args);
+      };
+      Object.defineProperty(client, MOVES, { value: { ...moves, move } });
     }
     const [validate, update] = [client.validate.bind(client), client.update.bind(client)];
     client.validate = async (...args) => {
@@ -179,6 +193,24 @@ export async function openSharedContext() {
     clock.advance(ms);
   }
 
+  /** Registers the tenant as moving, as a deployment with an old store does. */
+  async function register(): Promise<void> {
+    // An older release has no marks.
+    if (!sdk.isCurrent) return;
+    for (const client of clients) movesOf(client).register(() => undefined);
+    const due = [...clock.renewals];
+    clock.renewals.clear();
+    for (const renew of due) renew();
+    await until("both clients have registered", () => clock.renewals.size === clients.length);
+  }
+
+  /** Lets the marks expire. That of a tenant's revocation would refuse every later program's move. */
+  async function forgetMarks(): Promise<void> {
+    await advance(31 * DAY);
+    await register();
+  }
+
+  await register();
   const { port } = server.address() as AddressInfo;
   const http = { agent, port };
   return {
@@ -193,6 +225,7 @@ export async function openSharedContext() {
     http,
     propagate,
     advance,
+    forgetMarks,
     close,
   };
 }

@@ -97,8 +97,8 @@ export function deployCoatcheck(
     ...common,
     store,
     cookie: { maxAge: options.maxAge, secure: true, sameSite },
-    // The cross-site forms stand for callbacks, which an application exempts from the origin check.
-    csrf: { exempt: ({ headers }) => headers.origin === "https://other.example" },
+    // The cross-site requests stand for callbacks, which an application exempts from the origin check.
+    csrf: { exempt: ({ headers }) => headers["sec-fetch-site"] === "cross-site" },
     login: (values) => termsOf(userIn(values, userKey)),
     ...(program.oldStore === "disable-touch" && sdk.acknowledgesDisableTouch),
     ...(hasDevice && { binding: () => ({ deviceId: DEVICE_ID }) }),

@@ -213,11 +213,24 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
         (program.oldStore !== "none" && earlier.some((each) => each.did("delete-user")))) &&
       found.replaced === undefined,
   },
-  "revokeSubject does not reach anonymous sessions, or those that have not moved": {
+  "revokeSubject does not reach anonymous sessions": {
     request: ["stored session"],
     applies: (pair) => escapes(pair, "revoke-subject") && pair.found.original === undefined,
   },
-  "updateSubject does not reach anonymous sessions, or those that have not moved": {
+  "a refused move sets the old cookie to an empty session": {
+    request: ["cookie lifetime"],
+    cookie: ["renewed"],
+    applies: ({ replaced }) => String(replaced.reply?.cookies).includes("=s%3Acc-"),
+  },
+  "updateSubject ends a session that has not moved, unless it has the values": {
+    request: ["stored session"],
+    applies: ({ program, replaced, found, since }) =>
+      program.oldStore !== "none" &&
+      since.some((step) => step.do === "update-subject") &&
+      replaced.token === undefined &&
+      found.replaced === undefined,
+  },
+  "updateSubject does not reach anonymous sessions": {
     request: ["stored data"],
     applies: (pair) =>
       escapes(pair, "update-subject") &&
@@ -284,7 +297,5 @@ function changesOnlyMaxAge({ first, last }: Exchange): boolean {
 
 /** True if the operator has made a call that cannot have reached the request's session. */
 function escapes({ replaced, since }: Pair, call: Step["do"]): boolean {
-  const session = replaced.first?.session;
-  const hasJustMoved = session !== undefined && replaced.token === undefined;
-  return since.some((step) => step.do === call) && (session?.subject === "" || hasJustMoved);
+  return since.some((step) => step.do === call) && replaced.first?.session?.subject === "";
 }

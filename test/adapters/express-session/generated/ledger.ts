@@ -28,6 +28,8 @@ export class Login {
   hasSubject = true;
   /** True until it is saved in Coatcheck or moved there. */
   isPending = true;
+  /** True if it was made on express-session, before the switch to the replacement. */
+  isFromOldStore = false;
   /** The cause, once the session must be refused. */
   endedBy: string | undefined;
   /** Everything that has tried to end it. From the first attempt on, it may be refused. */

@@ -98,6 +98,8 @@ export class Oracle implements Observer {
   }
 
   deployed({ hasSubject }: Options, isOriginal: boolean): void {
+    if (this.#isOriginal && !isOriginal && !this.#isPlain)
+      for (const login of this.ledger.all) login.isFromOldStore = true;
     this.#isOriginal = isOriginal;
     this.#hasSubject = hasSubject || this.#program.userKey === "passport" || this.#isPlain;
     for (const login of this.#hasSubject ? this.ledger.all : []) {
@@ -114,6 +116,8 @@ export class Oracle implements Observer {
   revokedSubject(id: User["id"]): void {
     for (const login of this.ledger.all.filter(({ user }) => user.id === id)) {
       login.attempts.push("revokeSubject");
+      if (login.isPending && login.isFromOldStore && this.#hasSubject)
+        login.end("revokeSubject before the move");
       if (login.isPending) continue;
       if (login.hasSubject) login.end("revokeSubject");
       else if (this.#hasSubject) login.end("revokeSubject after the subject option was added");
@@ -125,6 +129,8 @@ export class Oracle implements Observer {
     this.#updateCount += 1;
     for (const login of this.ledger.all.filter(({ user }) => user.id === id)) {
       if (profile !== undefined) login.updates.add(profile.source);
+      if (login.isPending && login.isFromOldStore)
+        login.attempts.push("updateSubject before the move");
       if (login.isPending || !login.hasSubject) continue;
       login.privileges.updated(this.#updateCount, profile, this.#loadedSources);
     }
@@ -555,7 +561,10 @@ export class Oracle implements Observer {
       performed.length === 1 &&
       made?.user.id === login.user.id &&
       !exchange.checksCredential;
-    const isUndisturbed = login.attempts.length === 1 && exchange.sentAtMs === Date.now();
+    // On the plain adapters, even another device's revocation refuses any login in progress (P-170).
+    const isInterrupted = this.#isPlain && exchange.step.revocation?.scope === "other-device";
+    const isUndisturbed =
+      login.attempts.length === 1 && exchange.sentAtMs === Date.now() && !isInterrupted;
     if (isContinued && isUndisturbed && exchange.isRefused)
       this.report("3: a request cannot continue its own login in a new session");
     const isSameUser = sibling?.user.id === login.user.id && made?.user.id === login.user.id;

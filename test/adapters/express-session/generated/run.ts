@@ -103,6 +103,7 @@ export class Run {
     }
     this.oracle.closeSockets();
     await oldStore.age(400 * DAY);
+    if (this.revoker.placed.includes("tenant")) await this.#context.shared.forgetMarks();
     return this;
   }
 

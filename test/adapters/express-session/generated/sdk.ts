@@ -35,6 +35,7 @@ export async function loadSdk() {
   return {
     createSessionClient,
     systemClock,
+    isCurrent: RELEASES.client === undefined && RELEASES.server === undefined,
     // Releases up to 0.5.0 have this `subject` only as their default.
     passportSubject: RELEASES.client === undefined ? ("passport" as const) : (undefined as never),
     acknowledgesDisableTouch: RELEASES.client === undefined && {
