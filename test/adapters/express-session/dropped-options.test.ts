@@ -151,7 +151,11 @@ describe("the old store's timeout", () => {
       ["expiration in ms", () => other({ expiration: 900_000 }), [15, 600, 5, 15, 15, 600]],
       ["memorystore's ttl", () => other({ ttl: 900_000, checkPeriod: 1 }), [15, 15, 5, 15, 15, 15]],
       ["connect-memcached's ttl", () => new MemcachedStore(), [15, 15, 5, 15, 15, 15]],
-      ["connect-typeorm's ttl", () => new TypeormStore(), [15, 15, 5, 15, 15, 15]],
+      [
+        "connect-typeorm's ttl",
+        (): expressSession.Store => new TypeormStore(),
+        [15, 15, 5, 15, 15, 15],
+      ],
       ["a longer ttl", () => other({ ttl: 1_209_600 }), [1_440, 600, 5, 1_440, 1_440, 600]],
       [
         "disableTTL",
