@@ -13,7 +13,7 @@ import { serve } from "./two-shops.ts";
 
 it("keeps a moved session through plain-HTTP visits and a cross-site POST", async () => {
   const { clock, sessions, old, current } = await openMigration(
-    { saveUninitialized: true },
+    { saveUninitialized: true, csrf: { exempt: ({ path }) => path === "/who" } },
     (app) => {
       app.all("/who", (request, response) => {
         const names = [...(request.headers.cookie ?? "").matchAll(/([^ ;=]+)=/g)].map(
