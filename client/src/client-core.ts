@@ -25,6 +25,8 @@ import { GuardedSynchronizer } from "./test-time/fake-timers.ts";
 import type { Network } from "./test-time/network.ts";
 import type { Transport } from "./transport/transport.ts";
 import { Delegator } from "./validation/delegator.ts";
+import { HeaderPrefetch } from "./validation/header-prefetch.ts";
+import { IssuedTokens } from "./validation/issued-tokens.ts";
 import { TenantRefusals } from "./validation/tenant-refusals.ts";
 import { TouchReporter } from "./validation/touch-reporter.ts";
 import { RECHECK, type ValidateOptions } from "./validation/validate-options.ts";
@@ -52,6 +54,7 @@ export class ClientCore {
   readonly #options: ResolvedOptions;
   readonly #transport: Transport;
   readonly #cache: ValidationCache;
+  readonly #issued: IssuedTokens;
   readonly #touches: TouchReporter;
   readonly #refusals: TenantRefusals;
   readonly #expiryTracker: ExpiryTracker;
@@ -71,6 +74,8 @@ export class ClientCore {
     const { transport, clock: networkClock, syncClock } = network;
     this.#transport = transport;
     this.#cache = new ValidationCache(options.cache);
+    this.#issued = new IssuedTokens(options, this.#cache);
+    const prefetch = new HeaderPrefetch(clock, this.#issued);
     this.synchronizer = new GuardedSynchronizer({
       transport: this.#transport,
       cache: this.#cache,
@@ -86,6 +91,7 @@ export class ClientCore {
       onChanges: this.#onChanges,
       onSynced: () => {
         this.followers.onSynced();
+        this.#issued.sweep();
       },
     });
     const context = { transport: this.#transport, cache: this.#cache, counters: this.#counters };
@@ -106,6 +112,7 @@ export class ClientCore {
     this.validator = new Validator({
       ...context,
       options,
+      prefetch,
       synchronizer: this.synchronizer,
       touchReporter: this.#touches,
       refusalReporters: this.#refusals,
@@ -118,7 +125,13 @@ export class ClientCore {
         this.watchers.onResponse(reply);
       },
     });
-    this.delegator = new Delegator({ ...context, options, validator: this.validator });
+    this.delegator = new Delegator({
+      ...context,
+      options,
+      prefetch,
+      issued: this.#issued,
+      validator: this.validator,
+    });
     this.followers = this.#createFollowers();
     this.migration = new MigrationRegistration(transport, networkClock, options);
     this.#unregister =
@@ -204,7 +217,7 @@ export class ClientCore {
     await Promise.all([this.#touches.close(), this.#refusals.close()]);
     this.#transport.close();
     this.#cache.clear();
-    this.delegator.clear();
+    this.#issued.clear();
   }
 
   #createFollowers(): Followers {

@@ -48,6 +48,10 @@ export class BoundedMap<K, V> {
     return this.#entries.values();
   }
 
+  entries(): IterableIterator<[K, V], undefined> {
+    return this.#entries.entries();
+  }
+
   clear(): void {
     this.#oldest = undefined;
     this.#entries.clear();

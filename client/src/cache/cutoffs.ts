@@ -22,11 +22,17 @@ interface Cutoff {
   readonly sessionEnd: SessionEnd;
 }
 
+/** The fields of a session that a revocation can name. They never change. */
+export type SessionIdentity = Pick<
+  Session,
+  "sessionId" | "tenantId" | "clientId" | "subject" | "createdAtMs"
+>;
+
 export interface CutoffEffect {
   /** True if the event raised a bound or is the first of its scope. */
   readonly isNew: boolean;
   /** True if a session has ended by this event, or by an earlier one of the same scope. */
-  readonly endsSession: (session: Session, issued: Revision) => boolean;
+  readonly endsSession: (session: SessionIdentity, issued: Revision) => boolean;
 }
 
 /** A bounded store of cutoffs, keyed by partition and scope. */
@@ -62,7 +68,7 @@ export class Cutoffs {
   }
 
   /** Returns when and why a cutoff ended the session; undefined if none did. */
-  endOf(session: Session, issued: Revision): SessionEnd | undefined {
+  endOf(session: SessionIdentity, issued: Revision): SessionEnd | undefined {
     for (const cutoff of this.#covering(session, issued.partition)) {
       if (isEndedBy(cutoff, session, issued)) return cutoff.sessionEnd;
     }
@@ -73,7 +79,7 @@ export class Cutoffs {
    * Returns the revision of the latest cutoff whose scope includes the session, even if it exempted
    * it.
    */
-  latestCovering(session: Session, partition: number): Revision | undefined {
+  latestCovering(session: SessionIdentity, partition: number): Revision | undefined {
     let latest: Revision | undefined;
     for (const cutoff of this.#covering(session, partition)) {
       latest = laterRevision(latest, cutoff.latest);
@@ -85,7 +91,7 @@ export class Cutoffs {
     this.#records.clear();
   }
 
-  *#covering(session: Session, partition: number): Generator<Cutoff> {
+  *#covering(session: SessionIdentity, partition: number): Generator<Cutoff> {
     if (this.#records.size === 0) return;
     for (const scope of scopesCovering(session, partition)) {
       const cutoff = this.#records.get(scope);
@@ -117,7 +123,7 @@ function isAbove(bound: Revision, existing: Revision | undefined): boolean {
   return existing === undefined || compareRevisions(bound, existing) > 0;
 }
 
-function isEndedBy(cutoff: Cutoff, session: Session, issued: Revision): boolean {
+function isEndedBy(cutoff: Cutoff, session: SessionIdentity, issued: Revision): boolean {
   if (session.createdAtMs < cutoff.createdBeforeMs) return true;
   const bound = boundFor(session.sessionId, cutoff);
   return bound !== undefined && compareRevisions(issued, bound) < 0;
@@ -152,7 +158,7 @@ function applyToExemptions(
   );
 }
 
-function scopesCovering(session: Session, partition: number): readonly string[] {
+function scopesCovering(session: SessionIdentity, partition: number): readonly string[] {
   const { tenantId, clientId, subject } = session;
   const scopes = [
     scopeKey(partition, "all"),

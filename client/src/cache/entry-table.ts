@@ -2,6 +2,7 @@ import { BoundedMap } from "../base/bounded-map.ts";
 import type { Instant } from "../base/instant.ts";
 import { partitionOf, type Revision } from "../base/revision.ts";
 import type { Session } from "../base/session.ts";
+import { type BudgetShare, ByteBudget } from "./byte-budget.ts";
 
 /**
  * The session data of a VALID response. The cache stores this data, never the result of a call's
@@ -61,21 +62,22 @@ type SessionIdIndex<Key> = Map<Key, string | Set<string>>;
 export class EntryTable<
   Entry extends Pick<CacheEntry, "snapshot"> & { readonly digest?: string | undefined } =
     CacheEntry,
-> {
+> implements BudgetShare {
   readonly #entries: BoundedMap<string, Entry>;
   readonly #bySubject: SessionIdIndex<string> = new Map();
   readonly #byPartition: SessionIdIndex<number> = new Map();
   readonly #byDigest = new Map<number, Entry>();
   readonly #capacity: number;
-  readonly #bytesMax: number;
+  readonly #budget: ByteBudget;
   #bytes = 0;
   #lruPromotionThreshold = 0;
   /** The number of times that any entry was moved to the newest position. */
   #lruPromotionCount = 0;
 
-  constructor(capacity: number, onEvict?: (entry: Entry) => void, bytesMax = Infinity) {
+  constructor(capacity: number, onEvict?: (entry: Entry) => void, budget = new ByteBudget()) {
     this.#capacity = capacity;
-    this.#bytesMax = bytesMax;
+    this.#budget = budget;
+    budget.add(this);
     this.#entries = new BoundedMap(capacity, (entry) => {
       this.#removeFromIndexes(entry);
       onEvict?.(entry);
@@ -84,6 +86,14 @@ export class EntryTable<
 
   get size(): number {
     return this.#entries.size;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  evictOldest(): void {
+    this.#entries.evictOldest();
   }
 
   get(sessionId: string): Entry | undefined {
@@ -111,8 +121,8 @@ export class EntryTable<
     this.drop(session.sessionId);
     this.#addToIndexes(entry);
     this.#entries.set(session.sessionId, entry);
-    while (this.#bytes > this.#bytesMax && this.size > 0) this.#entries.evictOldest();
-    const capacity = this.#bytes > this.#bytesMax / 2 ? this.size : this.#capacity;
+    this.#budget.enforce();
+    const capacity = this.#bytes > this.#budget.bytesMax / 2 ? this.size : this.#capacity;
     this.#lruPromotionThreshold = Math.floor(capacity / 4);
   }
 
@@ -190,7 +200,8 @@ export class EntryTable<
   }
 }
 
-function bytesOf({ attributes }: Session): number {
+/** Returns the size of a session's attributes in UTF-8. */
+export function bytesOf({ attributes }: Session): number {
   let bytes = 0;
   for (const [key, value] of attributes) bytes += Buffer.byteLength(key) + Buffer.byteLength(value);
   return bytes;

@@ -2,7 +2,7 @@ import { BoundedMap } from "../base/bounded-map.ts";
 import type { RevocationEvent } from "../base/event.ts";
 import { laterRevision, type Revision } from "../base/revision.ts";
 import type { Session, SessionEnd } from "../base/session.ts";
-import { type CutoffEffect, Cutoffs, subjectKey } from "./cutoffs.ts";
+import { type CutoffEffect, Cutoffs, subjectKey, type SessionIdentity } from "./cutoffs.ts";
 
 /**
  * The record that a session has ended. The cache rejects the session without calling the authority.
@@ -85,7 +85,7 @@ export class KnownRevocations {
   }
 
   /** Returns when and why a cutoff ended the session; undefined if none did. */
-  cutoffEndOf(session: Session, issued: Revision): SessionEnd | undefined {
+  cutoffEndOf(session: SessionIdentity, issued: Revision): SessionEnd | undefined {
     return this.#cutoffs.endOf(session, issued);
   }
 

@@ -35,6 +35,8 @@ import { ageMs, type Instant } from "../base/instant.ts";
 import { compareRevisions, isSameRevision, partitionOf, type Revision } from "../base/revision.ts";
 import type { Session, ValidationReply } from "../base/session.ts";
 import { copyString } from "../base/token.ts";
+import { ByteBudget } from "./byte-budget.ts";
+import type { SessionIdentity } from "./cutoffs.ts";
 import { type CacheEntry, EntryTable, type SessionSnapshot } from "./entry-table.ts";
 import { EventApplier, type LateAccepts } from "./event-applier.ts";
 import { type AcceptedResponse, Denials, findFillRefusal, findLaterEvent } from "./fill-check.ts";
@@ -84,6 +86,8 @@ export interface CacheLimits {
 /** The validation cache. The comment at the top of this file explains its design. */
 export class ValidationCache {
   readonly listedKeys = new ListedKeys();
+  /** The entries share it with the delegation tokens that the client has got for them. */
+  readonly budget: ByteBudget;
   readonly #limits: CacheLimits;
   readonly #entries: EntryTable;
   readonly #revocations: KnownRevocations;
@@ -106,7 +110,8 @@ export class ValidationCache {
 
   constructor(limits: CacheLimits) {
     this.#limits = limits;
-    this.#entries = new EntryTable(limits.entriesMax, undefined, limits.bytesMax);
+    this.budget = new ByteBudget(limits.bytesMax);
+    this.#entries = new EntryTable(limits.entriesMax, undefined, this.budget);
     this.#verifications = new BoundedMap(limits.entriesMax, () => undefined);
     const raiseMinCacheableRevision = (revision: Revision): void => {
       this.#logFollower.partition(revision.partition).raiseMinCacheableRevision(revision);
@@ -132,6 +137,11 @@ export class ValidationCache {
 
   get tombstoneCount(): number {
     return this.#revocations.tombstoneCount;
+  }
+
+  /** True while the authority grants no leases. */
+  get isStopped(): boolean {
+    return this.#stoppedAtMs !== undefined;
   }
 
   get lateAccepts(): LateAccepts {
@@ -256,6 +266,14 @@ export class ValidationCache {
   isOutdated(session: Session, asOf: Revision): boolean {
     const state = this.#logFollower.partition(asOf.partition);
     return findLaterEvent(session, asOf, { state, revocations: this.#revocations }) !== undefined;
+  }
+
+  /** True if a tombstone or a cutoff has ended a session. */
+  isRevoked(session: SessionIdentity, issued: Revision): boolean {
+    return (
+      this.#revocations.tombstoneOf(session.sessionId) !== undefined ||
+      this.#revocations.cutoffEndOf(session, issued) !== undefined
+    );
   }
 
   /** Returns the tenant in a session's tombstone; an empty string if there is none. */

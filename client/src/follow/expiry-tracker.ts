@@ -5,6 +5,7 @@ import type { RevocationEvent } from "../base/event.ts";
 import { ageMs, instantOf } from "../base/instant.ts";
 import type { Session, SessionEnd, ValidationReply } from "../base/session.ts";
 import { Cutoffs, sessionEndOf } from "../cache/cutoffs.ts";
+import { ByteBudget } from "../cache/byte-budget.ts";
 import { EntryTable, type SessionSnapshot } from "../cache/entry-table.ts";
 import type { LogChanges } from "../cache/log-follower.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
@@ -69,7 +70,7 @@ export class ExpiryTracker {
         this.#dropped += 1;
         this.#unschedule(tracked);
       },
-      options.sessionsMax * MEAN_BYTES_MAX,
+      new ByteBudget(options.sessionsMax * MEAN_BYTES_MAX),
     );
   }
 

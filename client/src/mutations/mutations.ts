@@ -1,12 +1,6 @@
 import { SessionAuthorityError } from "../base/errors.ts";
 import type { AttributeVersion, Session } from "../base/session.ts";
-import {
-  sessionIdOfRecoveryToken,
-  sessionIdOf,
-  toHexDigest,
-  Token,
-  type TokenLike,
-} from "../base/token.ts";
+import { sessionIdOfRecoveryToken, sessionIdOf, Token, type TokenLike } from "../base/token.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type {
   CallOptions,
@@ -19,6 +13,7 @@ import type {
   MoveCall,
   RecoverReply,
 } from "../transport/transport.ts";
+import { PRESENTED_TOKEN } from "../validation/validate-options.ts";
 import {
   updatesAfterCreate,
   updatesAfterRecover,
@@ -151,12 +146,19 @@ export class Mutations {
     );
   }
 
-  async update(id: string, rawOptions: UpdateOptions): Promise<UpdatedSession> {
+  async update(
+    id: string,
+    rawOptions: UpdateOptions & { readonly [PRESENTED_TOKEN]?: string },
+  ): Promise<UpdatedSession> {
     const options = readOptions(rawOptions, UPDATE);
     const sessionId = readSessionId(id);
     this.#calls.warnIfUndefined(options, "expectedVersion");
     const { tenantId, subject } = this.#calls.owner(options);
-    const carried = this.#calls.validator.beginCarried(tenantId, sessionId);
+    const carried = this.#calls.validator.beginCarried(
+      tenantId,
+      sessionId,
+      rawOptions[PRESENTED_TOKEN],
+    );
     const pendingReply = this.#calls.transport.update(
       {
         tenantId,
@@ -171,7 +173,7 @@ export class Mutations {
         baseVersion: options.baseVersion,
         invalidateCaches: options.invalidateCaches,
         requestId: this.#calls.requestId(options),
-        tokenDigest: carried && toHexDigest(carried.digest),
+        ...carried?.fields,
       },
       this.#calls.callOptions(options),
     );

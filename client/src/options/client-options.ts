@@ -114,7 +114,8 @@ export interface SessionClientOptions {
    */
   readonly cacheEntriesMax?: number;
   /**
-   * The maximum total size of the cached sessions' attributes, in UTF-8 bytes, from 64 KiB to 1 TiB.
+   * The maximum total size of the cached sessions' attributes in UTF-8, and of the delegation tokens
+   * and signed sessions that the client reuses, from 64 KiB to 1 TiB.
    * Defaults to 256 MiB, or to 2 KiB times `cacheEntriesMax` if that is more.
    */
   readonly cacheBytesMax?: number;

@@ -8,6 +8,7 @@ import { Token } from "../base/token.ts";
 import { fromItemStatus } from "./service-error.ts";
 import type {
   ValidateCall,
+  ValidateReply,
   CreateCall,
   ImportCall,
   ImportReply,
@@ -60,6 +61,11 @@ import {
 
 const NO_BYTES = Buffer.alloc(0);
 
+const OMISSIONS = new Map<wire.SignedSessionOmission, DelegateReply["omission"]>([
+  [wire.SignedSessionOmission.TOO_LONG, "too-long"],
+  [wire.SignedSessionOmission.NO_RECIPIENT, "no-recipient"],
+]);
+
 const IMPORT_OUTCOMES = new Map<wire.ImportOutcome, ImportOutcome>([
   [wire.ImportOutcome.IMPORTED, "imported"],
   [wire.ImportOutcome.PRESENT, "present"],
@@ -82,6 +88,7 @@ export function toValidateRequest(call: ValidateCall): wire.ValidateSessionReque
     delegationToken: call.delegationToken ?? "",
     wantsProof: call.token === "" ? undefined : true,
     tokenProof: call.tokenProof,
+    headerAudiences: toAudiences(call),
     touch: call.touch ? wire.TouchMode.TOUCH : wire.TouchMode.PEEK,
     audienceClientIds: [],
     binding: undefined,
@@ -94,6 +101,10 @@ export function toValidateRequest(call: ValidateCall): wire.ValidateSessionReque
   };
 }
 
+function toAudiences(call: Pick<ValidateCall, "headerAudiences">): wire.Audience[] {
+  return call.headerAudiences?.map((callers) => ({ callers: [...callers] })) ?? [];
+}
+
 /**
  * Decodes a validation response. A valid response must have a session, unless the request was for a
  * followed session. A missing duration is read as zero, so that it cannot allow caching.
@@ -101,7 +112,7 @@ export function toValidateRequest(call: ValidateCall): wire.ValidateSessionReque
 export function fromValidateResponse(
   response: wire.ValidateSessionResponse,
   call: Pick<ValidateCall, "followed">,
-): ValidationReply {
+): ValidateReply {
   const hasSession = fromOutcome(response.outcome) === "valid" && call.followed === undefined;
   return toValidationReply(response, hasSession ? fromSession(response.session) : undefined);
 }
@@ -109,7 +120,7 @@ export function fromValidateResponse(
 function toValidationReply(
   response: wire.ValidateSessionResponse,
   session: ValidationReply["session"],
-): ValidationReply {
+): ValidateReply {
   const issuedRevision = fromOptionalRevision(response.issued);
   const tokenFamily = fromOptionalRevision(response.tokenFamily);
   return {
@@ -133,6 +144,10 @@ function toValidationReply(
     delegationKey: response.delegationKey,
     tokenProof: response.tokenProof,
     touchDueInMs: response.touchDueIn && fromDuration(response.touchDueIn, 0),
+    delegations:
+      response.delegations.length === 0
+        ? undefined
+        : response.delegations.map(fromCarriedDelegation),
     ended: fromSessionEnd(response.ended),
   };
 }
@@ -153,7 +168,12 @@ export function fromDelegateResponse(response: wire.DelegateSessionResponse): De
     validForMs: fromDuration(response.validFor, 0),
     ended: fromSessionEnd(response.ended),
     signedSession: response.signedSession && fromSignedSession(response.signedSession),
+    omission: OMISSIONS.get(response.omission),
   };
+}
+
+function fromCarriedDelegation(response: wire.DelegateSessionResponse): DelegateReply | undefined {
+  return response.outcome === OUTCOMES.valid ? fromDelegateResponse(response) : undefined;
 }
 
 function fromSignedSession(signed: wire.SignedSession): SignedSessionReply | undefined {
@@ -296,6 +316,8 @@ export function toUpdateRequest(call: UpdateCall): wire.UpdateSessionRequest {
     invalidateCaches: (call.invalidateCaches ?? call.set.size + call.remove.length > 0) !== false,
     writeEvent: call.invalidateCaches === "any-change" ? undefined : call.invalidateCaches,
     tokenSha256: Buffer.from(call.tokenDigest ?? "", "hex"),
+    token: call.token,
+    headerAudiences: toAudiences(call),
     requestId: call.requestId,
   };
 }

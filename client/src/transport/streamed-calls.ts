@@ -189,7 +189,10 @@ export function delegationStream(context: Context, batching: boolean): Transport
     const send = (await isAllowed) ? streamed : unary;
     const leftMs = nowMs + deadlineMs - clock.monotonicMs();
     if (leftMs <= 0) throw METHODS.delegate.expired;
-    return await send(METHODS.delegate, write, { deadlineMs: leftMs });
+    return {
+      ...(await send(METHODS.delegate, write, { deadlineMs: leftMs })),
+      isStreamed: send === streamed,
+    };
   };
 }
 

@@ -176,7 +176,7 @@ export interface LookupReply {
 }
 
 /** A change of a session's attributes or idle timeout. */
-export interface UpdateCall extends OwnerCall {
+export interface UpdateCall extends OwnerCall, Pick<ValidateCall, "headerAudiences"> {
   readonly sessionId: string;
   readonly set: ReadonlyMap<string, string>;
   readonly remove: readonly string[];
@@ -189,6 +189,8 @@ export interface UpdateCall extends OwnerCall {
   readonly requestId: string;
   /** The digest of the session's cached token, in hex. It requests the response's `validation`. */
   readonly tokenDigest?: string | undefined;
+  /** The token with that digest, which the authority needs for `headerAudiences`. */
+  readonly token?: string | undefined;
 }
 
 /** The changed session. */
@@ -198,7 +200,7 @@ export interface UpdateReply {
   readonly session: Session;
   readonly revision: Revision | undefined;
   /** The result of validating `tokenDigest` together with the update, if the authority did. */
-  readonly validation?: ValidationReply | undefined;
+  readonly validation?: ValidateReply | undefined;
 }
 
 /** A change of the attributes of all of a subject's sessions. */
@@ -556,12 +558,22 @@ export interface ValidateCall {
   /** True if a successful validation counts as activity. */
   readonly touch: boolean;
   readonly minRevision: Revision | undefined;
+  /** The audiences whose header tokens the response should carry (P-175). */
+  readonly headerAudiences?: readonly Audience[] | undefined;
+}
+
+/** The sorted names of the callers that may validate a delegation token. */
+export type Audience = readonly string[];
+
+export interface ValidateReply extends ValidationReply {
+  /** The results for the call's `headerAudiences` in order, if the authority has issued any. */
+  readonly delegations?: readonly (DelegateReply | undefined)[] | undefined;
 }
 
 export interface DelegateCall extends Pick<ValidateCall, "tokenProof"> {
   readonly tenantId: string;
   readonly token: string;
-  readonly audience: readonly string[];
+  readonly audience: Audience;
   readonly lifetimeMs: number | undefined;
   readonly forHeader?: boolean | undefined;
 }
@@ -583,6 +595,10 @@ export interface DelegateReply extends Pick<
   /** The delegation token, if `outcome` is `valid`. */
   readonly token: string;
   readonly signedSession?: SignedSessionReply | undefined;
+  /** Why there is no signed session, if another exchange would not change that. */
+  readonly omission?: "too-long" | "no-recipient" | undefined;
+  /** True if the exchange was an item of a stream, which a proxy's rule for the method misses. */
+  readonly isStreamed?: boolean;
 }
 
 /** A cache miss to send to the authority. */

@@ -1,4 +1,3 @@
-import { BoundedMap } from "../base/bounded-map.ts";
 import {
   type FailureReason,
   SessionAuthorityError,
@@ -8,14 +7,14 @@ import { ageMs, instantOf } from "../base/instant.ts";
 import type { Session } from "../base/session.ts";
 import { Token } from "../base/token.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
-import { KEY_TRUST_MS, type KeyUse } from "../cache/verification.ts";
 import type { ResolvedOptions } from "../options/client-options.ts";
 import { listOf, name, numberInRange } from "../options/option-validators.ts";
 import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
 import { inBackground } from "../tracing/background.ts";
 import type { DelegateCall, Transport } from "../transport/transport.ts";
+import type { HeaderPrefetch } from "./header-prefetch.ts";
+import { type IssuedTokens, keyOfTerms, type TokenTerms } from "./issued-tokens.ts";
 import { RetryAfterGate } from "./retry-after-gate.ts";
-import { SignedSessionCopy } from "./signed-session-copy.ts";
 import { TOKEN_PROOFS } from "./token-proofs.ts";
 import {
   type AdapterValidateOptions,
@@ -85,42 +84,36 @@ export interface Admission {
   isRetired?: boolean;
 }
 
-/** A header token is replaced before a call if it has less time left than this, in ms. */
-const HEADER_RESERVE_MS = 180_000;
 const RENEWAL_RETRY_MS = 10_000;
-/** If exchanges fail, a token is reused for five minutes after its key was last confirmed. */
-const OUTAGE_KEY_TRUST_MS = 300_000 - KEY_TRUST_MS;
 
 interface DelegatorContext {
   readonly options: ResolvedOptions;
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly validator: Validator;
-}
-
-interface IssuedToken extends KeyUse {
-  readonly token: Token;
-  /** The age at which reuse ends, unless there is an outage, in ms. */
-  readonly reuseForMs: number;
-  /** The age from which a request starts an exchange without waiting for it, in ms. */
-  renewInMs: number;
-  readonly signed: SignedSessionCopy | undefined;
+  readonly issued: IssuedTokens;
+  readonly prefetch: HeaderPrefetch;
 }
 
 type Delegated = Extract<Delegation, { kind: "delegated" }>;
 type Credential = Pick<DelegateCall, "token" | "tokenProof">;
 
+/** A token that a request needs, and the call that gets it. */
+interface Exchange {
+  readonly key: string;
+  readonly terms: TokenTerms;
+  readonly call: DelegateCall;
+}
+
 /** Exchanges session tokens for delegation tokens, and reuses them (P-153, P-167). */
 export class Delegator {
   readonly #context: DelegatorContext;
-  readonly #issued: BoundedMap<string, IssuedToken>;
   readonly #retryAfterGate: RetryAfterGate;
   readonly #inFlight = new Map<string, Promise<Delegation>>();
 
   constructor(context: DelegatorContext) {
     this.#context = context;
     this.#retryAfterGate = new RetryAfterGate(context.options.clock);
-    this.#issued = new BoundedMap(context.options.cache.entriesMax, () => undefined);
   }
 
   async delegate(
@@ -136,27 +129,23 @@ export class Delegator {
     const [{ validation, sourceEntry }, credential] = await this.#validate(token, given, request);
     if (validation.kind === "invalid") return validation;
     if (validation.kind === "unavailable") throw cannotDelegate(validation);
-    const { session } = validation;
-    const { sessionId } = session;
-    const family = sourceEntry?.snapshot.tokenFamily;
+    if (sourceEntry === undefined) throw new Error("Internal error: a valid result has no entry");
     const isForImmediateUse = lifetimeMs === undefined;
     const forHeader = isForImmediateUse && request?.isHeader === true;
-    const key = JSON.stringify([tenantId, sessionId, family, audience, lifetimeMs, forHeader]);
+    const terms = { snapshot: sourceEntry.snapshot, audience, lifetimeMs, forHeader };
     const call = { tenantId, audience, lifetimeMs, forHeader, ...credential };
+    const exchange = { key: keyOfTerms(terms), terms, call };
     const isStale = validation.kind === "stale";
-    const reused = this.#reuse(key, isForImmediateUse && isStale, isStale ? undefined : call);
-    let result = reused ?? (await this.#exchangeOrReuse(key, call, isForImmediateUse));
+    const reused = this.#reuse(exchange, isForImmediateUse && isStale);
+    if (reused !== undefined && !isStale) this.#renewIfDue(exchange);
+    let result = reused ?? (await this.#exchangeOrReuse(exchange, isForImmediateUse));
     if (!forHeader || result.kind !== "delegated") return result;
     if (this.#context.cache.listedKeys.areSignedSessionsOff) return result;
-    request.signedSession = this.#signedSessionOf(key, result, session);
+    request.signedSession = this.#signedSessionOf(exchange, result);
     if (request.signedSession !== undefined || reused === undefined || isStale) return result;
-    result = (await this.#renewSignedSession(key, call, session)) ?? result;
-    request.signedSession = this.#signedSessionOf(key, result, session);
+    result = (await this.#renewSignedSession(exchange)) ?? result;
+    request.signedSession = this.#signedSessionOf(exchange, result);
     return result;
-  }
-
-  clear(): void {
-    this.#issued.clear();
   }
 
   /** Validates the user's token or, if that is retired, the proof of the request's admission. */
@@ -194,73 +183,77 @@ export class Delegator {
     return [result, proved];
   }
 
-  /** Returns an earlier token if it may be reused, and renews it with `call` if that is due. */
-  #reuse(key: string, isOutage: boolean, call?: DelegateCall): Delegated | undefined {
-    const issued = this.#issued.get(key);
-    if (issued === undefined) return undefined;
-    const { token, validForMs, sentAt, reuseForMs } = issued;
-    const { cache, options } = this.#context;
+  /** Returns an earlier token if it may be reused. */
+  #reuse({ key, terms }: Exchange, isOutage: boolean): Delegated | undefined {
+    const { options, prefetch } = this.#context;
     const now = instantOf(options.clock);
-    const spentMs = ageMs(sentAt, now);
-    // Leave time for the call, because the receiver rejects an expired token as invalid.
-    if (spentMs >= (isOutage ? validForMs - options.deadlineMs : reuseForMs)) return undefined;
-    const staleMaxMs = isOutage ? OUTAGE_KEY_TRUST_MS : 0;
-    if (cache.listedKeys.trustedForMs(issued, now, staleMaxMs) <= 0) return undefined;
-    if (call !== undefined && spentMs >= issued.renewInMs) {
-      issued.renewInMs = spentMs + RENEWAL_RETRY_MS;
-      // A lasting failure reaches the request that finds the token too old.
-      inBackground(() => this.#joinOrStart(key, call)).catch(() => undefined);
-    }
-    return { kind: "delegated", token, validForMs: validForMs - spentMs };
+    const issued = this.#context.issued.findReusable(key, now, isOutage);
+    if (issued === undefined) return undefined;
+    if (issued.savesExchange) prefetch.recordDemand(terms.audience);
+    issued.savesExchange = false;
+    const { token, validForMs, sentAt } = issued;
+    return { kind: "delegated", token, validForMs: validForMs - ageMs(sentAt, now) };
+  }
+
+  /** Starts an exchange in the background if the token or its signed session is due for one. */
+  #renewIfDue(exchange: Exchange): void {
+    const { cache, options } = this.#context;
+    const issued = this.#context.issued.get(exchange.key);
+    if (issued === undefined) return;
+    const now = instantOf(options.clock);
+    const spentMs = ageMs(issued.sentAt, now);
+    const isDue =
+      spentMs >= issued.renewInMs ||
+      issued.signed?.isDue(exchange.terms.snapshot.session, cache, now) === true;
+    if (!isDue || spentMs < issued.retryInMs) return;
+    issued.retryInMs = spentMs + RENEWAL_RETRY_MS;
+    // A lasting failure reaches the request that finds the token too old.
+    inBackground(() => this.#joinOrStart(exchange)).catch(() => undefined);
   }
 
   /** Exchanges the user's token. During an outage, it falls back to an older delegation token. */
-  async #exchangeOrReuse(
-    key: string,
-    call: DelegateCall,
-    isForImmediateUse: boolean,
-  ): Promise<Delegation> {
+  async #exchangeOrReuse(exchange: Exchange, isForImmediateUse: boolean): Promise<Delegation> {
     try {
-      return await this.#joinOrStart(key, call);
+      return await this.#joinOrStart(exchange);
     } catch (thrown) {
       const error = toSessionAuthorityError(thrown);
-      const older = this.#reuse(key, isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason));
+      const isOutage = isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason);
+      const older = this.#reuse(exchange, isOutage);
       if (older === undefined) throw error;
       return older;
     }
   }
 
   /** Returns the signed session that names this token, unless it is known to be out of date. */
-  #signedSessionOf(key: string, { token }: Delegated, session: Session): Token | undefined {
+  #signedSessionOf({ key, terms }: Exchange, { token }: Delegated): Token | undefined {
     const { cache, options } = this.#context;
-    const issued = this.#issued.get(key);
+    const issued = this.#context.issued.get(key);
     if (issued === undefined || !Object.is(issued.token, token)) return undefined;
-    return issued.signed?.valueFor(session, cache, instantOf(options.clock));
+    return issued.signed?.valueFor(terms.snapshot.session, cache, instantOf(options.clock));
   }
 
   /**
    * Exchanges again for a newer signed session, if the last exchange returned one. It never rejects,
    * because the reused token also works alone.
    */
-  async #renewSignedSession(
-    key: string,
-    call: DelegateCall,
-    session: Session,
-  ): Promise<Delegated | undefined> {
-    const { clock, inFlightMax } = this.#context.options;
-    if (this.#issued.get(key)?.signed?.mayRenew(instantOf(clock)) !== true) return undefined;
+  async #renewSignedSession(exchange: Exchange): Promise<Delegated | undefined> {
+    const { issued, options } = this.#context;
+    const { clock, inFlightMax } = options;
+    const { key } = exchange;
+    if (issued.get(key)?.signed?.mayRenew(instantOf(clock)) !== true) return undefined;
     const isShared = this.#inFlight.has(key);
     // After a failover, every copy is out of date. Leave room for the sessions that have no token.
     if (!isShared && this.#inFlight.size >= inFlightMax / 2) return undefined;
-    const result = await this.#joinOrStart(key, call).catch(() => undefined);
+    const result = await this.#joinOrStart(exchange).catch(() => undefined);
     const renewed = result?.kind === "delegated" ? result : undefined;
     // A shared exchange that succeeded may only have been sent before the change.
-    const isInVain = renewed ? !isShared && !this.#signedSessionOf(key, renewed, session) : true;
-    if (isInVain) this.#issued.get(key)?.signed?.backOff(instantOf(clock));
+    const isInVain = renewed ? !isShared && !this.#signedSessionOf(exchange, renewed) : true;
+    if (isInVain) issued.get(key)?.signed?.backOff(instantOf(clock));
     return renewed;
   }
 
-  async #joinOrStart(key: string, call: DelegateCall): Promise<Delegation> {
+  async #joinOrStart(exchange: Exchange): Promise<Delegation> {
+    const { key } = exchange;
     const shared = this.#inFlight.has(key) ? await this.#inFlight.get(key) : undefined;
     // A shared rejection may concern another token of the same family.
     if (shared?.kind === "delegated") return shared;
@@ -268,37 +261,25 @@ export class Delegator {
     if (delayed !== undefined) throw delayed;
     if (this.#inFlight.size >= this.#context.options.inFlightMax)
       throw cannotDelegate({ reason: "too-many-calls" });
-    const exchange = this.#exchange(key, call).finally(() => this.#inFlight.delete(key));
-    this.#inFlight.set(key, exchange);
-    return await exchange.catch((thrown: unknown) => {
+    const pending = this.#send(exchange).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, pending);
+    return await pending.catch((thrown: unknown) => {
       this.#retryAfterGate.record(key, toSessionAuthorityError(thrown));
       throw thrown;
     });
   }
 
-  async #exchange(key: string, call: DelegateCall): Promise<Delegation> {
-    const { transport, options, cache } = this.#context;
+  async #send({ terms, call }: Exchange): Promise<Delegation> {
+    const { transport, options, issued, prefetch } = this.#context;
     const sentAt = instantOf(options.clock);
     const reply = await transport.delegate(call, { deadlineMs: options.deadlineMs });
-    const { outcome, ended, validForMs, renewInMs = Infinity, delegationKey } = reply;
+    const { outcome, ended } = reply;
     // The token has just been valid, so this response may come from an old primary.
     if (outcome === "not-found") throw cannotDelegate({ reason: "behind" });
     if (outcome !== "valid") return { kind: "invalid", outcome, ...(ended && { ended }) };
-    const token = new Token(reply.token);
-    const reuseForMs =
-      renewInMs === Infinity
-        ? Math.min(validForMs / 2, KEY_TRUST_MS)
-        : validForMs - Math.min(HEADER_RESERVE_MS, 0.75 * (validForMs - renewInMs));
-    const { signedSession } = reply;
-    const isExpected = call.forHeader === true && cache.listedKeys.areSignedSessionsExpected;
-    const signed =
-      signedSession !== undefined || isExpected
-        ? new SignedSessionCopy(signedSession, sentAt, this.#issued.get(key)?.signed)
-        : undefined;
-    this.#issued.set(key, {
-      ...{ token, validForMs, sentAt, reuseForMs, key: delegationKey, signed },
-      renewInMs: Math.min(renewInMs, signed?.renewInMs ?? Infinity),
-    });
+    if (reply.isStreamed !== true) prefetch.recordAllowed(sentAt);
+    if (terms.forHeader === true) prefetch.recordDemand(terms.audience);
+    const { token, validForMs } = issued.put(terms, reply, sentAt);
     return { kind: "delegated", token, validForMs };
   }
 }

@@ -1,8 +1,9 @@
 import { ageMs, type Instant } from "../base/instant.ts";
 import type { Session } from "../base/session.ts";
 import type { Token } from "../base/token.ts";
+import { bytesOf } from "../cache/entry-table.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
-import type { SignedSessionReply } from "../transport/transport.ts";
+import type { DelegateReply, SignedSessionReply } from "../transport/transport.ts";
 
 /** A receiver overestimates a signed session's age by the latency of its Sync, in ms. */
 const EXPIRY_MARGIN_MS = 1_000;
@@ -10,43 +11,61 @@ const RENEWAL_MIN_MS = 10_000;
 const PAUSE_MIN_MS = 1_000;
 const PAUSE_MAX_MS = 300_000;
 
+/** A response with a header token, the session as the client knew it, and the request's time. */
+interface Exchange {
+  readonly reply: Pick<DelegateReply, "signedSession" | "omission">;
+  readonly session: Session;
+  readonly sentAt: Instant;
+}
+
 /** The signed session of an issuer's last exchange, and when to exchange for another (P-167). */
 export class SignedSessionCopy {
   /** The age from which a request renews it without waiting, in ms. */
-  readonly renewInMs: number;
+  readonly #renewInMs: number;
   /** Undefined if the token came alone, although the authority issues signed sessions. */
   readonly #signed: SignedSessionReply | undefined;
   readonly #sentAt: Instant;
+  /** If the token came alone, only a session with fewer bytes of attributes can get a copy. */
+  readonly #bytesLimit: number | undefined;
   /** True if an early renewal returned it, and did not move the deadline. */
   readonly #isInVain: boolean;
   #pauseMs: number;
   #pausedUntilMs = -Infinity;
 
-  constructor(
-    signed: SignedSessionReply | undefined,
-    sentAt: Instant,
-    replaced: SignedSessionCopy | undefined,
-  ) {
+  constructor({ reply, session, sentAt }: Exchange, replaced: SignedSessionCopy | undefined) {
+    const { signedSession: signed, omission } = reply;
     this.#signed = signed;
+    this.#bytesLimit = omission && (omission === "too-long" ? bytesOf(session) : 0);
     this.#sentAt = sentAt;
     this.#pauseMs = replaced === undefined ? 0 : replaced.#pauseMs;
     this.#isInVain =
       signed !== undefined &&
       replaced !== undefined &&
       replaced.#signed !== undefined &&
-      ageMs(replaced.#sentAt, sentAt) >= replaced.renewInMs &&
+      ageMs(replaced.#sentAt, sentAt) >= replaced.#renewInMs &&
       signed.validForMs - replaced.#leftMs(sentAt) < EXPIRY_MARGIN_MS;
-    this.renewInMs = this.#renewalAgeMs(replaced);
+    this.#renewInMs = this.#renewalAgeMs(replaced);
   }
 
   /** Returns the signed session, unless this client knows that receivers would ignore it. */
   valueFor(session: Session, cache: ValidationCache, now: Instant): Token | undefined {
-    if (this.#signed === undefined) return undefined;
-    const { value, asOf, version } = this.#signed;
-    if (version < session.version || cache.isOutdated(session, asOf)) return undefined;
-    if (this.#leftMs(now) <= EXPIRY_MARGIN_MS) return undefined;
+    if (this.#signed === undefined || this.isOutdated(session, cache, now)) return undefined;
     this.#pauseMs = 0;
-    return value;
+    return this.#signed.value;
+  }
+
+  /** True if there is a signed session, and receivers would ignore it. */
+  isOutdated(session: Session, cache: ValidationCache, now: Instant): boolean {
+    if (this.#signed === undefined) return false;
+    const { asOf, version } = this.#signed;
+    if (version < session.version || cache.isOutdated(session, asOf)) return true;
+    return this.#leftMs(now) <= EXPIRY_MARGIN_MS;
+  }
+
+  /** True if a request should start an exchange without waiting for it. */
+  isDue(session: Session, cache: ValidationCache, now: Instant): boolean {
+    if (ageMs(this.#sentAt, now) < this.#renewInMs || cache.isStopped) return false;
+    return this.#bytesLimit === undefined || bytesOf(session) < this.#bytesLimit;
   }
 
   /** True if a request should wait for an exchange, which is then likely to return a newer copy. */
@@ -66,7 +85,7 @@ export class SignedSessionCopy {
     if (this.#signed === undefined) {
       // The cause may pass: an incident ends, or the session shrinks.
       const lastMs =
-        replaced !== undefined && replaced.#signed === undefined ? replaced.renewInMs : 0;
+        replaced !== undefined && replaced.#signed === undefined ? replaced.#renewInMs : 0;
       return Math.min(Math.max(RENEWAL_MIN_MS, 2 * lastMs), PAUSE_MAX_MS);
     }
     // An early renewal lets the copy last through an outage. It is in vain if the deadline is the

@@ -191,3 +191,6 @@ export interface ValidateOptions extends Conditions {
    */
   readonly signal?: AbortSignal;
 }
+
+/** The key under which an adapter passes its request's token to `update` (P-176). */
+export const PRESENTED_TOKEN = Symbol("a request's token");

@@ -7,6 +7,7 @@ import {
 import { ageMs, instantOf, type Instant } from "../base/instant.ts";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.ts";
 import type { ValidationReply } from "../base/session.ts";
+import { binaryTokenDigest, toHexDigest } from "../base/token.ts";
 import type { CacheEntry, SessionSnapshot } from "../cache/entry-table.ts";
 import { SIGNED_SEQUENCE } from "../cache/mutation-order.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
@@ -15,8 +16,16 @@ import type { ResolvedOptions } from "../options/client-options.ts";
 import { isServed } from "../options/tenant-choice.ts";
 import type { CacheSynchronizer } from "../sync/cache-synchronizer.ts";
 import { traceMiss } from "../tracing/spans.ts";
-import type { OutgoingValidation, ValidateCall, Transport } from "../transport/transport.ts";
+import type {
+  Audience,
+  OutgoingValidation,
+  UpdateCall,
+  ValidateCall,
+  ValidateReply,
+  Transport,
+} from "../transport/transport.ts";
 import { checkConditions, type ConditionVerdict } from "./conditions.ts";
+import type { HeaderPrefetch } from "./header-prefetch.ts";
 import { RetryAfterGate } from "./retry-after-gate.ts";
 import { SignedSessionReader } from "./signed-session-reader.ts";
 import {
@@ -70,10 +79,17 @@ const TOO_MANY_CALLS = { reason: "too-many-calls", retryAfterMs: undefined } as 
 
 /** A validation of a cached token that travels with an update of its session (P-125). */
 interface CarriedValidation {
-  readonly digest: string;
+  /** The update's fields that ask for the validation. */
+  readonly fields: Pick<UpdateCall, "tokenDigest" | "token" | "headerAudiences">;
   readonly sendSequence: number;
   /** Caches the result under the rules for any other response. */
-  readonly onResponse: (reply: ValidationReply) => void;
+  readonly onResponse: (reply: ValidateReply) => void;
+}
+
+/** A request as it was sent. */
+interface SentRequest extends Pick<SendState, "request"> {
+  readonly headerAudiences: readonly Audience[] | undefined;
+  readonly isMiss: boolean;
 }
 
 interface ValidatorContext {
@@ -84,6 +100,7 @@ interface ValidatorContext {
   readonly touchReporter: TouchReporter;
   readonly refusalReporters: TenantRefusals;
   readonly counters: ValidationCounters;
+  readonly prefetch: HeaderPrefetch;
   /** Called with each of the authority's responses for a token. */
   readonly onResponse: (request: PendingValidation, reply: ValidationReply) => void;
   /** Called with each entry that a signed session has filled. */
@@ -165,20 +182,28 @@ export class Validator {
     return await this.#validate(followedInput(followTarget, minRevision));
   }
 
-  /** Starts the validation for an update that is sent now; undefined if nothing is cached. */
-  beginCarried(tenantId: string, sessionId: string): CarriedValidation | undefined {
-    const { cache } = this.#context;
+  /**
+   * Starts the validation for an update that is sent now; undefined if nothing is cached. With the
+   * session's token, the update also renews the signed sessions that it makes out of date.
+   */
+  beginCarried(tenantId: string, sessionId: string, token = ""): CarriedValidation | undefined {
+    const { cache, prefetch } = this.#context;
     const entry = cache.findById(sessionId);
     if (entry?.digest === undefined) return undefined;
     const { digest, snapshot } = entry;
     const request = cache.beginValidation(sessionId, instantOf(this.#clock));
+    const likely = cache.listedKeys.areSignedSessionsExpected ? prefetch.audiences() : undefined;
+    const headerAudiences = likely && binaryTokenDigest(token) === digest ? likely : undefined;
     return {
-      digest,
+      fields: {
+        tokenDigest: toHexDigest(digest),
+        ...(headerAudiences && { token, headerAudiences }),
+      },
       sendSequence: request.sendSequence,
       onResponse: (reply) =>
         this.#onResponse(
           { tenantId, digest, followed: undefined, isDelegated: false },
-          { request },
+          { request, headerAudiences, isMiss: false },
           { ...reply, tokenProof: TOKEN_PROOFS.get(snapshot.session) },
         ),
     };
@@ -379,11 +404,15 @@ export class Validator {
     sendState: SendState,
     countsAsTouch: boolean,
   ): Promise<FlightOutcome> {
-    const { cache, options, synchronizer } = this.#context;
+    const { cache, options, synchronizer, prefetch } = this.#context;
     const { tenantId = "", token, tokenProof, minRevision } = input;
     const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
     const delegated =
       tokenProof === undefined ? { token: "", delegationToken: token } : { token, tokenProof };
+    const isOwnToken = !input.isDelegated && input.followed === undefined;
+    const headerAudiences = isOwnToken ? prefetch.audiences() : undefined;
+    const onResponse = (reply: ValidateReply): RequestAndReply =>
+      this.#onResponse(input, { request: sendState.request, headerAudiences, isMiss: true }, reply);
     this.#flights.recordStart();
     return this.#sendValidation({
       call: {
@@ -393,6 +422,7 @@ export class Validator {
         followed: followedSessionOf(input),
         touch: countsAsTouch,
         minRevision,
+        ...(headerAudiences && { headerAudiences }),
       },
       partition: partitionOf(input.sessionId),
       deadlineMs: Math.min(options.deadlineMs, synchronizer.boundMs / 2),
@@ -404,12 +434,12 @@ export class Validator {
         sendState.request = cache.beginValidation(input.sessionId, instantOf(this.#clock));
       },
       // The caller has given up, but the response can still serve the next one from the cache.
-      onLate: (lateReply) => this.#onResponse(input, sendState, lateReply),
+      onLate: onResponse,
     }).then(
       (response) => {
         this.#flights.recordEnd(sendState);
         try {
-          return this.#onResponse(input, sendState, response);
+          return onResponse(response);
         } catch (thrown) {
           // A response that cannot be processed must give `unavailable`, not a rejection.
           return { error: toSessionAuthorityError(thrown) };
@@ -447,10 +477,10 @@ export class Validator {
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
   #onResponse(
     input: Pick<ValidationInput, "tenantId" | "digest" | "followed" | "isDelegated">,
-    { request }: Pick<SendState, "request">,
-    response: ValidationReply,
+    { request, headerAudiences: audiences, isMiss }: SentRequest,
+    response: ValidateReply,
   ): RequestAndReply {
-    const { cache, counters, options } = this.#context;
+    const { cache, counters, options, prefetch } = this.#context;
     const { tenantId = "", digest, followed } = input;
     const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
     if (request === undefined)
@@ -461,8 +491,19 @@ export class Validator {
       restrictToTenants(response, allowedTenantIds ?? [tenantId]),
     );
     passProofOn(cache.findById(request.sessionId)?.snapshot.session, reply);
-    const notCachedReason = cache.cacheResponse(request, { digest, reply }, instantOf(this.#clock));
+    const now = instantOf(this.#clock);
+    const notCachedReason = cache.cacheResponse(request, { digest, reply }, now);
     if (notCachedReason !== undefined) countOne(counters.fillsRefused, notCachedReason);
+    if (isMiss && !input.isDelegated && reply.outcome === "valid") prefetch.recordMiss();
+    const { delegations } = response;
+    if (audiences !== undefined && delegations !== undefined) {
+      const verdict = cache.checkResponse(request, reply, now);
+      if (verdict.kind === "accept")
+        prefetch.store(
+          { snapshot: verdict.snapshot, sentAt: request.sentAt },
+          { audiences, delegations, isMiss },
+        );
+    }
     this.#context.onResponse(request, reply);
     return { request, reply };
   }

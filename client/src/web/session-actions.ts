@@ -15,7 +15,11 @@ import { ROTATE, SESSION_DATA, UPDATE } from "../mutations/mutation-schemas.ts";
 import { toMap } from "../mutations/session-data.ts";
 import { name } from "../options/option-validators.ts";
 import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
-import { type Requirements, REQUIREMENTS } from "../validation/validate-options.ts";
+import {
+  PRESENTED_TOKEN,
+  type Requirements,
+  REQUIREMENTS,
+} from "../validation/validate-options.ts";
 import type { Validation } from "../validation/validation.ts";
 import { withChanges } from "./attribute-changes.ts";
 import { Baseline, type BaselineSource } from "./baseline.ts";
@@ -306,10 +310,10 @@ export class SessionActions<Native> implements RequestSession {
 
   async #write(session: Session, options: UpdateOptions): Promise<UpdatedSession> {
     const state = this.#state;
-    const updated = await state.sessions.update(session.sessionId, {
-      invalidateCaches: "any-change",
-      ...options,
-    });
+    const changes: UpdateOptions = { invalidateCaches: "any-change", ...options };
+    // It is not enumerable, so that a wrapper of the client cannot log the token.
+    Object.defineProperty(changes, PRESENTED_TOKEN, { value: state.token });
+    const updated = await state.sessions.update(session.sessionId, changes);
     this.#recordRead(session, updated.session);
     state.validation = validationOf(updated.session);
     state.cookies?.recordUpdate(updated.session);

@@ -750,8 +750,20 @@ export interface ValidateSessionRequest {
    * token, and so also after a periodic rotation. A proof that cannot be verified is ignored.
    */
   tokenProof: string | undefined;
+  /**
+   * Asks for `delegations` in the response, to save the DelegateSession calls that would follow. At
+   * most 4. It is not allowed in a batch.
+   */
+  headerAudiences: Audience[];
 }
 export const ValidateSessionRequest = messages.ValidateSessionRequest as MessageFns<ValidateSessionRequest>;
+
+/** The callers that may validate one delegation token. */
+export interface Audience {
+  /** 1 to 16 caller names. */
+  callers: string[];
+}
+export const Audience = messages.Audience as MessageFns<Audience>;
 
 /** The result of validating one token. */
 export interface ValidateSessionResponse {
@@ -830,6 +842,12 @@ export interface ValidateSessionResponse {
    * caller has the `issuer` role and the authority has a signing key. It is useless without `token`.
    */
   tokenProof: string | undefined;
+  /**
+   * For each of `header_audiences` in order, the response of DelegateSession with `for_header` and
+   * `wants_signed_session`. It has no outcome if that call would have failed. The list is empty
+   * unless the request's `token` is VALID without a proof, and the caller has the `issuer` role.
+   */
+  delegations: DelegateSessionResponse[];
 }
 export const ValidateSessionResponse = messages.ValidateSessionResponse as MessageFns<ValidateSessionResponse>;
 
@@ -874,6 +892,8 @@ export interface DelegateSessionResponse {
   delegationKey: string | undefined;
   /** Set if the request asked for it, `delegation.signed_sessions` is on, and it could be made. */
   signedSession: SignedSession | undefined;
+  /** Why there is no `signed_session`, if repeating the call would not change that. */
+  omission: SignedSessionOmission;
 }
 export const DelegateSessionResponse = messages.DelegateSessionResponse as MessageFns<DelegateSessionResponse>;
 
@@ -883,7 +903,7 @@ export const DelegateSessionResponse = messages.DelegateSessionResponse as Messa
  */
 export interface SignedSession {
   /**
-   * The signed and encrypted session, in at most 2,048 characters. Send it with its token, in the
+   * The signed and encrypted session, in at most 4,096 characters. Send it with its token, in the
    * header `coatcheck-signed-session`.
    */
   value: string;
@@ -1463,6 +1483,13 @@ export interface UpdateSessionRequest {
    * ends. Normally leave it unset. A retry need not repeat it.
    */
   writeEvent: boolean | undefined;
+  /**
+   * Asks for `delegations` in the response's `validation`, as in ValidateSessionRequest. It never
+   * affects the update.
+   */
+  headerAudiences: Audience[];
+  /** The token whose digest is `token_sha256`. Without it, `header_audiences` is ignored. */
+  token: string | undefined;
 }
 export const UpdateSessionRequest = messages.UpdateSessionRequest as MessageFns<UpdateSessionRequest>;
 
@@ -2017,6 +2044,9 @@ export { Propagation };
 
 import { TouchMode } from "./messages.ts";
 export { TouchMode };
+
+import { SignedSessionOmission } from "./messages.ts";
+export { SignedSessionOmission };
 
 import { ImportOutcome } from "./messages.ts";
 export { ImportOutcome };

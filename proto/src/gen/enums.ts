@@ -81,6 +81,13 @@ export const TouchMode: typeof contract.TouchMode = {
   PEEK: 2,
 };
 
+export type SignedSessionOmission = contract.SignedSessionOmission;
+export const SignedSessionOmission: typeof contract.SignedSessionOmission = {
+  UNSPECIFIED: 0,
+  TOO_LONG: 1,
+  NO_RECIPIENT: 2,
+};
+
 export type ImportOutcome = contract.ImportOutcome;
 export const ImportOutcome: typeof contract.ImportOutcome = {
   UNSPECIFIED: 0,

@@ -9757,6 +9757,24 @@ export namespace TouchMode {
   export type PEEK = typeof TouchMode.PEEK;
 }
 
+/** A lasting reason why a header token has no signed session. */
+export const SignedSessionOmission = {
+  /** UNSPECIFIED - There is no such reason. */
+  UNSPECIFIED: 0,
+  /** TOO_LONG - The session is too large. */
+  TOO_LONG: 1,
+  /** NO_RECIPIENT - No caller in the audience may validate the token. */
+  NO_RECIPIENT: 2,
+} as const;
+
+export type SignedSessionOmission = typeof SignedSessionOmission[keyof typeof SignedSessionOmission];
+
+export namespace SignedSessionOmission {
+  export type UNSPECIFIED = typeof SignedSessionOmission.UNSPECIFIED;
+  export type TOO_LONG = typeof SignedSessionOmission.TOO_LONG;
+  export type NO_RECIPIENT = typeof SignedSessionOmission.NO_RECIPIENT;
+}
+
 /** The result of importing one session. */
 export const ImportOutcome = {
   /** UNSPECIFIED - The item failed; see its `error`. */
@@ -10162,7 +10180,20 @@ export interface ValidateSessionRequest {
    * The `token_proof` of an earlier response for `token`, which is then validated like a delegation
    * token, and so also after a periodic rotation. A proof that cannot be verified is ignored.
    */
-  tokenProof?: string | undefined;
+  tokenProof?:
+    | string
+    | undefined;
+  /**
+   * Asks for `delegations` in the response, to save the DelegateSession calls that would follow. At
+   * most 4. It is not allowed in a batch.
+   */
+  headerAudiences?: Audience[] | undefined;
+}
+
+/** The callers that may validate one delegation token. */
+export interface Audience {
+  /** 1 to 16 caller names. */
+  callers?: string[] | undefined;
 }
 
 /** The result of validating one token. */
@@ -10273,7 +10304,15 @@ export interface ValidateSessionResponse {
    * Proves that `token` was VALID for this caller. It is set if the request has `wants_proof`, the
    * caller has the `issuer` role and the authority has a signing key. It is useless without `token`.
    */
-  tokenProof?: string | undefined;
+  tokenProof?:
+    | string
+    | undefined;
+  /**
+   * For each of `header_audiences` in order, the response of DelegateSession with `for_header` and
+   * `wants_signed_session`. It has no outcome if that call would have failed. The list is empty
+   * unless the request's `token` is VALID without a proof, and the caller has the `issuer` role.
+   */
+  delegations?: DelegateSessionResponse[] | undefined;
 }
 
 /** The session to delegate, and the terms. */
@@ -10339,7 +10378,11 @@ export interface DelegateSessionResponse {
     | string
     | undefined;
   /** Set if the request asked for it, `delegation.signed_sessions` is on, and it could be made. */
-  signedSession?: SignedSession | undefined;
+  signedSession?:
+    | SignedSession
+    | undefined;
+  /** Why there is no `signed_session`, if repeating the call would not change that. */
+  omission?: SignedSessionOmission | undefined;
 }
 
 /**
@@ -10348,7 +10391,7 @@ export interface DelegateSessionResponse {
  */
 export interface SignedSession {
   /**
-   * The signed and encrypted session, in at most 2,048 characters. Send it with its token, in the
+   * The signed and encrypted session, in at most 4,096 characters. Send it with its token, in the
    * header `coatcheck-signed-session`.
    */
   value?:
@@ -11071,7 +11114,18 @@ export interface UpdateSessionRequest {
    * attributes is no reason for an event, so caches can serve the old ones until their `valid_for`
    * ends. Normally leave it unset. A retry need not repeat it.
    */
-  writeEvent?: boolean | undefined;
+  writeEvent?:
+    | boolean
+    | undefined;
+  /**
+   * Asks for `delegations` in the response's `validation`, as in ValidateSessionRequest. It never
+   * affects the update.
+   */
+  headerAudiences?:
+    | Audience[]
+    | undefined;
+  /** The token whose digest is `token_sha256`. Without it, `header_audiences` is ignored. */
+  token?: string | undefined;
 }
 
 export interface UpdateSessionRequest_SetEntry {
@@ -13188,6 +13242,7 @@ function createBaseValidateSessionRequest(): ValidateSessionRequest {
     delegationToken: "",
     wantsProof: undefined,
     tokenProof: undefined,
+    headerAudiences: [],
   };
 }
 
@@ -13230,6 +13285,11 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     }
     if (message.tokenProof !== undefined) {
       writer.uint32(98).string(message.tokenProof);
+    }
+    if (message.headerAudiences !== undefined && message.headerAudiences.length !== 0) {
+      for (const v of message.headerAudiences) {
+        Audience.encode(v!, writer.uint32(106).fork()).join();
+      }
     }
     return writer;
   },
@@ -13346,6 +13406,17 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
             message.tokenProof = reader.string();
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            const el = Audience.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.headerAudiences!.push(el);
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13385,6 +13456,67 @@ export const ValidateSessionRequest: MessageFns<ValidateSessionRequest> = {
     message.delegationToken = object.delegationToken ?? "";
     message.wantsProof = object.wantsProof ?? undefined;
     message.tokenProof = object.tokenProof ?? undefined;
+    message.headerAudiences = object.headerAudiences?.map((e) => Audience.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAudience(): Audience {
+  return { callers: [] };
+}
+
+export const Audience: MessageFns<Audience> = {
+  encode(message: Audience, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.callers !== undefined && message.callers.length !== 0) {
+      for (const v of message.callers) {
+        writer.uint32(10).string(v!);
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Audience {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAudience();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = reader.string();
+            if (el !== undefined) {
+              message.callers!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Audience>): Audience {
+    return Audience.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Audience>): Audience {
+    const message = createBaseAudience();
+    message.callers = object.callers?.map((e) => e) || [];
     return message;
   },
 };
@@ -13408,6 +13540,7 @@ function createBaseValidateSessionResponse(): ValidateSessionResponse {
     touchDueIn: undefined,
     delegationKey: undefined,
     tokenProof: undefined,
+    delegations: [],
   };
 }
 
@@ -13465,6 +13598,11 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
     }
     if (message.tokenProof !== undefined) {
       writer.uint32(138).string(message.tokenProof);
+    }
+    if (message.delegations !== undefined && message.delegations.length !== 0) {
+      for (const v of message.delegations) {
+        DelegateSessionResponse.encode(v!, writer.uint32(146).fork()).join();
+      }
     }
     return writer;
   },
@@ -13621,6 +13759,17 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
             message.tokenProof = reader.string();
             continue;
           }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            const el = DelegateSessionResponse.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.delegations!.push(el);
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13675,6 +13824,7 @@ export const ValidateSessionResponse: MessageFns<ValidateSessionResponse> = {
       : undefined;
     message.delegationKey = object.delegationKey ?? undefined;
     message.tokenProof = object.tokenProof ?? undefined;
+    message.delegations = object.delegations?.map((e) => DelegateSessionResponse.fromPartial(e)) || [];
     return message;
   },
 };
@@ -13830,6 +13980,7 @@ function createBaseDelegateSessionResponse(): DelegateSessionResponse {
     renewIn: undefined,
     delegationKey: undefined,
     signedSession: undefined,
+    omission: 0,
   };
 }
 
@@ -13855,6 +14006,9 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
     }
     if (message.signedSession !== undefined) {
       SignedSession.encode(message.signedSession, writer.uint32(58).fork()).join();
+    }
+    if (message.omission !== undefined && message.omission !== 0) {
+      writer.uint32(64).int32(message.omission);
     }
     return writer;
   },
@@ -13928,6 +14082,14 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
             message.signedSession = SignedSession.decode(reader, reader.uint32());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.omission = reader.int32() as any;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13960,6 +14122,7 @@ export const DelegateSessionResponse: MessageFns<DelegateSessionResponse> = {
     message.signedSession = (object.signedSession !== undefined && object.signedSession !== null)
       ? SignedSession.fromPartial(object.signedSession)
       : undefined;
+    message.omission = object.omission ?? 0;
     return message;
   },
 };
@@ -17701,6 +17864,8 @@ function createBaseUpdateSessionRequest(): UpdateSessionRequest {
     tokenSha256: Buffer.alloc(0),
     baseVersion: undefined,
     writeEvent: undefined,
+    headerAudiences: [],
+    token: undefined,
   };
 }
 
@@ -17760,6 +17925,14 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     }
     if (message.writeEvent !== undefined) {
       writer.uint32(120).bool(message.writeEvent);
+    }
+    if (message.headerAudiences !== undefined && message.headerAudiences.length !== 0) {
+      for (const v of message.headerAudiences) {
+        Audience.encode(v!, writer.uint32(130).fork()).join();
+      }
+    }
+    if (message.token !== undefined) {
+      writer.uint32(138).string(message.token);
     }
     return writer;
   },
@@ -17909,6 +18082,25 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
             message.writeEvent = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            const el = Audience.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.headerAudiences!.push(el);
+            }
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.token = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -17963,6 +18155,8 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
       ? BigInt(object.baseVersion)
       : undefined;
     message.writeEvent = object.writeEvent ?? undefined;
+    message.headerAudiences = object.headerAudiences?.map((e) => Audience.fromPartial(e)) || [];
+    message.token = object.token ?? undefined;
     return message;
   },
 };

@@ -80,7 +80,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["result"],
     meaning:
-      "Exchanges for a header token while `delegation.signed_sessions` is on. The result is `signed`, or why the token came alone: `too-long`, `no-recipient`, `caching-stopped` or `failed`",
+      "Header tokens that exchanges, validations and updates have issued while `delegation.signed_sessions` is on. The result is `signed`, or why the token came alone: `too-long`, `no-recipient`, `caching-stopped` or `failed`",
     read: ({ signedSessions }) => byLabel(new Map([["signed", 0], ...signedSessions])),
   },
   {

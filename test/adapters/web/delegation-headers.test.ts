@@ -89,11 +89,12 @@ describe("forty users, a gateway and three instances of a service", () => {
 
   it("make no call for 120 clicks with warm caches", async () => {
     const { calls, clickThrice } = await startFleet();
-    expect(await calls()).toBe(40 * 5);
+    // Each process validates each user once, and only the first ten users need an exchange.
+    expect(await calls()).toBe(40 * 4 + 10);
 
     await clickThrice();
 
-    expect(await calls()).toBe(40 * 5);
+    expect(await calls()).toBe(40 * 4 + 10);
   });
 
   it.each([20_000, 125_000])("are served in an outage after %i ms on a page", async (pauseMs) => {

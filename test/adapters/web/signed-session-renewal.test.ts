@@ -2,7 +2,7 @@
 
 import { resolveOptions } from "#client/options/client-options.ts";
 import { openNetwork } from "#client/test-time/network.ts";
-import type { DelegateReply } from "#client/transport/transport.ts";
+import type { DelegateReply, OutgoingValidation } from "#client/transport/transport.ts";
 import { SessionAuthorityError } from "@coatcheck/client";
 import { delegationHeaders } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
@@ -27,6 +27,12 @@ async function start(gateOptions = {}, clientOptions = {}) {
     resolveOptions({ ...names, clock, target: authority.address, credentials: "plaintext" }),
   );
   const delegate = transport.delegate.bind(transport);
+  // An instance of 0.5.0 ignores this field, so that only exchanges return tokens.
+  const stream = transport.streamValidation!;
+  Object.assign(transport, {
+    streamValidation: (outgoing: OutgoingValidation) =>
+      stream({ ...outgoing, call: { ...outgoing.call, headerAudiences: undefined } }),
+  });
   const state: { count: number; exchange: Exchange } = { count: 0, exchange: (real) => real() };
   const pending: Promise<unknown>[] = [];
   transport.delegate = (...given) => {
@@ -51,6 +57,13 @@ async function start(gateOptions = {}, clientOptions = {}) {
     await gateway.update(sessionId, { set, invalidateCaches: true });
     await clock.advance(1_500);
   }
+  async function browse(seconds: number) {
+    for (let second = 0; second < seconds; second += 5) {
+      await signed();
+      await Promise.allSettled(pending);
+      await clock.advance(5_000);
+    }
+  }
   const first = await signed();
   return {
     ...started,
@@ -59,6 +72,7 @@ async function start(gateOptions = {}, clientOptions = {}) {
     state,
     signed,
     change,
+    browse,
     first,
     settle: () => Promise.allSettled(pending),
   };
@@ -132,7 +146,7 @@ describe("a gateway", () => {
 
   it("waits for no further exchange for a session that has become too large", async () => {
     const { signed, change, state, gateway, session } = await start();
-    await gateway.update(session.sessionId, { set: { notes: "x".repeat(2_000) } });
+    await gateway.update(session.sessionId, { set: { notes: "x".repeat(4_000) } });
 
     for (let count = 0; count < 3; count += 1) {
       await change();
@@ -142,22 +156,31 @@ describe("a gateway", () => {
     expect(state.count).toBe(2);
   });
 
-  it("asks again in the background, ever more rarely, until a large session has shrunk", async () => {
-    const { signed, change, state, gateway, session, clock, settle } = await start();
-    await gateway.update(session.sessionId, { set: { notes: "x".repeat(2_000) } });
+  it("asks again for a large session only when it has shrunk", async () => {
+    const { signed, change, state, gateway, session, browse } = await start();
+    await gateway.update(session.sessionId, { set: { notes: "x".repeat(4_000) } });
     await change();
-    async function browse(seconds: number) {
-      for (let second = 0; second < seconds; second += 5) {
-        await signed();
-        await settle();
-        await clock.advance(5_000);
-      }
-    }
+
+    await browse(100);
+    await change();
+    await browse(100);
+    expect(state.count).toBe(1 + 1);
+    await gateway.update(session.sessionId, { remove: ["notes"] });
+    await browse(10);
+
+    expect(await signed()).toMatch(/^ccs1_/);
+    expect(state.count).toBe(1 + 2);
+  });
+
+  it("asks again ever more rarely if the authority names no lasting cause", async () => {
+    const { signed, change, state, browse } = await start();
+    state.exchange = async (real) => ({ ...(await real()), signedSession: undefined });
+    await change();
 
     // The exchanges are at 0, 10, 30 and 70 s, and the next at 150 s.
     await browse(100);
     expect(state.count).toBe(1 + 4);
-    await gateway.update(session.sessionId, { remove: ["notes"] });
+    state.exchange = (real) => real();
     await browse(55);
 
     expect(await signed()).toMatch(/^ccs1_/);

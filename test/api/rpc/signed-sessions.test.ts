@@ -3,6 +3,7 @@
 import { createPublicKey, createSecretKey, hash } from "node:crypto";
 
 import {
+  BatchValidateSessionsRequest,
   DelegateSessionRequest,
   type DelegateSessionResponse,
   SetIncidentModeRequest,
@@ -266,5 +267,86 @@ describe("a Sync", () => {
     const refused = sync("orders", { signedSessionKeysId: "x".repeat(65) });
 
     await expect(refused).rejects.toThrow("signed_session_keys_id");
+  });
+});
+
+describe("a validation's header tokens", () => {
+  const ORDERS = { callers: ["orders"] };
+
+  it("are those of DelegateSession, with the session after the validation's touch", async () => {
+    const { as, token, exchange, open, clock } = await start();
+    await clock.advance(20 * 60_000);
+
+    const { delegations } = await as("gateway").validate(token.reveal(), {
+      headerAudiences: [ORDERS],
+    });
+
+    const exchanged = await exchange();
+    expect(delegations).toEqual([
+      { ...exchanged, signedSession: { ...exchanged.signedSession, value: expect.any(String) } },
+    ]);
+    expect(await open("orders", delegations[0]!)).toEqual(await open("orders", exchanged));
+  });
+
+  it("are missing from a rejection", async () => {
+    const { as, token } = await start();
+
+    const response = await as("gateway").validate(token.reveal(), {
+      headerAudiences: [ORDERS],
+      binding: { userAgent: "curl", ipAddress: "", deviceId: "" },
+    });
+
+    expect([response.session, response.delegations]).toEqual([undefined, []]);
+  });
+
+  it.each([
+    [Array.from({ length: 5 }, () => ORDERS), '"header_audiences": it must be a list of at most 4'],
+    [[{ callers: [] }], '"header_audiences.callers": it must be 1 to 16 caller names'],
+  ])("are bounded", async (headerAudiences, message) => {
+    const { as, token } = await start();
+
+    await expect(as("gateway").validate(token.reveal(), { headerAudiences })).rejects.toThrow(
+      message,
+    );
+  });
+
+  it("are refused in a batch", async () => {
+    const { as, token, session } = await start();
+    const { client } = as("gateway");
+    const item = { tenantId: session.tenantId, token: token.reveal(), headerAudiences: [ORDERS] };
+
+    const { items } = await invoke(
+      client.batchValidateSessions.bind(client),
+      BatchValidateSessionsRequest.create({ items: [item] }),
+    );
+
+    expect(items).toMatchObject([
+      { result: { value: { message: expect.stringContaining("it must be empty in a batch") } } },
+    ]);
+  });
+});
+
+describe("a session that is too large for a signed session", () => {
+  it("is logged once for each tenant", async () => {
+    const log = new CollectedLog();
+    const authority = await deployment.startAuthority({ log, configuration: configuration() });
+    const client = deployment.sdk(authority, {
+      serviceKey: ALL.gateway.key,
+      tenantId: undefined,
+      tenantIds: ["acme", "globex"],
+    });
+    const api = deployment.api(authority, { serviceKey: ALL.gateway.key });
+
+    for (const tenantId of ["acme", "globex", "acme"]) {
+      const attributes = { notes: "x".repeat(4_000) };
+      const { token } = await client.tenant(tenantId).create({ ...ADA, attributes });
+      await api.validate(token.reveal(), { tenantId, headerAudiences: [{ callers: ["orders"] }] });
+    }
+
+    const warnings = log.entries.filter(({ message }) => message.includes("too large"));
+    expect(warnings).toMatchObject([
+      { level: "warn", fields: { tenant: "acme" } },
+      { level: "warn", fields: { tenant: "globex" } },
+    ]);
   });
 });

@@ -11,6 +11,10 @@
  * - `stop-caching`: Turns incident mode on.
  * - `exchange CALLER… [unwanted] [no-header]`: Exchanges the session's token for this audience.
  *   The flags omit `wants_signed_session` and `for_header`.
+ * - `validate CALLER… [as=] [by=]`: Validates the session, and asks for a header token for each of
+ *   these audiences of one caller. `as=` defaults to `gateway`. `by=` is `token` (the default),
+ *   `id`, `proof`, or `delegation` for the last token.
+ * - `update CALLER… [by=]`: The same for an update, with `token`, `digest` or `other-token`.
  * - `sync CALLER`: Sends a Sync with the id of the caller's keys, and prints those that it receives.
  *   Keys are numbered in the order of their first delivery.
  * - `read CALLER`: Opens the last signed session with the caller's keys.
@@ -23,8 +27,12 @@ import {
   type DelegateSessionResponse,
   SetIncidentModeRequest,
   type SignedSessionKeys,
+  SignedSessionOmission,
   SyncRevocationsRequest,
+  TouchMode,
+  UpdateSessionRequest,
   ValidateSessionResponse,
+  ValidationOutcome,
 } from "@coatcheck/proto";
 import { openSignedSession, recipientOf } from "@coatcheck/proto/internal/signed-session";
 import { ManualClock, startTestAuthority } from "@coatcheck/server/testing";
@@ -57,6 +65,8 @@ export class AuthorityRunner {
       attribute: (directive) => this.#setAttribute(directive),
       "stop-caching": () => this.#stopCaching(),
       exchange: (directive) => this.#exchange(directive),
+      validate: (directive) => this.#validate(directive),
+      update: (directive) => this.#update(directive),
       sync: (directive) => this.#sync(directive.next("a caller")),
       read: (directive) => this.#read(directive.next("a caller")),
     };
@@ -132,12 +142,45 @@ export class AuthorityRunner {
       audience: [...directive.rest()],
     });
     this.#exchanged = await invoke(client.delegateSession.bind(client), request);
-    const { delegationToken, signedSession } = this.#exchanged;
-    if (delegationToken === "") return ["no token"];
+    return [showDelegation(this.#exchanged)];
+  }
+
+  async #validate(directive: Directive): Promise<Output> {
+    const api = await this.#api(directive.option("as") ?? GATEWAY.name);
+    const { token, session } = await this.#instance;
+    const own = token.reveal();
+    const { tokenFamily, tokenProof } = await api.validate(own, { wantsProof: true });
+    const credential = {
+      token: { token: own },
+      id: { followed: { sessionId: session.sessionId, tokenFamily }, touch: TouchMode.PEEK },
+      proof: { token: own, tokenProof },
+      delegation: { delegationToken: this.#exchanged?.delegationToken ?? "" },
+    }[directive.option("by") ?? "token"];
+    const headerAudiences = directive.rest().map((name) => ({ callers: [name] }));
+    return this.#showValidation(await api.validate("", { ...credential, headerAudiences }));
+  }
+
+  async #update(directive: Directive): Promise<Output> {
+    const { client } = await this.#api(GATEWAY.name);
+    const { token, session, gateway } = await this.#instance;
+    const other = await gateway.create({ subject: "grace" });
+    const presented = { token, "other-token": other.token }[directive.option("by") ?? "token"];
+    const request = UpdateSessionRequest.create({
+      sessionId: session.sessionId,
+      set: new Map([["cart", other.session.sessionId]]),
+      tokenSha256: hash("sha256", token.reveal(), "buffer"),
+      token: presented?.reveal(),
+      headerAudiences: directive.rest().map((name) => ({ callers: [name] })),
+    });
+    const { validation } = await invoke(client.updateSession.bind(client), request);
+    return validation === undefined ? ["no validation"] : this.#showValidation(validation);
+  }
+
+  #showValidation({ outcome, delegations }: ValidateSessionResponse): Output {
+    this.#exchanged = delegations.at(-1) ?? this.#exchanged;
     return [
-      signedSession
-        ? `a token and a signed session of version ${signedSession.version}`
-        : "a token alone",
+      outcome === ValidationOutcome.VALID ? "valid" : "rejected",
+      ...delegations.map(showDelegation),
     ];
   }
 
@@ -207,6 +250,19 @@ async function startInstance(configuration: object) {
   );
   const gateway = deployment.sdk(authority, { clock, serviceKey: GATEWAY.key });
   return { file, authority, gateway, ...(await gateway.create(ADA)) };
+}
+
+function showDelegation({
+  delegationToken,
+  signedSession,
+  omission,
+}: DelegateSessionResponse): string {
+  if (delegationToken === "") return "no token";
+  if (signedSession) return `a token and a signed session of version ${signedSession.version}`;
+  if (omission === SignedSessionOmission.TOO_LONG) return "a token alone: too long";
+  return omission === SignedSessionOmission.NO_RECIPIENT
+    ? "a token alone: no recipient"
+    : "a token alone";
 }
 
 function numberOf(key: Uint8Array, seen: string[]): number {

@@ -74,7 +74,10 @@ export class CallLog {
     const asks = `asks about ${this.#sessions.nameOf(sessionIdOf(call))}${family}${showTenant(call)}`;
     const min = call.minRevision === undefined ? "" : ` at ${showPosition(call.minRevision)}`;
     const use = call.touch ? "a use" : "no use";
-    return `${asks}${min}, ${use}, within ${showTime(options.deadlineMs)}`;
+    const tokens = call.headerAudiences
+      ? `, with tokens for ${call.headerAudiences.join(" and ")}`
+      : "";
+    return `${asks}${min}, ${use}, within ${showTime(options.deadlineMs)}${tokens}`;
   }
 
   #showReport({ refusals, omitted, counts }: ReportCall): readonly string[] {

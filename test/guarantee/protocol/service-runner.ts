@@ -34,10 +34,14 @@
  * - `validate C NAME delegated= [signed=] [hint=] [max-auth-age=]`: Presents the named delegation
  *   token, and a signed session. An unknown name in `signed=` is presented as it is.
  * - `signed-counts`: Prints how many signed sessions the client has used and ignored.
- * - `delegate C NAME [stale=]`: Asks for a header token and its signed session, as an adapter does.
- * - `answer-exchange [revoked] [alone] [as-of=] [version=] [valid-for=]`, `fail-exchange REASON`:
- *   Complete the oldest pending exchange. The nth response has the token `dn`, which lasts an hour
- *   and is due for renewal after 30 minutes, and the signed session `sn` unless it is `alone`.
+ * - `delegate C NAME [stale=] [audience=]`: Asks for a header token and its signed session, as an
+ *   adapter does. The audience defaults to `orders`.
+ * - `answer-exchange [revoked] [alone] [omission=] [streamed] [as-of=] [version=] [valid-for=]`,
+ *   `fail-exchange REASON`: Complete the oldest pending exchange. The nth response has the token
+ *   `dn`, which lasts an hour and is due for renewal after 30 minutes, and the signed session `sn`
+ *   unless it is `alone`. A `streamed` exchange was no DelegateSession call of its own.
+ * - `answer NAME … [tokens] [bytes=]`: With `tokens`, the response has such a token for each
+ *   audience of the request. `bytes=` is the size of the session's attributes.
  */
 
 import type { FailureReason } from "#client/base/errors.ts";
@@ -61,7 +65,7 @@ import {
   SessionTable,
   STORE_START_MS,
 } from "./client-messages.ts";
-import { type Directive, parseTime, showTime } from "./notation.ts";
+import { type Directive, parseRevision, parseTime, showTime } from "./notation.ts";
 import { CallLog, showValidation } from "./service-output.ts";
 import { delegationTokenOf, SigningTransport } from "./signing-transport.ts";
 
@@ -229,7 +233,10 @@ export class ServiceRunner {
       isStale: false,
       admitted: undefined,
     };
-    const options = { audience: ["orders"], [ADAPTER_REQUEST]: request };
+    const options = {
+      audience: [directive.option("audience") ?? "orders"],
+      [ADAPTER_REQUEST]: request,
+    };
     this.#client.delegate(this.#tokenOf(directive), options).then(
       (result) => {
         const signed =
@@ -246,11 +253,16 @@ export class ServiceRunner {
   }
 
   #answer(directive: Directive): Output {
-    const name = directive.next("the session");
-    const request = this.#calls.takeValidation(this.#sessions.find(name).sessionId);
-    request.reply.resolve(
-      parseValidationReply(directive, this.#sessions.find(name), this.#sessions),
-    );
+    const session = this.#sessions.find(directive.next("the session"));
+    const { call, reply } = this.#calls.takeValidation(session.sessionId);
+    const audiences = directive.has("tokens") ? call.headerAudiences : undefined;
+    const bytes = directive.count("bytes");
+    const attributes =
+      bytes === undefined ? session.attributes : new Map([["", "x".repeat(bytes)]]);
+    const response = parseValidationReply(directive, { ...session, attributes }, this.#sessions);
+    const { asOf = parseRevision("0"), validForMs, session: { version } = session } = response;
+    const delegations = audiences?.map(() => this.#transport.issue({ asOf, version, validForMs }));
+    reply.resolve({ ...response, ...(delegations && { delegations }) });
     return [];
   }
 

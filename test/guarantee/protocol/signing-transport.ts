@@ -7,6 +7,7 @@ import type {
   CallOptions,
   DelegateCall,
   DelegateReply,
+  SignedSessionReply,
   SyncCall,
 } from "#client/transport/transport.ts";
 import type { Clock } from "#server/base/clock.ts";
@@ -111,22 +112,32 @@ export class SigningTransport extends FakeTransport {
     return await exchange.promise;
   }
 
-  /** Runs `answer-exchange`. The nth response has the token `dn` and the signed session `sn`. */
+  /** Runs `answer-exchange`. */
   answerExchange(directive: Directive): void {
-    this.#exchangeCount += 1;
-    const signedSession = {
-      value: new Token(`s${this.#exchangeCount}`),
+    const reply = this.issue({
       asOf: directive.revision("as-of") ?? parseRevision("0"),
       version: directive.count("version") ?? 1,
       validForMs: directive.time("valid-for") ?? VALID_FOR_MS,
-    };
+    });
+    const omission = directive.option("omission") as DelegateReply["omission"];
     this.#takeExchange(directive).resolve({
-      outcome: directive.has("revoked") ? "revoked" : "valid",
+      ...reply,
+      ...(directive.has("revoked") && { outcome: "revoked" }),
+      ...(directive.has("alone") && { signedSession: undefined, omission }),
+      isStreamed: directive.has("streamed"),
+    });
+  }
+
+  /** Returns the nth token, `dn`, with the signed session `sn`. */
+  issue(signed: Omit<SignedSessionReply, "value">): DelegateReply {
+    this.#exchangeCount += 1;
+    return {
+      outcome: "valid",
       ended: undefined,
       token: `d${this.#exchangeCount}`,
       ...{ validForMs: HOUR_MS, renewInMs: HOUR_MS / 2, delegationKey: "k" },
-      signedSession: directive.has("alone") ? undefined : signedSession,
-    });
+      signedSession: { ...signed, value: new Token(`s${this.#exchangeCount}`) },
+    };
   }
 
   failExchange(directive: Directive, error: Error): void {

@@ -85,6 +85,8 @@ class Batch {
     items.forEach((item, index) => {
       try {
         if (item.anyTenant !== undefined) throw invalidField("any_tenant", "unset in a batch");
+        if (item.headerAudiences.length > 0)
+          throw invalidField("header_audiences", "empty in a batch");
         requireTenant(this.#call.caller, item.tenantId);
         const command = parseValidateRequest(item);
         if (command === undefined) {

@@ -3,6 +3,7 @@ import { crc32 } from "node:zlib";
 
 import { formatDuration } from "../../base/duration.ts";
 import type { Log } from "../../base/log.ts";
+import { WarnOnce } from "../../base/warn-once.ts";
 import { RpcError } from "../../calls/status.ts";
 import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
 import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.ts";
@@ -72,11 +73,12 @@ export class DelegationSigner {
   readonly #context: SignerContext;
   /** A memory store's sessions end with this process, so its key need not be shared or saved. */
   readonly #memoryKeyring: Keyring | undefined;
-  readonly #warned = new Set<string>();
+  readonly #once: WarnOnce;
 
   constructor(settings: () => SignerSettings, context: SignerContext) {
     this.#settings = settings;
     this.#context = context;
+    this.#once = new WarnOnce(context.log, WARNINGS_MAX);
     if (context.store.kind !== "memory") return;
     const key = generateKeySync("hmac", { length: 256 });
     this.#memoryKeyring = { keys: new Map([["", key]]), writeKey: { id: "", key } };
@@ -147,9 +149,9 @@ export class DelegationSigner {
     if (caller === LOCAL_CALLER || audience.includes(caller.name))
       return { tokenFamily, validForMs, key: keyNameOf(key, caller) };
     this.#context.counters.audienceMisses += 1;
-    this.#warnOnce(
-      "a caller presented a delegation token whose audience omits it; the gateway must name every service of a chain",
+    this.#once.warn(
       { caller: caller.name, audience: audience.join() },
+      "a caller presented a delegation token whose audience omits it; the gateway must name every service of a chain",
     );
     return "not-found";
   }
@@ -183,23 +185,20 @@ export class DelegationSigner {
   #checkAudience(audience: readonly string[]): void {
     const { callers } = this.#settings();
     if (callers === undefined) {
-      this.#warnOnce("no callers are configured, so any client can validate a delegation token");
+      this.#once.warn(
+        {},
+        "no callers are configured, so any client can validate a delegation token",
+      );
       return;
     }
     const unknown = audience.filter((name) => !callers.byName.has(name));
     if (unknown.length === audience.length)
       throw invalidField("audience", "a list with the name of at least one configured caller");
     for (const name of unknown)
-      this.#warnOnce("the audience of a delegation token names an unknown caller", {
-        caller: name,
-      });
-  }
-
-  #warnOnce(message: string, fields: Readonly<Record<string, string>> = {}): void {
-    const id = JSON.stringify(fields);
-    if (this.#warned.has(id) || this.#warned.size >= WARNINGS_MAX) return;
-    this.#warned.add(id);
-    this.#context.log.warn(fields, message);
+      this.#once.warn(
+        { caller: name },
+        "the audience of a delegation token names an unknown caller",
+      );
   }
 }
 

@@ -1,10 +1,15 @@
 import { hash } from "node:crypto";
 
-import type { SignedSession } from "@coatcheck/proto";
+import {
+  type DelegateSessionResponse,
+  type SignedSession,
+  SignedSessionOmission,
+} from "@coatcheck/proto";
 import { sealSignedSession } from "@coatcheck/proto/internal/signed-session";
 
 import { safeStackTrace } from "../../base/error-trace.ts";
 import type { Log } from "../../base/log.ts";
+import { WarnOnce } from "../../base/warn-once.ts";
 import type { CallerDirectory } from "../../configuration/callers/caller-directory.ts";
 import { LOCAL_CALLER, mayAccessTenant } from "../../configuration/callers/caller.ts";
 import type { IncidentTracker } from "../../revocations/log/incident-tracker.ts";
@@ -25,6 +30,7 @@ interface SignerSettings {
 
 /** Bounds the log and the memory, if every failure has another cause. */
 const LOGGED_CAUSES_MAX = 32;
+const LOGGED_TENANTS_MAX = 1_024;
 
 interface SignerContext {
   readonly log: Log;
@@ -35,6 +41,13 @@ interface SignerContext {
 
 /** The reason why a token comes alone. */
 type Omission = "too-long" | "no-recipient" | "caching-stopped" | "failed";
+
+const LASTING_OMISSIONS: Partial<Record<Omission, SignedSessionOmission>> = {
+  "too-long": SignedSessionOmission.TOO_LONG,
+  "no-recipient": SignedSessionOmission.NO_RECIPIENT,
+};
+
+type SigningResult = Partial<Pick<DelegateSessionResponse, "signedSession" | "omission">>;
 
 /** The delegation token that a signed session accompanies. */
 interface SigningTerms {
@@ -48,7 +61,9 @@ export class SessionSigner {
   readonly keyring: SignedSessionKeyring;
   readonly #settings: () => SignerSettings;
   readonly #context: SignerContext;
-  readonly #loggedCauses = new Set<string>();
+  /** A success does not end a failure, which may concern only some sessions. */
+  readonly #oncePerCause: WarnOnce;
+  readonly #oncePerTenant: WarnOnce;
 
   constructor(
     settings: () => SignerSettings,
@@ -58,31 +73,33 @@ export class SessionSigner {
     this.#settings = settings;
     this.keyring = keyring;
     this.#context = context;
+    this.#oncePerCause = new WarnOnce(context.log, LOGGED_CAUSES_MAX);
+    this.#oncePerTenant = new WarnOnce(context.log, LOGGED_TENANTS_MAX);
   }
 
   /** Signs a valid session. It never rejects, because the token also works alone. */
-  async sign(reply: ValidateReply, terms: SigningTerms): Promise<SignedSession | undefined> {
-    if (!this.keyring.isOn()) return undefined;
+  async sign(reply: ValidateReply, terms: SigningTerms): Promise<SigningResult> {
+    if (!this.keyring.isOn()) return {};
     // A missing encryption key must fail only the receivers' validations, as it does without this.
     const result = await this.#sign(reply, terms).catch((error: unknown) => {
-      this.#logOnce(causeOf(error));
+      this.#oncePerCause.warn(
+        { why: causeOf(error) },
+        "could not sign a session, so its receivers validate the delegation token with a call",
+      );
       return "failed" as const;
     });
+    if (result === "too-long") {
+      this.#oncePerTenant.warn(
+        { tenant: terms.tenantId },
+        "a session is too large for a signed session, so each of its receivers calls the authority; move large values into private attributes",
+      );
+    }
     const isSigned = typeof result !== "string";
     const label = isSigned ? "signed" : result;
     const counts = this.#context.counters.signedSessions;
     counts.set(label, (counts.get(label) ?? 0) + 1);
-    return isSigned ? result : undefined;
-  }
-
-  /** Logs each cause once. A success does not end a failure, which may concern only some sessions. */
-  #logOnce(why: string): void {
-    if (this.#loggedCauses.has(why) || this.#loggedCauses.size === LOGGED_CAUSES_MAX) return;
-    this.#loggedCauses.add(why);
-    this.#context.log.warn(
-      { why },
-      "could not sign a session, so its receivers validate the delegation token with a call",
-    );
+    if (isSigned) return { signedSession: result };
+    return { omission: LASTING_OMISSIONS[result] ?? SignedSessionOmission.UNSPECIFIED };
   }
 
   async #sign(

@@ -5,6 +5,7 @@ import { RpcError } from "../../calls/status.ts";
 import { isLeaseWrite } from "../../overload/limits/lease-write.ts";
 import { floorMillis, millisToDuration, toWireRevision } from "../../session/codec/convert.ts";
 import { idleLimitMs } from "../../session/rules/liveness.ts";
+import { tokenDigest } from "../../session/token.ts";
 import {
   encodePrivateData,
   encodeSessionData,
@@ -25,6 +26,7 @@ import { changeAttributes, updatePrivateAttributes } from "./attribute-changes.t
 import { missesSubjectUpdate, NO_VERSION, subjectUpdateConflict } from "./base-version.ts";
 import { isAnonymous } from "./change-quota.ts";
 import { sessionNotFound } from "./get-session.ts";
+import { issueHeaderTokens } from "./issue-delegation.ts";
 import { CONFLICT_ATTEMPTS_MAX, policyNameOf, type SessionContext } from "./session-context.ts";
 
 /** The longest idle timeout that a policy may have. It limits a policy that has none. */
@@ -32,6 +34,14 @@ const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
 
 /** Bounds the size of an event, whose proof has a digest of each key. */
 const PROOF_KEYS_MAX = 32;
+
+/** The constant part of the validation of a session's current token. */
+const VALID = {
+  outcome: "valid",
+  graceLeftMs: undefined,
+  end: undefined,
+  bindingWarnings: [],
+} as const;
 
 /**
  * A subject-wide change also applies to a recoverable or replaced session. It deletes the earlier versions,
@@ -121,7 +131,8 @@ async function change(
     call.check();
     const result = await context.store.update(Object.assign({}, shared, optimistic));
     // Any other result wrote nothing, and only a read can tell the caller why.
-    if (result.kind === "updated") return respond(context, request, { result, sent: optimistic });
+    if (result.kind === "updated")
+      return await respond(context, request, { result, sent: optimistic, call });
   }
   for (let attempt = 1; ; attempt += 1) {
     call.check();
@@ -135,7 +146,7 @@ async function change(
     const sent = changeOf(context, request, record);
     const result = refuseReusedId(await context.store.update({ ...shared, ...sent }));
     if (result.kind !== "version-conflict") {
-      return respond(context, request, { result, sent, before: record });
+      return await respond(context, request, { result, sent, before: record, call });
     }
     if (missesSubjectUpdate(request, Session.decode(record.data))) throw subjectUpdateConflict();
     if (request.expectedVersion !== undefined || attempt === CONFLICT_ATTEMPTS_MAX) {
@@ -280,30 +291,43 @@ function effectOf(request: UpdateSessionRequest): string[] {
   return effect;
 }
 
-function respond(
+/** An update's final attempt, and the record that was read for it, if any. */
+interface Attempt {
+  readonly result: FinalUpdate;
+  readonly sent: Change;
+  readonly before?: SessionRecord;
+  readonly call: ChangeCall;
+}
+
+async function respond(
   context: SessionContext,
   request: UpdateSessionRequest,
-  {
-    result,
-    sent,
-    before,
-  }: { readonly result: FinalUpdate; readonly sent: Change; readonly before?: SessionRecord },
-): UpdateSessionResponse {
+  { result, sent, before, call }: Attempt,
+): Promise<UpdateSessionResponse> {
   switch (result.kind) {
-    case "updated":
+    case "updated": {
       if (
         sent.invalidateCaches ||
         idleLimitMs(result.record) < idleLimitMs(before ?? result.record)
       ) {
         context.counters.countEvents(1);
       }
+      const session = sessionOf(result.record);
+      const validation = validationAfterUpdate(result, context.incidents);
+      const { record, revision, currentToken } = result;
+      if (validation !== undefined && currentToken !== undefined && presentsToken(request)) {
+        const reply = { ...VALID, ...currentToken, record, asOf: revision };
+        const valid = { reply, record, tenantId: session.tenantId, caller: call.caller };
+        validation.delegations = await issueHeaderTokens(context, valid, request.headerAudiences);
+      }
       return {
-        session: sessionOf(result.record),
-        revision: toWireRevision(result.revision),
+        session,
+        revision: toWireRevision(revision),
         privateApplied: changesPrivateAttributes(request),
-        idleTimeout: request.idleTimeout && millisToDuration(result.record.idleTimeoutMs),
-        validation: validationAfterUpdate(result, context.incidents),
+        idleTimeout: request.idleTimeout && millisToDuration(record.idleTimeoutMs),
+        validation,
       };
+    }
     case "superseded":
       // Only update-subject-sessions.ts gets this error, and it continues without these keys.
       throw new RpcError("VERSION_CONFLICT", "A later call has changed some of the keys", {
@@ -320,4 +344,9 @@ function respond(
         },
       );
   }
+}
+
+/** A digest, which anyone who reads Redis knows, must not buy a delegation token (P-175). */
+function presentsToken({ token, tokenSha256 }: UpdateSessionRequest): boolean {
+  return token !== undefined && tokenDigest(token) === tokenSha256.toString("hex");
 }

@@ -1,4 +1,5 @@
 import {
+  type Audience,
   type Revision as WireRevision,
   type ValidateSessionRequest,
   TouchMode,
@@ -21,8 +22,10 @@ import {
   encodeFollowedSessionReply,
   encodeRejection,
   encodeValidateReply,
+  withDelegations,
 } from "../wire/validate-reply.ts";
 import type { Verified } from "./delegation-signer.ts";
+import { issueHeaderTokens } from "./issue-delegation.ts";
 import type { SessionContext } from "./session-context.ts";
 
 /** A store command. With a delegation token, it has no credential until that token is verified. */
@@ -30,6 +33,7 @@ export interface ParsedValidation extends ValidateCommand {
   readonly delegation?: ParsedDelegation;
   readonly wantsProof?: boolean | undefined;
   readonly tokenProof?: string | undefined;
+  readonly headerAudiences: readonly Audience[];
   /** Set once the delegation token or the proof is verified. */
   readonly verified?: Verified;
 }
@@ -75,7 +79,15 @@ export async function validateInStore(
     });
   }
   if (reply.outcome === "binding-mismatch") context.onMismatch(call.origin, command);
-  return countAndEncode(context, command, { reply, caller: call.caller });
+  const { caller } = call;
+  const response = countAndEncode(context, command, { reply, caller });
+  const { headerAudiences } = command;
+  if (headerAudiences.length === 0) return response;
+  const { outcome, record } = reply;
+  // A session id or a delegation token must not buy a new token, so only a digest counts (P-175).
+  if (outcome !== "valid" || record === undefined || command.tokenDigest === "") return response;
+  const session = { reply, record, tenantId, caller };
+  return withDelegations(response, await issueHeaderTokens(context, session, headerAudiences));
 }
 
 /** Checks a token with a genuine proof by its family, and any other token as usual (P-154). */
@@ -204,6 +216,7 @@ function toCommand(
     tokenFamily: credential.tokenFamily,
     wantsProof: request.wantsProof,
     tokenProof: request.tokenProof,
+    headerAudiences: request.headerAudiences,
     tenantId: request.tenantId,
     touch: request.touch !== TouchMode.PEEK,
     audienceClientIds: request.audienceClientIds,

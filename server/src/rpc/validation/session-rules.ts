@@ -170,19 +170,31 @@ export const BEGIN_LOGIN_RULES = rulesOf<BeginLoginRequest>({
   tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
 });
 
+/** Bounds the signatures that one request can ask for. */
+const HEADER_AUDIENCES_MAX = 4;
+const AUDIENCE = "1 to 16 caller names of 1 to 64 characters from A-Z a-z 0-9 _ . -";
+
+function isAudience(names: readonly string[]): boolean {
+  return (
+    names.length > 0 && names.length <= 16 && names.every((name) => /^[\w.-]{1,64}$/.test(name))
+  );
+}
+
+function headerAudiences<
+  Request extends Pick<ValidateSessionRequest, "headerAudiences">,
+>(): RuleTable<Request> {
+  return [
+    itemCount("header_audiences", (req) => req.headerAudiences, HEADER_AUDIENCES_MAX),
+    mustBe("header_audiences.callers", AUDIENCE, (req) =>
+      req.headerAudiences.every(({ callers }) => isAudience(callers)),
+    ),
+  ];
+}
+
 export const DELEGATE_RULES = rulesOf<DelegateSessionRequest>({
   tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
   token: [],
-  audience: [
-    mustBe(
-      "audience",
-      "1 to 16 caller names of 1 to 64 characters from A-Z a-z 0-9 _ . -",
-      ({ audience }) =>
-        audience.length > 0 &&
-        audience.length <= 16 &&
-        audience.every((name) => /^[\w.-]{1,64}$/.test(name)),
-    ),
-  ],
+  audience: [mustBe("audience", AUDIENCE, ({ audience }) => isAudience(audience))],
   lifetime: [duration("lifetime", (req) => req.lifetime)],
   forHeader: [],
   wantsSignedSession: [],
@@ -222,6 +234,7 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     wantsProof: [],
     // A proof that cannot be verified is ignored.
     tokenProof: [],
+    headerAudiences: headerAudiences(),
     touch: [knownEnum("touch", (req) => req.touch, TouchMode)],
     audienceClientIds: [
       itemCount("audience_client_ids", (req) => req.audienceClientIds, 16),
@@ -367,6 +380,9 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   // Both true and false are valid.
   invalidateCaches: [],
   writeEvent: [],
+  headerAudiences: headerAudiences(),
+  // A token with another digest is ignored.
+  token: [],
   requestId: [requestId((req) => req.requestId)],
   ...owner<UpdateSessionRequest>(),
 });

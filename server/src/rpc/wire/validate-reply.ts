@@ -1,4 +1,8 @@
-import { SessionState, ValidateSessionResponse } from "@coatcheck/proto";
+import {
+  type DelegateSessionResponse,
+  SessionState,
+  ValidateSessionResponse,
+} from "@coatcheck/proto";
 
 import {
   millisToDuration,
@@ -92,6 +96,11 @@ export function encodeValidateReply(reply: ValidateReply, caching: CachingOption
     : encode(baseResponse(reply, caching.maxStalenessMs));
 }
 
+/** Adds `delegations` to an encoded response. Protobuf merges concatenated messages. */
+export function withDelegations(response: Buffer, delegations: DelegateSessionResponse[]): Buffer {
+  return Buffer.concat([response, encode({ ...ValidateSessionResponse.create(), delegations })]);
+}
+
 /**
  * Encodes the response for a followed session. It omits the session and is never cacheable, because
  * the request presented no token.
@@ -139,6 +148,7 @@ export function validationAfterUpdate(
     delegationValidFor: undefined,
     delegationKey: undefined,
     tokenProof: undefined,
+    delegations: [],
   };
 }
 

@@ -1,3 +1,4 @@
+import { ByteBudget } from "#client/cache/byte-budget.ts";
 import { type CacheEntry, EntryTable } from "#client/cache/entry-table.ts";
 import { describe, expect, it } from "vitest";
 
@@ -43,7 +44,7 @@ describe("EntryTable", () => {
   });
 
   it("evicts by bytes, and retains the entry that is in use", () => {
-    const table = new EntryTable(1000, undefined, 8 * 101);
+    const table = new EntryTable(1000, undefined, new ByteBudget(8 * 101));
     const value = "é".repeat(50);
     table.put(entry("cleared", { value }));
     table.clear();
