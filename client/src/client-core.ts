@@ -75,7 +75,6 @@ export class ClientCore {
     this.#transport = transport;
     this.#cache = new ValidationCache(options.cache);
     this.#issued = new IssuedTokens(options, this.#cache);
-    const prefetch = new HeaderPrefetch(clock, this.#issued);
     this.synchronizer = new GuardedSynchronizer({
       transport: this.#transport,
       cache: this.#cache,
@@ -89,10 +88,7 @@ export class ClientCore {
       minStalenessMs: STALENESS_MIN_MS,
       deadlineMs,
       onChanges: this.#onChanges,
-      onSynced: () => {
-        this.followers.onSynced();
-        this.#issued.sweep();
-      },
+      onSynced: this.#onSynced,
     });
     const context = { transport: this.#transport, cache: this.#cache, counters: this.#counters };
     const reporting = { ...context, clock, flushIntervalMs: options.touchFlushMs, deadlineMs };
@@ -109,6 +105,7 @@ export class ClientCore {
       this.#cache,
       new WatchLag(clock, logger),
     );
+    const prefetch = new HeaderPrefetch(clock, this.#issued);
     this.validator = new Validator({
       ...context,
       options,
@@ -261,6 +258,11 @@ export class ClientCore {
       },
     });
   }
+
+  readonly #onSynced = (): void => {
+    this.followers.onSynced();
+    this.#issued.sweep();
+  };
 
   readonly #onChanges = (changes: LogChanges): void => {
     this.followers.onChanges(changes);

@@ -17,8 +17,8 @@ const HEADER_RESERVE_MS = 180_000;
 /** If exchanges fail, a token is reused for five minutes after its key was last confirmed. */
 const OUTAGE_KEY_TRUST_MS = 300_000 - KEY_TRUST_MS;
 /** The heap that a record takes beside its strings, in bytes. */
-const RECORD_BYTES = 800;
-/** The number of records that one sweep checks, which takes under a millisecond. */
+const RECORD_BYTES = 900;
+/** The number of records that one sweep checks, which takes about a millisecond. */
 const SWEEP_STEP = 1_000;
 
 /** One session's token for one use. */

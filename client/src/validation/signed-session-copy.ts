@@ -35,7 +35,7 @@ export class SignedSessionCopy {
   constructor({ reply, session, sentAt }: Exchange, replaced: SignedSessionCopy | undefined) {
     const { signedSession: signed, omission } = reply;
     this.#signed = signed;
-    this.#bytesLimit = omission && (omission === "too-long" ? bytesOf(session) : 0);
+    if (omission !== undefined) this.#bytesLimit = omission === "too-long" ? bytesOf(session) : 0;
     this.#sentAt = sentAt;
     this.#pauseMs = replaced === undefined ? 0 : replaced.#pauseMs;
     this.#isInVain =

@@ -71,7 +71,7 @@ describe("a gateway's cache miss", () => {
   it("brings none if the audiences take turns", async () => {
     const { browse } = await start();
 
-    const counts = await browse(60, (index) => [[ORDERS, BILLING, CHAIN][index % 3]!]);
+    const counts = await browse(60, (index) => [[ORDERS, BILLING, CHAIN][index % 3]]);
 
     // Only the second miss follows a majority for one audience.
     expect(counts).toEqual({ exchanges: 60, signatures: 61 });
@@ -121,7 +121,7 @@ describe("a gateway's cache miss", () => {
     await headersOf(token);
     const before = await signatures();
 
-    // An instance that is asked for this revision is never skipped by the cache.
+    // A hint that the cache cannot meet causes a miss, and the session is unchanged.
     for (let count = 0; count < 20; count += 1) {
       await gateway.validate(token, { versionHint: session.version + 1 + count });
       await headersOf(token);

@@ -54,10 +54,10 @@ describe("a gateway's tokens", () => {
     const { admit, pass, bytes } = await start();
     const [user] = await pass(1, 500);
 
-    const headers = await delegationHeaders(await admit(user!.token), CHAIN);
+    const headers = await delegationHeaders(await admit(user.token), CHAIN);
 
     expect(bytes()).toBeGreaterThan(
-      800 + headers["authorization"]!.length + headers[SIGNED_HEADER]!.length,
+      800 + headers["authorization"].length + headers[SIGNED_HEADER].length,
     );
   });
 
@@ -77,7 +77,7 @@ describe("a gateway's tokens", () => {
     const one = bytes();
 
     const users = await pass(5, 500);
-    await (await admit(users[4]!.token)).update({ set: { notes: "y".repeat(500) } });
+    await (await admit(users[4].token)).update({ set: { notes: "y".repeat(500) } });
 
     expect(bytes()).toBeGreaterThan(one - 50);
     expect(bytes()).toBeLessThan(one + 50);
@@ -93,7 +93,7 @@ describe("a gateway's tokens", () => {
       await clock.advance(5_000);
       expect(bytes()).toBeGreaterThan(0);
 
-      if (target === "session") await gateway.revoke({ token: user!.token });
+      if (target === "session") await gateway.revoke({ token: user.token });
       else if (target === "subject") await gateway.revokeSubject("user-0");
       else await gateway.revokeTenant();
       await clock.advance(2_500);
@@ -106,7 +106,7 @@ describe("a gateway's tokens", () => {
     const { client, clock, pass, bytes } = await start();
     const [user] = await pass(1);
     const headerBytes = bytes();
-    await delegated(client, user!.token, { lifetimeMs: 600_000 });
+    await delegated(client, user.token, { lifetimeMs: 600_000 });
     expect(bytes()).toBeGreaterThan(headerBytes);
 
     await clock.advance(62_000);

@@ -28,7 +28,7 @@ async function start(gateOptions = {}, clientOptions = {}) {
   );
   const delegate = transport.delegate.bind(transport);
   // An instance of 0.5.0 ignores this field, so that only exchanges return tokens.
-  const stream = transport.streamValidation!;
+  const stream = transport.streamValidation ?? expect.fail();
   Object.assign(transport, {
     streamValidation: (outgoing: OutgoingValidation) =>
       stream({ ...outgoing, call: { ...outgoing.call, headerAudiences: undefined } }),

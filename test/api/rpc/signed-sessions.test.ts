@@ -283,9 +283,12 @@ describe("a validation's header tokens", () => {
 
     const exchanged = await exchange();
     expect(delegations).toEqual([
-      { ...exchanged, signedSession: { ...exchanged.signedSession, value: expect.any(String) } },
+      {
+        ...exchanged,
+        signedSession: { ...exchanged.signedSession, value: expect.any(String) as string },
+      },
     ]);
-    expect(await open("orders", delegations[0]!)).toEqual(await open("orders", exchanged));
+    expect(await open("orders", delegations[0])).toEqual(await open("orders", exchanged));
   });
 
   it("are missing from a rejection", async () => {
@@ -321,7 +324,11 @@ describe("a validation's header tokens", () => {
     );
 
     expect(items).toMatchObject([
-      { result: { value: { message: expect.stringContaining("it must be empty in a batch") } } },
+      {
+        result: {
+          value: { message: expect.stringContaining("it must be empty in a batch") as string },
+        },
+      },
     ]);
   });
 });
