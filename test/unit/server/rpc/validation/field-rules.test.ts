@@ -133,7 +133,10 @@ describe.each(RULE_CASES)("the rules of $name", ({ table, valid }) => {
     ({ field, limit }) => {
       const values = {
         bytes: (size: number) => "x".repeat(size),
-        items: (size: number) => Array.from({ length: size }, () => "x"),
+        items: (size: number) =>
+          Array.from({ length: size }, () =>
+            field === "header_audiences" ? { callers: ["x"] } : "x",
+          ),
         value: (size: number) => size,
       };
       function at(size: number) {

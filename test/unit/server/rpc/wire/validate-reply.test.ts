@@ -88,6 +88,7 @@ describe("a spliced reply", () => {
           bindingWarnings: input.bindingWarnings,
           tokenFamily: input.tokenFamily && toWireRevision(input.tokenFamily),
           touchDueIn: millisToDuration(input.touchDueInMs),
+          delegations: [],
         });
       }),
       { numRuns: repetitions(2_000) },
