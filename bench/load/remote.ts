@@ -7,7 +7,7 @@ import type { CallResult, Calls } from "./processes/serve-calls.ts";
 const CALL_TIMEOUT_MS = 300_000;
 
 /** A child process that runs a module from `processes/`. It handles one call at a time. */
-interface Remote<Api extends Calls> {
+export interface Remote<Api extends Calls> {
   readonly child: Child;
   call<Name extends keyof Api & string>(
     name: Name,

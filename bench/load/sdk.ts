@@ -6,6 +6,7 @@ import type { SessionClient, SessionClientOptions, Validation } from "@coatcheck
 import { createTestClient } from "../../test/kit/clients/sdk.ts";
 import { runConcurrently } from "../runner/concurrency.ts";
 import { type SeededSession, TENANT } from "../runner/seed.ts";
+import type { Variables } from "./setup.ts";
 
 /**
  * The largest allowed L, so that a stall cannot end a lease in scenarios that do not measure Syncs.
@@ -20,6 +21,21 @@ export async function openSdk(
   const sdk = createTestClient(address, { tenantId: TENANT, deadlineMs: 30_000, ...options });
   await sdk.ready();
   return sdk;
+}
+
+/** Opens a client like `openSdk`, as a caller of `startSetup`. */
+export async function openCaller(
+  variables: Variables,
+  options: Partial<SessionClientOptions> = {},
+): Promise<SessionClient> {
+  const {
+    COATCHECK_TARGET: target = "",
+    COATCHECK_CA: rootCertificatesFile = "",
+    COATCHECK_CERT: certificateChainFile = "",
+    COATCHECK_CERT_KEY: privateKeyFile = "",
+  } = variables;
+  const credentials = { rootCertificatesFile, certificateChainFile, privateKeyFile };
+  return await openSdk(target, { credentials, tenantId: "acme", ...options });
 }
 
 /** True if the result is "valid" and belongs to the given session. */

@@ -18,7 +18,7 @@ import {
   RELAXED_LIMITS,
 } from "../runner/servers.ts";
 
-type Variables = Readonly<Record<string, string | undefined>>;
+export type Variables = Readonly<Record<string, string | undefined>>;
 
 /** An authority instance and its Redis, run from the files that `coatcheck init` writes. */
 export interface Setup {
@@ -51,7 +51,7 @@ interface SetupOptions {
   /** The name of the instance's CPU profile. */
   readonly name?: string;
   /** Changes the files of `init` before anything starts. */
-  readonly edit?: (directory: string) => void;
+  readonly edit?: (directory: string) => void | Promise<void>;
 }
 
 /** Starts a setup that ends with the scenario. */
@@ -68,7 +68,7 @@ export async function startSetup(
   assert.equal((await init.exited).code, 0, init.stderr);
   const limits = { ...RATE_LIMITS, ...(!hasDefaultTimeouts(bench) && RELAXED_LIMITS) };
   appendFileSync(join(directory, "coatcheck.yaml"), `limits: ${JSON.stringify(limits)}\n`);
-  edit?.(directory);
+  await edit?.(directory);
   function variablesOf(file: string): Variables {
     return { ...parseEnv(readFileSync(join(directory, `${file}.env`), "utf8")) };
   }

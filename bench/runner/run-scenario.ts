@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -42,13 +43,8 @@ export async function runScenario(
     rmSync(folder, { recursive: true, force: true });
   }
   process.once("exit", removeFolder);
-  const cleanUps: (() => unknown)[] = [removeFolder];
   try {
-    const findings = await scenario.run({
-      ...options,
-      folder,
-      defer: (step) => cleanUps.unshift(step),
-    });
+    const findings = await withCleanUp({ ...options, folder }, (bench) => scenario.run(bench));
     // The rounds of a quick run may be shorter than a tick of CPU time.
     const broken = findings.figures.find(
       ({ samples }) => samples.length === 0 || !(options.quick || samples.every(Number.isFinite)),
@@ -59,7 +55,34 @@ export async function runScenario(
       );
     return findings;
   } finally {
-    for (const step of cleanUps) await Promise.resolve().then(step).catch(console.error);
+    removeFolder();
     process.off("exit", removeFolder);
   }
+}
+
+/** Runs `work`, and then the steps that it has deferred, so that its processes end with it. */
+export async function withCleanUp<Result>(
+  bench: Omit<Bench, "defer">,
+  work: (bench: Bench) => Promise<Result>,
+): Promise<Result> {
+  const cleanUps: (() => unknown)[] = [];
+  try {
+    return await work({ ...bench, defer: (step) => cleanUps.unshift(step) });
+  } finally {
+    for (const step of cleanUps) await Promise.resolve().then(step).catch(console.error);
+  }
+}
+
+/** Replaces each of the sizes by the option of the same name, if that was given. */
+export function withOptions<Name extends string>(
+  { options }: Pick<Bench, "options">,
+  sizes: Readonly<Record<Name, number>>,
+): Record<Name, number> {
+  const result: Record<Name, number> = { ...sizes };
+  for (const name of Object.keys(sizes) as Name[]) {
+    if (options[name] === undefined) continue;
+    result[name] = Number(options[name]);
+    assert(result[name] > 0, `--${name} needs a positive number`);
+  }
+  return result;
 }

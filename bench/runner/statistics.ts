@@ -108,3 +108,7 @@ export function latency(
   const samples = rounds.map((times) => percentile(times, percent));
   return cost(`${name}, p${percent}`, "ms", samples);
 }
+
+export function prefixed(prefix: string, figures: readonly Figure[]): Figure[] {
+  return figures.map((figure) => ({ ...figure, name: `${prefix}, ${figure.name}` }));
+}

@@ -10,6 +10,7 @@ import type { Request, RequestHandler, Response } from "express";
 import { importPKCS8, importSPKI, jwtVerify, SignJWT } from "jose";
 import { createClient } from "redis";
 
+import { attributesOf } from "../attributes.ts";
 import { onWait } from "./on-wait.ts";
 
 /* The only code that differs between the variants of the chain. */
@@ -108,6 +109,15 @@ export const GUARDS = {
 
 export type Variant = keyof typeof GUARDS;
 
+export const LABELS: Readonly<Record<Variant, string>> = {
+  none: "No check",
+  coatcheck: "Coatcheck",
+  unsigned: "Coatcheck without signed sessions",
+  redis: "Redis at each hop",
+  es256: "JWT, ES256",
+  jwt: "JWT, HS256",
+};
+
 async function coatcheckGuard({ sdk, timeoutMs }: GuardOptions): Promise<Guard> {
   const sessions = createSessionClient({ ...sdk, tenantId: "acme", deadlineMs: timeoutMs });
   await sessions.ready();
@@ -120,11 +130,15 @@ async function coatcheckGuard({ sdk, timeoutMs }: GuardOptions): Promise<Guard> 
       return { all: [auth], required: [auth.require()] };
     },
     interceptor: () => rpc.coatcheck(sessions, { ...options, acceptDelegation: true }),
-    login: (request, _response, subject) => request.coatcheck.login({ subject }),
+    login: (request, _response, subject) =>
+      request.coatcheck.login({
+        subject,
+        attributes: attributesOf(Number(request.query["bytes"])),
+      }),
     logout: (request) => request.coatcheck.logout(),
     setRole: (user, role) => sessions.updateSubject(user, { set: { role } }),
     change: (request) => request.coatcheck.update({ set: { cart: String((changes += 1)) } }),
-    // The SDK has no counter of exchanges.
+    // The SDK has no counter of exchanges. A token that came with a read or a change needs no wait.
     headersOf: (request) =>
       onWait(web.delegationHeaders(request.coatcheck, terms), () => (exchanges += 1)),
     callerOf(call) {

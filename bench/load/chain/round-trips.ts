@@ -1,5 +1,8 @@
 // Counts the calls that the clicks of chains wait for, which cost almost nothing on loopback.
 
+import assert from "node:assert/strict";
+
+import { parseSeries, scrape } from "../../../test/kit/telemetry/prometheus.ts";
 import type { Figure } from "../../runner/scenario.ts";
 import { cost } from "../../runner/statistics.ts";
 import type { RoundTrips } from "./guards.ts";
@@ -18,7 +21,21 @@ async function totalsOf(chain: Chain): Promise<Record<string, number>> {
     exchanges: sum(gateways, "exchanges"),
     changes: sum(gateways, "changes"),
   };
-  return { ...totals, "round trips": Object.values(totals).reduce((all, each) => all + each) };
+  const all = Object.values(totals).reduce((total, each) => total + each);
+  return {
+    ...totals,
+    "round trips": all,
+    "round trips besides the gateways' reads": all - totals["gateways' reads"],
+  };
+}
+
+/** Counts the exchanges at the authority, so that it includes those that no click waits for. */
+export async function countExchanges({ setup }: Chain): Promise<number> {
+  const { text } = await scrape(setup?.variables["COATCHECK_METRICS_LISTEN"] ?? assert.fail());
+  return parseSeries(text)
+    .filter(({ name }) => /^rpc_server_call_duration.*_count$/.test(name))
+    .filter(({ labels }) => labels["rpc_method"]?.endsWith("DelegateSession") === true)
+    .reduce((sum, { value }) => sum + value, 0);
 }
 
 /** Returns each variant's calls per click, and the session reads and commands that its Redis saw. */
@@ -39,7 +56,9 @@ export async function countRoundTrips(
     const reads = sessionsReadBy(commands.get(variant) ?? []).reduce((sum, each) => sum + each, 0);
     return Object.entries({ ...after[index], "reads in Redis": reads }).map(([name, total]) => {
       const increase = total - (before[index]?.[name] ?? 0);
-      return cost(`${variant}: ${name}`, "", [increase / (clicks.length / chains.length)]);
+      const figure = cost(`${variant}: ${name}`, "", [increase / (clicks.length / chains.length)]);
+      const hasTarget = figure.name === "coatcheck: services' reads";
+      return hasTarget ? { ...figure, target: { atMost: 0.05 } } : figure;
     });
   });
   const rates = [...commands].map(([variant, { length }]) =>

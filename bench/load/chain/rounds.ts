@@ -1,11 +1,12 @@
 // Measures the latency and the CPU time of chains that run at the same time.
 
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Processes, startCpuCount } from "../../runner/cpu.ts";
-import type { Figure } from "../../runner/scenario.ts";
-import { cost, count, latency, median } from "../../runner/statistics.ts";
-import type { Variant } from "./guards.ts";
+import type { Figure, Target } from "../../runner/scenario.ts";
+import { cost, count, latency, median, ratio } from "../../runner/statistics.ts";
+import { LABELS, type Variant } from "./guards.ts";
 import type { Chain } from "./start.ts";
 import type { Click } from "./users.ts";
 
@@ -32,9 +33,10 @@ function processesOf({ variant, pids, setup, redis }: Chain): Processes {
 export async function measureRound(
   chains: readonly Chain[],
   browse: () => Promise<Click[]>,
+  others: Processes = {},
 ): Promise<Round> {
   const processes = Object.fromEntries(chains.flatMap((each) => Object.entries(processesOf(each))));
-  const cpuSince = startCpuCount({ ...processes, [GENERATOR]: process.pid });
+  const cpuSince = startCpuCount({ ...processes, ...others, [GENERATOR]: process.pid });
   const startMs = performance.now();
   const clicks = await browse();
   return { clicks, seconds: (performance.now() - startMs) / 1000, cpuUs: cpuSince() };
@@ -76,6 +78,22 @@ export function latencyFigures(
     ...chains.map(({ variant }) => latencyOf(variant)),
     ...added(chains, `${name}, p${percent}`, latencyOf),
   ];
+}
+
+/** Divides Coatcheck's added median among `figures` by that of another variant. */
+export function relativeLatency(
+  figures: readonly Figure[],
+  other: Variant,
+  target: Target,
+): Figure {
+  function addedBy(variant: Variant): Figure {
+    return figures.find(({ name }) => name === `${variant}: added latency, p50`) ?? assert.fail();
+  }
+  const theirs = addedBy(other);
+  // A negative ratio would reach its target.
+  const isComparable = theirs.samples.every((value) => value > 0);
+  const name = `added latency relative to ${LABELS[other]}`;
+  return ratio(name, [addedBy("coatcheck"), theirs], isComparable ? target : {});
 }
 
 /** The CPU time per click without the idle CPU, and the idle CPU of each variant's processes. */
@@ -122,14 +140,22 @@ export function redisCpuFigures(chains: readonly Chain[], rounds: readonly Round
 
 /** The figures that show whether the machine could carry the load. */
 export function loadFigures(rounds: readonly Round[]): Figure[] {
+  return [
+    failedClicks("Clicks that failed in the rounds", rounds),
+    busyCores("Busy cores, for all variants together", rounds),
+  ];
+}
+
+export function failedClicks(name: string, rounds: readonly Pick<Round, "clicks">[]): Figure {
   const failed = rounds.flatMap(({ clicks }) => clicks.filter(({ isServed }) => !isServed));
+  return { ...count(name, failed.length), target: { atMost: 0 } };
+}
+
+export function busyCores(name: string, rounds: readonly Round[]): Figure {
   const cores = rounds.map(
     ({ cpuUs, seconds }) => Object.values(cpuUs).reduce((sum, us) => sum + us) / (seconds * 1e6),
   );
-  return [
-    { ...count("Clicks that failed in the rounds", failed.length), target: { atMost: 0 } },
-    { ...cost("Busy cores, for all variants together", "", cores), target: {} },
-  ];
+  return { ...cost(name, "", cores), target: {} };
 }
 
 /** Subtracts the figure of the variant without a check from each other's, round by round. */

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync, randomBytes } from "node:crypto";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { parseEnv } from "node:util";
 
+import { freePort } from "../../../test/kit/process/free-port.ts";
 import { TestCa } from "../../../test/kit/tls/certificates.ts";
 import type { Bench } from "../../runner/scenario.ts";
 import {
@@ -12,19 +14,26 @@ import {
   startRedis,
 } from "../../runner/servers.ts";
 import type { ChainHop } from "../processes/chain-hop.ts";
-import { startRemote } from "../remote.ts";
+import { type Remote, startRemote } from "../remote.ts";
 import { hasDefaultTimeouts, type Setup, startSetup } from "../setup.ts";
 import { type Callee, connectTo } from "./contract.ts";
 import type { RoundTrips, Variant } from "./guards.ts";
+import { authorityProbe, type Network, pingRedis } from "./network.ts";
 
 /** The setting that makes an authority issue signed sessions, as `init` writes it. */
 export const SIGNED_SESSIONS = /^ {2}signed_sessions: true\n/m;
 
-/** The size of each of the two services. */
+export const GATEWAYS = [1, 12];
+
 interface Layout {
+  /** The number of replicas of each of the two services. */
   readonly replicas: number;
   /** The replicas are divided evenly among this many processes. */
   readonly processes: number;
+  /** Carries the connections to Redis and to the authority. */
+  readonly network?: Network | undefined;
+  /** If true, an authority serves the metrics that `countExchanges` reads. */
+  readonly hasMetrics?: boolean;
 }
 
 /** The processes of one variant. */
@@ -44,16 +53,27 @@ export interface Chain {
   readonly services: readonly Callee[];
   /** Starts another gateway in the process of the first. */
   addGateway(): Promise<void>;
+  /** Replaces the processes of both services, as a deployment does. The gateways keep running. */
+  replaceServices(): Promise<void>;
   /** Returns the totals of each gateway and each replica. */
   roundTrips(): Promise<Record<"gateways" | "services", RoundTrips[]>>;
 }
 
 /** A process that runs gateways, or replicas of one service. */
-interface Hop {
-  readonly pid: number;
+interface Hop extends Remote<ChainHop> {
   /** Starts a server, and returns its port. */
   listen(nextPorts: readonly number[]): Promise<number>;
-  roundTrips(): Promise<RoundTrips[]>;
+}
+
+/** Returns the numbers of gateways that `--gateways` selects. */
+export function gatewayCounts({ options }: Bench): number[] {
+  const sizes = GATEWAYS.filter((size) => size === Number(options["gateways"] ?? size));
+  assert(sizes.length > 0, `--gateways must be ${GATEWAYS.join(" or ")}`);
+  return sizes;
+}
+
+export function nameOfGateways(gateways: number): string {
+  return gateways === 1 ? "1 gateway" : `${gateways} gateways`;
 }
 
 /** Starts a chain with one gateway for each variant. No two variants share a store or an authority. */
@@ -62,12 +82,21 @@ export async function startChains(
   variants: readonly Variant[],
   layout: Layout,
 ): Promise<Chain[]> {
-  const main = await startSetup(bench, { edit: addServices });
+  async function edit(directory: string): Promise<void> {
+    addServices(directory);
+    await addVariables(`${directory}/authority-1.env`, layout);
+  }
+  async function editWithoutSigning(directory: string): Promise<void> {
+    await edit(directory);
+    const path = `${directory}/coatcheck.yaml`;
+    writeFileSync(path, readFileSync(path, "utf8").replace(SIGNED_SESSIONS, ""));
+  }
+  const main = await startSetup(bench, { edit });
   const chains: Chain[] = [];
   for (const variant of variants) {
     const setup =
       variant === "unsigned"
-        ? await startSetup(bench, { name: "unsigned-server", edit: addServicesWithoutSigning })
+        ? await startSetup(bench, { name: "unsigned-server", edit: editWithoutSigning })
         : main;
     chains.push(await startChain(bench, variant, { setup, ...layout }));
   }
@@ -93,21 +122,31 @@ function addServices(directory: string): void {
     writeFileSync(path, config.replace(/^callers:\n/m, `$&  - ${caller}\n`));
 }
 
-function addServicesWithoutSigning(directory: string): void {
-  addServices(directory);
-  const path = `${directory}/coatcheck.yaml`;
-  writeFileSync(path, readFileSync(path, "utf8").replace(SIGNED_SESSIONS, ""));
+/** Appends to the authority's variables. The last line with a name sets its value. */
+async function addVariables(path: string, { network, hasMetrics }: Layout): Promise<void> {
+  if (hasMetrics === true)
+    appendFileSync(path, `COATCHECK_METRICS_LISTEN=127.0.0.1:${await freePort()}\n`);
+  if (network === undefined) return;
+  const direct = parseEnv(readFileSync(path, "utf8"))["COATCHECK_REDIS_URL"] ?? assert.fail();
+  const url = await network.route("authority to Redis", direct, pingRedis);
+  appendFileSync(path, `COATCHECK_REDIS_URL=${url}\n`);
 }
 
 /** A variant without an authority uses only the certificates of `setup`. */
 async function startChain(
   bench: Bench,
   variant: Variant,
-  { setup, replicas, processes }: Layout & { readonly setup: Setup },
+  { setup, replicas, processes, network }: Layout & { readonly setup: Setup },
 ): Promise<Chain> {
   const hasAuthority = variant === "coatcheck" || variant === "unsigned";
   const ownRedis = variant === "redis" ? await startRedis(bench, APPEND_ONLY) : undefined;
-  const startHop = hopStarter(bench, variant, { setup, redisUrl: ownRedis?.url ?? "" });
+  const { directory } = setup;
+  let target = setup.caller("login")["COATCHECK_TARGET"] ?? assert.fail();
+  let redisUrl = ownRedis?.url ?? "";
+  if (network && hasAuthority)
+    target = await network.route("SDK to authority", target, authorityProbe(directory));
+  if (network && ownRedis) redisUrl = await network.route("hop to Redis", redisUrl, pingRedis);
+  const startHop = hopStarter(bench, variant, { directory, target, redisUrl });
   const hops: Hop[] = [];
   async function startService(name: string, nextPorts: readonly number[]): Promise<number[]> {
     const started = Array.from({ length: processes }, async (_none, index) => {
@@ -119,24 +158,37 @@ async function startChain(
     });
     return (await Promise.all(started)).flat();
   }
-  const billing = await startService("billing", []);
-  const orders = await startService("orders", billing);
+  async function startServices(): Promise<{ orders: number[]; callees: Callee[] }> {
+    const billing = await startService("billing", []);
+    const orders = await startService("orders", billing);
+    return { orders, callees: [orders, billing].map((each) => connectTo(directory, each)) };
+  }
+  let services = await startServices();
   const gateway = await startHop("login", 0);
-  const ports = [await gateway.listen(orders)];
+  const ports = [await gateway.listen(services.orders)];
   return {
     variant,
     replicas,
     ports,
-    pids: [...hops, gateway].map(({ pid }) => pid),
+    get pids() {
+      return [...hops, gateway].map(({ child }) => child.pid);
+    },
     setup: hasAuthority ? setup : undefined,
     redis: hasAuthority ? setup.redis : ownRedis,
-    services: [orders, billing].map((each) => connectTo(setup.directory, each)),
+    get services() {
+      return services.callees;
+    },
     async addGateway() {
-      ports.push(await gateway.listen(orders));
+      ports.push(await gateway.listen(services.orders));
+    },
+    async replaceServices() {
+      for (const { child } of hops.splice(0)) await child.kill();
+      services = await startServices();
+      await gateway.call("reconnect", directory, services.orders);
     },
     roundTrips: async () => ({
-      gateways: await gateway.roundTrips(),
-      services: (await Promise.all(hops.map((hop) => hop.roundTrips()))).flat(),
+      gateways: await gateway.call("roundTrips"),
+      services: (await Promise.all(hops.map((hop) => hop.call("roundTrips")))).flat(),
     }),
   };
 }
@@ -145,9 +197,8 @@ async function startChain(
 function hopStarter(
   bench: Bench,
   variant: Variant,
-  { setup: { directory, caller }, redisUrl }: { readonly setup: Setup; readonly redisUrl: string },
+  { directory, target, redisUrl }: Readonly<Record<"directory" | "target" | "redisUrl", string>>,
 ): (name: string, index: number) => Promise<Hop> {
-  const target = caller("login")["COATCHECK_TARGET"] ?? assert.fail();
   const common = {
     variant,
     directory,
@@ -175,10 +226,9 @@ function hopStarter(
     };
     const sdk = { target, credentials, clientName: name };
     return {
-      pid: hop.child.pid,
+      ...hop,
       listen: (nextPorts) =>
         hop.call(name === "login" ? "gateway" : "service", { ...common, sdk, nextPorts }),
-      roundTrips: () => hop.call("roundTrips"),
     };
   };
 }

@@ -5,6 +5,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { loadScript } from "#server/store/redis/scripts/script-loader.ts";
 
+import type { Figure } from "../../runner/scenario.ts";
+import { cost } from "../../runner/statistics.ts";
 import { commandsDuring, type RedisCommand } from "../monitor.ts";
 import type { Variant } from "./guards.ts";
 import type { Chain } from "./start.ts";
@@ -64,4 +66,24 @@ export async function whileStoresStall(
     ...click,
     isServed: click.isServed && click.endMs <= resumedMs,
   }));
+}
+
+/** The shares of the clicks of `whileStoresStall` that were admitted and served. */
+export function stallFigures(chains: readonly Chain[], clicks: readonly Click[]): Figure[] {
+  return chains.flatMap(({ variant }): Figure[] => {
+    const own = clicks.filter((click) => click.variant === variant);
+    const admitted = own.filter(({ isAdmitted }) => isAdmitted).length;
+    const served = own.filter(({ isServed }) => isServed).length;
+    function share(name: string, part: number, whole: number): Figure {
+      const percent = (100 * part) / Math.max(1, whole);
+      return { ...cost(`${variant}: ${name}`, "%", [percent]), better: "higher" };
+    }
+    return [
+      share("admitted in the stall", admitted, own.length),
+      {
+        ...share("served of the admitted", served, admitted),
+        ...(variant === "coatcheck" && { target: { atLeast: 95 } }),
+      },
+    ];
+  });
 }

@@ -7,11 +7,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
 import { paced } from "../../runner/concurrency.ts";
+import { REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.ts";
 import type { Variant } from "./guards.ts";
 import type { Chain } from "./start.ts";
 
 /** A user logs out and in again in one of this many turns. */
 export const TURNS_PER_SESSION = 50;
+
+/** A user agent of a typical length, which takes up part of a signed session. */
+const USER_AGENT = { "user-agent": "Mozilla/5.0 ".repeat(10) };
 
 const agent = new Agent({ keepAlive: true });
 
@@ -50,16 +54,23 @@ export class Browser {
   #clicks = 0;
   /** The replicas that this session has reached, for each service. */
   readonly #reached = [new Set<number>(), new Set<number>()];
+  /** The size of the data that a Coatcheck variant stores at each login, beside a user agent. */
+  readonly #dataBytes: number;
 
-  constructor(chain: Chain, user: string) {
+  constructor(chain: Chain, user: string, dataBytes = 0) {
     this.chain = chain;
     this.user = user;
+    this.#dataBytes = dataBytes;
   }
 
   /** Sends a request to a random gateway. */
   async send(method: string, path: string): Promise<{ status: number; body: string }> {
     const cookie = [...this.#cookies.values()].join("; ");
-    const headers = { cookie, "sec-fetch-site": "same-origin" };
+    const headers = {
+      cookie,
+      "sec-fetch-site": "same-origin",
+      ...(this.#dataBytes > 0 && USER_AGENT),
+    };
     const port = this.chain.ports[randomInt(this.chain.ports.length)];
     const options = { host: "127.0.0.1", port, method, path, headers, agent };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
@@ -90,7 +101,8 @@ export class Browser {
     this.#cookies.clear();
     this.#clicks = 0;
     for (const replicas of this.#reached) replicas.clear();
-    await this.insist("POST", `/login/${this.user}${role === undefined ? "" : `/${role}`}`);
+    const path = `/login/${this.user}${role === undefined ? "" : `/${role}`}`;
+    await this.insist("POST", `${path}?bytes=${this.#dataBytes}`);
   }
 
   /** Calls a random replica of each service. Throws if a hop refused the session or saw another user. */
@@ -129,11 +141,11 @@ export class Crowd {
   readonly #variants: number;
   #turn = 0;
 
-  constructor(chains: readonly Chain[], size: number) {
+  constructor(chains: readonly Chain[], size: number, dataBytes = 0) {
     const name = `user-${(crowds += 1)}`;
     this.#variants = chains.length;
     this.#users = Array.from({ length: size }, (_none, index) =>
-      chains.map((chain) => new Browser(chain, `${name}-${index}`)),
+      chains.map((chain) => new Browser(chain, `${name}-${index}`, dataBytes)),
     );
   }
 
@@ -186,6 +198,28 @@ export class Crowd {
     });
     return clicks;
   }
+}
+
+/** Logs in new users, whom no service has seen. */
+export async function newCrowd(
+  chains: readonly Chain[],
+  users: number,
+  dataBytes = 0,
+): Promise<Crowd> {
+  const crowd = new Crowd(chains, users, dataBytes);
+  await crowd.arrive(0, 0);
+  return crowd;
+}
+
+/** Grows each chain to this many gateways, and sends it the clicks of new users. */
+export async function warmUp(
+  chains: readonly Chain[],
+  gateways: number,
+  clicks: number,
+): Promise<void> {
+  for (const chain of chains) while (chain.ports.length < gateways) await chain.addGateway();
+  const crowd = await newCrowd(chains, Math.ceil(clicks / REQUESTS_PER_SESSION));
+  await crowd.warmUp(clicks);
 }
 
 /**

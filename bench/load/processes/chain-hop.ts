@@ -38,11 +38,15 @@ const guards: Guard[] = [];
 /** The servers of a process share their connections to the next service. */
 let callee: Callee | undefined;
 
-async function prepare(options: HopOptions): Promise<{ guard: Guard; next: Callee }> {
+async function prepare(options: HopOptions): Promise<Guard> {
   const guard = await GUARDS[options.variant](options);
   guards.push(guard);
   callee ??= connectTo(options.directory, options.nextPorts);
-  return { guard, next: callee };
+  return guard;
+}
+
+function callNext(headers: Record<string, string>, query: Query): Promise<Users> {
+  return (callee ?? assert.fail())(headers, query);
 }
 
 /** Responds with 401 if any hop refused the session, 502 if a service failed, and otherwise 503. */
@@ -56,14 +60,14 @@ function refuse(error: Failure, _request: Request, response: Response, _next: Ne
 const calls = {
   /** Starts a gateway, and returns its port. */
   async gateway(options: HopOptions): Promise<number> {
-    const { guard, next: orders } = await prepare(options);
+    const guard = await prepare(options);
     const { all, required } = guard.middleware?.() ?? { all: [], required: [] };
     const app = express();
     for (const middleware of all) app.use(middleware);
     app.all("/orders/:orders/:billing", ...required, async (request, response) => {
       if (request.method === "POST") await (guard.change?.(request) ?? assert.fail());
       const replicas = [request.params["orders"], request.params["billing"]].map(Number);
-      response.json(await orders(await guard.headersOf(request), { replicas }));
+      response.json(await callNext(await guard.headersOf(request), { replicas }));
     });
     app.post("/login/:user{/:role}", async (request, response) => {
       const { user, role } = request.params;
@@ -89,11 +93,11 @@ const calls = {
   /** Starts a replica of a service, and returns its port. */
   async service(options: HopOptions): Promise<number> {
     const { directory } = options;
-    const { guard, next } = await prepare(options);
+    const guard = await prepare(options);
     async function respond(call: ServerUnaryCall<Query, Users>): Promise<Users> {
       const { user, headers } = await guard.callerOf(call);
       if (call.request.replicas.length === 0) return [user];
-      return [user, ...(await next(headers(), call.request))];
+      return [user, ...(await callNext(headers(), call.request))];
     }
     function get(call: ServerUnaryCall<Query, Users>, done: sendUnaryData<Users>): void {
       respond(call).then((users) => {
@@ -108,6 +112,11 @@ const calls = {
     };
     const tls = ServerCredentials.createSsl(null, [identity]);
     return await promisify(server.bindAsync.bind(server))("127.0.0.1:0", tls);
+  },
+
+  /** Sends further calls to other replicas of the next service. */
+  reconnect(directory: string, nextPorts: readonly number[]): void {
+    callee = connectTo(directory, nextPorts);
   },
 
   roundTrips: (): RoundTrips[] => guards.map((guard) => guard.roundTrips()),

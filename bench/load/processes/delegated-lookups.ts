@@ -7,26 +7,19 @@ import { generateKeyPair, jwtVerify, SignJWT } from "jose";
 
 import { runConcurrently } from "../../runner/concurrency.ts";
 import { newSubjects, type SeededSession } from "../../runner/seed.ts";
-import { accepts, openSdk, repeatCached } from "../sdk.ts";
+import { accepts, openCaller, repeatCached } from "../sdk.ts";
+import type { Variables } from "../setup.ts";
 import { serveCalls } from "./serve-calls.ts";
 
 const TENANT = "acme";
 const AUDIENCE = ["orders", "load-test"];
 const OPTIONS = { acceptDelegation: true };
 
-async function connect(variables: string) {
-  const {
-    COATCHECK_TARGET: target = "",
-    COATCHECK_CA: rootCertificatesFile = "",
-    COATCHECK_CERT: certificateChainFile = "",
-    COATCHECK_CERT_KEY: privateKeyFile = "",
-  } = JSON.parse(variables) as Record<string, string>;
-  const credentials = { rootCertificatesFile, certificateChainFile, privateKeyFile };
-  return await openSdk(target, { credentials, tenantId: TENANT });
-}
-
 const [issuer = "", receiver = "", size] = process.argv.slice(2);
-const [gateway, sdk] = await Promise.all([connect(issuer), connect(receiver)]);
+const [gateway, sdk] = await Promise.all([
+  openCaller(JSON.parse(issuer) as Variables),
+  openCaller(JSON.parse(receiver) as Variables),
+]);
 const secret = await subtle.generateKey({ name: "HMAC", hash: "SHA-256" }, false, [
   "sign",
   "verify",

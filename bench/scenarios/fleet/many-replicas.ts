@@ -1,10 +1,9 @@
 // The chain of `whole-system`, with so many replicas that a session rarely meets a warm cache.
 
-import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Variant } from "../../load/chain/guards.ts";
+import { LABELS, type Variant } from "../../load/chain/guards.ts";
 import { countRoundTrips } from "../../load/chain/round-trips.ts";
 import {
   cpuFigures,
@@ -13,29 +12,30 @@ import {
   measureIdle,
   measureRound,
   redisCpuFigures,
+  relativeLatency,
   type Round,
 } from "../../load/chain/rounds.ts";
-import { type Chain, SIGNED_SESSIONS, startChains } from "../../load/chain/start.ts";
-import { whileStoresStall } from "../../load/chain/stores.ts";
-import { Browser, type Click, Crowd } from "../../load/chain/users.ts";
+import {
+  type Chain,
+  gatewayCounts,
+  GATEWAYS,
+  nameOfGateways,
+  SIGNED_SESSIONS,
+  startChains,
+} from "../../load/chain/start.ts";
+import { stallFigures, whileStoresStall } from "../../load/chain/stores.ts";
+import { Browser, type Click, newCrowd, warmUp } from "../../load/chain/users.ts";
 import { SETUP_NOTE } from "../../load/setup.ts";
 import { paced } from "../../runner/concurrency.ts";
 import { REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.ts";
 import { formatNumber } from "../../runner/report/format.ts";
-import type { Bench, Figure, Scenario, Table } from "../../runner/scenario.ts";
-import { cost, count, ratio } from "../../runner/statistics.ts";
+import { withOptions } from "../../runner/run-scenario.ts";
+import type { Figure, Scenario, Table } from "../../runner/scenario.ts";
+import { count, prefixed } from "../../runner/statistics.ts";
 
-const COATCHECK = { coatcheck: "Coatcheck", unsigned: "Coatcheck without signed sessions" };
-const LABELS = {
-  none: "No check",
-  ...COATCHECK,
-  redis: "Redis at each hop",
-  es256: "JWT, ES256",
-  jwt: "JWT, HS256",
-};
+const COATCHECK = { coatcheck: LABELS.coatcheck, unsigned: LABELS.unsigned };
 const SHAPES = { plain: "Plain", roles: "Role changes", changes: "Session changes" };
 const PARTS = { latency: measureLatency, reads: countReads, stall: stallRedis };
-const GATEWAYS = [1, 12];
 const CLICKS_PER_CHANGE = 5;
 const CLICKS_PER_ROLE_CHANGE = 10;
 
@@ -63,7 +63,6 @@ const QUICK = {
 };
 
 interface Fleet {
-  readonly bench: Bench;
   readonly plan: typeof FULL;
   readonly perSecond: number;
   readonly chains: readonly Chain[];
@@ -81,43 +80,30 @@ export const scenario: Scenario = {
     rate: { type: "string", description: "clicks per second in each variant", default: "10" },
     users: { type: "string", description: "sessions of each variant in a round" },
   },
-  tables: GATEWAYS.map(nameOf).flatMap(tablesOf),
+  tables: GATEWAYS.map(nameOfGateways).flatMap(tablesOf),
   async run(bench) {
-    const plan = { ...(bench.quick ? QUICK : FULL) };
-    for (const name of ["replicas", "users"] as const)
-      plan[name] = Number(bench.options[name] ?? plan[name]);
-    const perSecond = Number(bench.options["rate"]);
-    assert(Math.min(plan.replicas, plan.users, perSecond) > 0, "The options need positive numbers");
-    const sizes = GATEWAYS.filter((size) => size === Number(bench.options["gateways"] ?? size));
-    assert(sizes.length > 0, `--gateways must be ${GATEWAYS.join(" or ")}`);
+    const plan = withOptions(bench, bench.quick ? QUICK : FULL);
+    const { rate: perSecond } = withOptions(bench, { rate: NaN });
+    const sizes = gatewayCounts(bench);
     const variants = Object.keys(bench.parts.includes("latency") ? LABELS : COATCHECK) as Variant[];
     const chains = await startChains(bench, variants, { replicas: plan.replicas, processes: 1 });
 
     const figures: Figure[] = [];
     for (const gateways of sizes) {
-      const fleet = { bench, plan, perSecond, chains, gateways };
-      bench.progress(`${nameOf(gateways)}: warm-up`);
-      for (const chain of chains) while (chain.ports.length < gateways) await chain.addGateway();
+      const fleet = { plan, perSecond, chains, gateways };
+      bench.progress(`${nameOfGateways(gateways)}: warm-up`);
       // The first warm-up compiles the code, and a later one only needs to open connections.
-      await warmUp(fleet, plan.warmUpClicks / (gateways === sizes[0] ? 1 : 5));
+      await warmUp(chains, gateways, plan.warmUpClicks / (gateways === sizes[0] ? 1 : 5));
       for (const [part, measure] of Object.entries(PARTS)) {
         if (!bench.parts.includes(part)) continue;
-        bench.progress(`${nameOf(gateways)}: ${part}`);
-        figures.push(...prefixed(nameOf(gateways), await measure(fleet)));
+        bench.progress(`${nameOfGateways(gateways)}: ${part}`);
+        figures.push(...prefixed(nameOfGateways(gateways), await measure(fleet)));
       }
     }
     const violations = (await Promise.all(chains.map(checkSigning))).flat();
     return { figures, notes: notesOf(plan, perSecond), violations };
   },
 };
-
-function nameOf(gateways: number): string {
-  return gateways === 1 ? "1 gateway" : `${gateways} gateways`;
-}
-
-function prefixed(prefix: string, figures: readonly Figure[]): Figure[] {
-  return figures.map((figure) => ({ ...figure, name: `${prefix}, ${figure.name}` }));
-}
 
 function tablesOf(size: string): Table[] {
   const traffic = Object.entries(SHAPES).flatMap(([shape, label]) =>
@@ -170,25 +156,13 @@ function tablesOf(size: string): Table[] {
   ];
 }
 
-/** Logs in new users, whom no service has seen. */
-async function newCrowd(chains: readonly Chain[], users: number): Promise<Crowd> {
-  const crowd = new Crowd(chains, users);
-  await crowd.arrive(0, 0);
-  return crowd;
-}
-
-async function warmUp({ chains }: Fleet, clicks: number): Promise<void> {
-  const crowd = await newCrowd(chains, Math.ceil(clicks / REQUESTS_PER_SESSION));
-  await crowd.warmUp(clicks);
-}
-
 /** The time in which each user makes the clicks of one session. */
 function roundSeconds({ plan, perSecond }: Fleet): number {
   return (plan.users * REQUESTS_PER_SESSION) / perSecond;
 }
 
 async function measureLatency(fleet: Fleet): Promise<Figure[]> {
-  const { bench, plan, chains, perSecond, gateways } = fleet;
+  const { plan, chains, perSecond, gateways } = fleet;
   const rounds: Round[] = [];
   while (rounds.length < plan.rounds) {
     const crowd = await newCrowd(chains, plan.users);
@@ -210,21 +184,11 @@ async function measureLatency(fleet: Fleet): Promise<Figure[]> {
     ...redisCpuFigures(chains, rounds),
     ...loadFigures(rounds),
   ];
-  function addedBy(variant: Variant): Figure {
-    return figures.find(({ name }) => name === `${variant}: added latency, p50`) ?? assert.fail();
-  }
-  function relativeTo(variant: Variant, atMost: number): Figure {
-    const theirs = addedBy(variant);
-    // A negative ratio would reach its target.
-    const isComparable = bench.quick || theirs.samples.every((value) => value > 0);
-    const name = `added latency relative to ${LABELS[variant]}`;
-    return ratio(
-      name,
-      [addedBy("coatcheck"), theirs],
-      gateways === 1 && isComparable ? { atMost } : {},
-    );
-  }
-  return [relativeTo("unsigned", 0.5), relativeTo("es256", 1), ...figures];
+  return [
+    relativeLatency(figures, "unsigned", gateways === 1 ? { atMost: 0.5 } : {}),
+    relativeLatency(figures, "es256", gateways === 1 ? { atMost: 1 } : {}),
+    ...figures,
+  ];
 }
 
 async function countReads(fleet: Fleet): Promise<Figure[]> {
@@ -245,8 +209,9 @@ async function countReads(fleet: Fleet): Promise<Figure[]> {
       return clicks;
     });
     failed += counted.clicks.filter(({ isServed }) => !isServed).length;
+    const isBounded = shape === "plain" && fleet.gateways > 1;
     const judged = counted.figures.map((figure) =>
-      figure.name === "coatcheck: services' reads"
+      isBounded && figure.name === "coatcheck: round trips besides the gateways' reads"
         ? { ...figure, target: { atMost: 0.05 } }
         : figure,
     );
@@ -274,22 +239,7 @@ async function stallRedis({ plan, perSecond, ...fleet }: Fleet): Promise<Figure[
     crowd.browse(plan.stallSeconds, perSecond, { hasLogouts: false, isPatient: false }),
   );
   await sleep(1000 * plan.recoverySeconds);
-  return chains.flatMap(({ variant }): Figure[] => {
-    const own = clicks.filter((click) => click.variant === variant);
-    const admitted = own.filter(({ isAdmitted }) => isAdmitted).length;
-    const served = own.filter(({ isServed }) => isServed).length;
-    function share(name: string, part: number, whole: number): Figure {
-      const percent = (100 * part) / Math.max(1, whole);
-      return { ...cost(`${variant}: ${name}`, "%", [percent]), better: "higher" };
-    }
-    return [
-      share("admitted in the stall", admitted, own.length),
-      {
-        ...share("served of the admitted", served, admitted),
-        ...(variant === "coatcheck" && { target: { atLeast: 95 } }),
-      },
-    ];
-  });
+  return stallFigures(chains, clicks);
 }
 
 /** Returns a violation unless the gateway sends a signed session exactly if its variant should. */

@@ -6,7 +6,7 @@ import {
   parseArguments,
   selectionFor,
 } from "../../../bench/runner/arguments.ts";
-import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.ts";
+import { findScenarios, loadScenario, withOptions } from "../../../bench/runner/run-scenario.ts";
 
 // Loading every scenario can take longer than the timeout of a test.
 await Promise.allSettled(findScenarios([]).map(loadScenario));
@@ -40,6 +40,13 @@ describe("the benchmark command", () => {
     );
 
     expect((await Promise.all(runs)).join("; ")).toBe(expected);
+  });
+
+  it("replaces a scenario's sizes by the options, which must be positive numbers", () => {
+    const sizes = { users: 10, rate: 20 };
+
+    expect(withOptions({ options: { users: "3" } }, sizes)).toEqual({ users: 3, rate: 20 });
+    expect(() => withOptions({ options: { rate: "fast" } }, sizes)).toThrow("--rate needs");
   });
 
   it("takes a directory for the capacity tables", async () => {

@@ -3,9 +3,11 @@ import { setImmediate } from "node:timers/promises";
 import { describe, expect, it, vi } from "vitest";
 
 import { onWait } from "../../../bench/load/chain/on-wait.ts";
-import { cpuFigures } from "../../../bench/load/chain/rounds.ts";
+import { cpuFigures, relativeLatency } from "../../../bench/load/chain/rounds.ts";
 import type { Chain } from "../../../bench/load/chain/start.ts";
 import type { Click } from "../../../bench/load/chain/users.ts";
+import type { Figure } from "../../../bench/runner/scenario.ts";
+import { cost } from "../../../bench/runner/statistics.ts";
 
 describe("onWait", () => {
   it("ignores work that needs only microtasks", async () => {
@@ -25,6 +27,24 @@ describe("onWait", () => {
 
     expect(await onWait(setImmediate("result"), listener)).toBe("result");
     expect(listener).toHaveBeenCalledOnce();
+  });
+});
+
+describe("the relative latency of chains", () => {
+  function relativeTo(theirs: readonly number[]): Figure {
+    const figures = [
+      cost("coatcheck: added latency, p50", "ms", [1, 3]),
+      cost("redis: added latency, p50", "ms", theirs),
+    ];
+    return relativeLatency(figures, "redis", { atMost: 0.5 });
+  }
+
+  it("is a ratio within each round", () => {
+    expect(relativeTo([4, 6])).toMatchObject({ samples: [0.25, 0.5], target: { atMost: 0.5 } });
+  });
+
+  it("has no target if noise makes a ratio negative", () => {
+    expect(relativeTo([4, -6]).target).toEqual({});
   });
 });
 
