@@ -14,11 +14,13 @@ const [variables, options] = JSON.parse(process.argv[2] ?? "") as [
   Variables,
   Partial<SessionClientOptions>,
 ];
-const handle = coatcheck(await openCaller(variables, options)).wrap(async (_request, session) =>
+const client = await openCaller(variables, options);
+const handle = coatcheck(client).wrap(async (_request, session) =>
   Response.json(await delegationHeaders(session, { audience: ["orders", "load-test"] })),
 );
 
 const calls = {
+  entries: (): number => client.status().entries,
   /** Handles one request for each token, and returns how many got a signed session. */
   async pass(tokens: readonly string[]): Promise<number> {
     let signed = 0;

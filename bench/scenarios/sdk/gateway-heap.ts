@@ -13,7 +13,9 @@ import { cost, count, prefixed } from "../../runner/statistics.ts";
 
 const MIB = 2 ** 20;
 const DEFAULT_CACHE_MIB = 256;
-const FULL = { sessions: 100_000, bytes: 700, mib: 16, seconds: 5, batch: 200 };
+/** The documented size of a cache entry beside its attributes. */
+const ENTRY_BYTES = 1_500;
+const FULL = { sessions: 100_000, bytes: 700, mib: 16, seconds: 8, batch: 200 };
 const QUICK = { ...FULL, sessions: 40, seconds: 0.1, batch: 20 };
 
 export const scenario: Scenario = {
@@ -64,7 +66,8 @@ async function measureHeap(bench: Bench, part: string): Promise<Figure[]> {
   const baseline = await readMemory(gateway.child);
   async function growth(name: string): Promise<Figure> {
     const { heap } = await readMemory(gateway.child);
-    const atMost = part === "small" ? plan.mib : DEFAULT_CACHE_MIB;
+    const entriesMib = ((await gateway.call("entries")) * ENTRY_BYTES) / MIB;
+    const atMost = Math.round(entriesMib + (part === "small" ? plan.mib : DEFAULT_CACHE_MIB));
     return { ...cost(name, "MiB", [(heap - baseline.heap) / MIB]), target: { atMost } };
   }
   let signed = 0;

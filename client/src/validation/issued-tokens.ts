@@ -20,6 +20,8 @@ const OUTAGE_KEY_TRUST_MS = 300_000 - KEY_TRUST_MS;
 const RECORD_BYTES = 900;
 /** The number of records that one sweep checks, which takes about a millisecond. */
 const SWEEP_STEP = 1_000;
+/** A dropped record counts for this much of a checked one, so that a mass revocation clears soon. */
+const DROP_WEIGHT = 0.05;
 
 /** One session's token for one use. */
 export interface TokenTerms extends Pick<DelegateCall, "audience" | "lifetimeMs" | "forHeader"> {
@@ -144,7 +146,8 @@ export class IssuedTokens implements BudgetShare {
   /** Checks the next records, and drops those that have expired or whose session is revoked. */
   sweep(): void {
     const now = instantOf(this.#options.clock);
-    for (let count = 0; count < SWEEP_STEP; count += 1) {
+    let work = 0;
+    while (work < SWEEP_STEP) {
       const next = (this.#sweep ??= this.#records.entries()).next().value;
       if (next === undefined) {
         this.#sweep = undefined;
@@ -152,7 +155,9 @@ export class IssuedTokens implements BudgetShare {
       }
       const [key, record] = next;
       const isExpired = ageMs(record.sentAt, now) >= Math.max(record.reuseForMs, record.keepForMs);
-      if (isExpired || this.#cache.isRevoked(record, record.issued)) this.#delete(key);
+      const isDropped = isExpired || this.#cache.isRevoked(record, record.issued);
+      if (isDropped) this.#delete(key);
+      work += isDropped ? DROP_WEIGHT : 1;
     }
   }
 
