@@ -11,7 +11,12 @@ import {
   verify,
 } from "node:crypto";
 
-export const SIGNED_SESSION_LENGTH_MAX = 2_048;
+export const SIGNED_SESSION_LENGTH_MAX = 4_096;
+/**
+ * The limit on a token and its signed session together. It leaves 2 KiB for other headers within
+ * the 8 KiB of metadata that Python's gRPC accepts by default.
+ */
+const COMBINED_LENGTH_MAX = 4_608;
 
 const PREFIX = "ccs1_";
 const CIPHER = "aes-128-gcm";
@@ -48,6 +53,13 @@ export interface Reader extends Recipient {
   readonly publicKey: KeyObject;
 }
 
+interface SealOptions {
+  readonly privateKey: KeyObject;
+  readonly recipients: readonly Recipient[];
+  /** The result of `signedSessionLengthMax` for the token. */
+  readonly lengthMax?: number;
+}
+
 export function recipientOf(secret: KeyObject): Recipient {
   return { secret, label: createHmac("sha256", secret).update("label").digest().readUInt32BE() };
 }
@@ -62,16 +74,20 @@ export function hasSignedSessionShape(text: string): boolean {
   return true;
 }
 
+/** The most characters that a signed session may have beside a token of this length. */
+export function signedSessionLengthMax(tokenLength: number): number {
+  return Math.min(SIGNED_SESSION_LENGTH_MAX, COMBINED_LENGTH_MAX - tokenLength);
+}
+
 /** Encrypts and signs the content for one token. Returns undefined if the result is too long. */
 export function sealSignedSession(
   { storeTimeMs, validation }: SignedContent,
   tokenDigest: Uint8Array,
-  keys: { readonly privateKey: KeyObject; readonly recipients: readonly Recipient[] },
+  { privateKey, recipients, lengthMax = SIGNED_SESSION_LENGTH_MAX }: SealOptions,
 ): string | undefined {
-  const { privateKey, recipients } = keys;
   const contentBytes = TIME_BYTES + validation.length + TAG_BYTES;
   const bytes = SLOTS_START + recipients.length * SLOT_BYTES + contentBytes + SIGNATURE_BYTES;
-  if (PREFIX.length + Math.ceil((4 * bytes) / 3) > SIGNED_SESSION_LENGTH_MAX) return undefined;
+  if (PREFIX.length + Math.ceil((4 * bytes) / 3) > lengthMax) return undefined;
   const [salt, contentKey] = [randomBytes(SALT_BYTES), randomBytes(KEY_BYTES)];
   const slots = recipients.flatMap(({ secret, label }) => [
     bigEndian(label, LABEL_BYTES),

@@ -496,7 +496,7 @@ describe("forwardingHeaders", () => {
   it.each([
     ["ccs1_unreadable-here", true],
     ["ccs1_a, ccs1_b", false],
-    [`ccs1_${"a".repeat(2_044)}`, false],
+    [`ccs1_${"a".repeat(4_092)}`, false],
     ["other", false],
   ])("passes a value on only if its form is valid (%#)", async (value, isPassedOn) => {
     const { headersOf, replica } = await startSigning();

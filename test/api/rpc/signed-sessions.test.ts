@@ -140,19 +140,19 @@ describe("a signed session", () => {
     );
   });
 
-  it("has at most 2,048 characters", async () => {
+  it("has at most 4,096 characters", async () => {
     const { exchange, gateway, session, results } = await start();
     const lengths: number[] = [];
 
-    for (let bytes = 1_000; bytes <= 1_400; bytes += 8) {
+    for (let bytes = 2_536; bytes <= 2_936; bytes += 8) {
       await gateway.update(session.sessionId, { set: { notes: "x".repeat(bytes) } });
       const { signedSession, delegationToken } = await exchange();
       expect(delegationToken).toMatch(/^ccd1_/);
       if (signedSession) lengths.push(signedSession.value.length);
     }
 
-    expect(Math.max(...lengths)).toBeGreaterThan(2_036);
-    expect(Math.max(...lengths)).toBeLessThanOrEqual(2_048);
+    expect(Math.max(...lengths)).toBeGreaterThan(4_084);
+    expect(Math.max(...lengths)).toBeLessThanOrEqual(4_096);
     expect(await results()).toEqual({ signed: lengths.length, "too-long": 51 - lengths.length });
   });
 });

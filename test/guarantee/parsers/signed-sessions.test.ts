@@ -22,7 +22,7 @@ import { fuzz } from "./fuzz.ts";
 
 const PREFIX = "ccs1_";
 /** The shape in docs/protocol/signed-sessions.md. */
-const SHAPE = /^ccs1_[\w-]{0,2043}$/;
+const SHAPE = /^ccs1_[\w-]{0,4091}$/;
 const DIGEST = hash("sha256", "a delegation token", "buffer");
 const KEYS = new DerivedKeys(createSecretKey(Buffer.alloc(32, 7)), "deployment");
 const OTHER_KEYS = new DerivedKeys(createSecretKey(Buffer.alloc(32, 8)), "deployment");

@@ -5,6 +5,7 @@ import {
   openSignedSession,
   recipientOf,
   sealSignedSession,
+  signedSessionLengthMax,
 } from "@coatcheck/proto/internal/signed-session";
 import { describe, expect, it } from "vitest";
 
@@ -36,6 +37,22 @@ describe("the envelope of a signed session", () => {
 
     expect(openSignedSession(forged, DIGEST, [READER])).toBe("malformed");
     expect(openSignedSession(seal(), Buffer.alloc(32), [READER])).toBe("malformed");
+  });
+
+  it.each([
+    [130, 4_096],
+    [512, 4_096],
+    [1_600, 3_008],
+  ])("has, beside a token of %i characters, at most %i", (tokenLength, length) => {
+    const lengthMax = signedSessionLengthMax(tokenLength);
+    const options = { privateKey, recipients: [ORDERS], lengthMax };
+    const fitting = Math.floor(((length - 5) * 3) / 4) - 139;
+
+    const [longest, tooLong] = [fitting, fitting + 1].map((bytes) =>
+      sealSignedSession({ ...CONTENT, validation: Buffer.alloc(bytes) }, DIGEST, options),
+    );
+
+    expect([longest?.length, tooLong]).toEqual([length, undefined]);
   });
 
   it("opens with Web Crypto, as the protocol describes it", async () => {
