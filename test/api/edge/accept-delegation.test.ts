@@ -1,31 +1,21 @@
 // The edge as the sidecar of `orders`. `test/external/proxies` has a whole chain behind nginx.
 
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
-import { join } from "node:path";
 
-import { silentLog } from "#server/base/log.ts";
-import { startEdge } from "#server/edge/edge.ts";
 import { readSettings } from "#server/edge/settings.ts";
 import { describe, expect, it } from "vitest";
 
-import {
-  CALLERS,
-  countCalls,
-  createUser,
-  delegated,
-  rotated,
-} from "../../kit/deployment/delegation.ts";
-import { SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.ts";
-import { deployment } from "../../kit/deployment/vitest.ts";
+import { countCalls, createUser, delegated, rotated } from "../../kit/deployment/delegation.ts";
+import { AUDIENCES, largestHeaders } from "../../kit/deployment/largest-headers.ts";
+import { SIGNED_HEADER } from "../../kit/deployment/signed-sessions.ts";
 import { eventually } from "../../kit/time/eventually.ts";
 import { outcomeOf, scrape } from "./deployment.ts";
+import { startSidecar } from "./sidecar.ts";
 
 const MINUTE_MS = 60_000;
 const APP = "https://app.example";
 const FILE = {
-  tenant: "acme",
   refuse_delegation: true,
   strip_token: true,
   cookie: { rotate_every: "1m" },
@@ -39,37 +29,8 @@ const FILE = {
   },
 };
 
-async function start() {
-  const started = await startSigning();
-  const { authority, clock } = started;
-  const folder = deployment.folder();
-  const configurationPath = join(folder, "edge.yaml");
-  writeFileSync(join(folder, "secret"), "s".repeat(32));
-  writeFileSync(configurationPath, JSON.stringify(FILE));
-  const anyPort = { host: "127.0.0.1", port: 0 };
-  const edge = deployment.use(
-    await startEdge({
-      configurationPath,
-      authority: {
-        target: authority.address,
-        credentials: "plaintext",
-        serviceKey: CALLERS.orders.key,
-      },
-      listen: { http: anyPort, metrics: anyPort },
-      log: silentLog,
-      clock,
-    }),
-  );
-  await eventually(async () => (await scrape(edge)).includes('state{state="fresh"} 1'));
-  const url = `http://${edge.addresses.http ?? ""}`;
-  return {
-    ...started,
-    url,
-    auth: (rule: string, headers: Record<string, string>) =>
-      fetch(`${url}/v1/auth/${rule}`, { headers: { "x-forwarded-method": "GET", ...headers } }),
-    validate: (rule: string, body: object) =>
-      fetch(`${url}/v1/validate/${rule}`, { method: "POST", body: JSON.stringify(body) }),
-  };
+function start() {
+  return startSidecar(FILE);
 }
 
 describe("a rule with accept_delegation", () => {
@@ -85,6 +46,37 @@ describe("a rule with accept_delegation", () => {
     expect(response.headers.has("x-coatcheck-credentials")).toBe(false);
     expect(await countCalls(authority)).toBe(calls);
   });
+
+  it.for([1_024, 2_048])(
+    "needs no call for %i bytes of attributes, and counts it",
+    async (bytes) => {
+      const { auth, authority, edge, gateway, headersOf, session } = await start();
+      await gateway.update(session.sessionId, { set: { notes: "x".repeat(bytes) } });
+      const headers = await headersOf();
+      const calls = await countCalls(authority);
+
+      expect(await outcomeOf(auth("internal", headers))).toBe("200 ada");
+
+      expect(await countCalls(authority)).toBe(calls);
+      expect(await scrape(edge)).toContain(
+        'coatcheck_client_signed_sessions_total{result="used"} 1',
+      );
+    },
+  );
+
+  it.for(AUDIENCES)(
+    "takes the longest signed session for $names names at /v1/validate",
+    async ({ audience }) => {
+      const started = await start();
+      const { headers } = await largestHeaders(started, audience);
+      const { authorization = "", [SIGNED_HEADER]: signed } = headers;
+      const body = { token: authorization.slice("Bearer ".length), signed_session: signed };
+      const calls = await countCalls(started.authority);
+
+      expect((await started.validate("internal", body)).status).toBe(200);
+      expect(await countCalls(started.authority)).toBe(calls);
+    },
+  );
 
   it("asks the authority once for a token that comes alone", async () => {
     const { auth, authority, gateway, token } = await start();

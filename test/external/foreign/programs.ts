@@ -42,8 +42,11 @@ export async function copyGoExample(cwd: string): Promise<void> {
   await run(`${ROOT}node_modules/.bin/buf`, args, { cwd });
 }
 
-/** Builds a copy of the Go example, and returns `program`, the path of the result. */
-export async function buildGoExample(cwd: string, program: string): Promise<string> {
-  await run("go", ["build", "-buildvcs=false", "-o", program, "."], { cwd });
+/**
+ * Builds a copy of the Go example, or another file in its module. Returns `program`, the path of the
+ * result.
+ */
+export async function buildGoExample(cwd: string, program: string, source = "."): Promise<string> {
+  await run("go", ["build", "-buildvcs=false", "-o", program, source], { cwd });
   return program;
 }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { ValidateSessionRequest } from "@coatcheck/proto";
+import { SIGNED_SESSION_LENGTH_MAX } from "@coatcheck/proto/internal/signed-session";
 import { beforeAll, describe, expect, inject, it } from "vitest";
 
 import {
@@ -14,7 +15,10 @@ import {
   delegatingConfiguration,
   rotated,
 } from "../../kit/deployment/delegation.ts";
+import { AUDIENCES, largestHeaders } from "../../kit/deployment/largest-headers.ts";
+import { SIGNED_HEADER, startSigning } from "../../kit/deployment/signed-sessions.ts";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
+import { statusesOf } from "../../kit/network/grpc-metadata.ts";
 import { startMethodProxy } from "../../kit/network/method-proxy.ts";
 import { ROOT, startProcess } from "../../kit/process/child.ts";
 import { eventually } from "../../kit/time/eventually.ts";
@@ -55,6 +59,7 @@ beforeAll(async () => {
     await buildGoExample(goFolder, "retrying");
     writeFileSync(join(goFolder, GO_SERVICE_CONFIG), WITHOUT_RETRIES);
     await buildGoExample(goFolder, "plain");
+    await buildGoExample(goFolder, "metadata", `${import.meta.dirname}/metadata.go`);
   }
   [python] = await Promise.all([generatePythonStubs(pythonFolder), buildGo()]);
 }, BUILD_MS);
@@ -205,6 +210,45 @@ describe("the Go service with -next", () => {
     expect(await service.check(delegation)).toBe("502 next-service-failed");
     expect(requests).toBe(1);
   });
+});
+
+describe("the longest signed session, with 2 KiB of other headers", () => {
+  /** Between 8 and 16 KiB of metadata, Python's gRPC rejects a growing share of calls at random. */
+  const CALLS = 400;
+
+  describe.each(AUDIENCES)("and an audience of $names names", ({ audience }) => {
+    it.for(LANGUAGES)("passes a %s service over HTTP", async (language) => {
+      const started = await startSigning();
+      const { headers } = await largestHeaders(started, audience);
+      const { url } = await startService(language, started.authority);
+
+      expect(await (await fetch(url, { headers })).json()).toMatchObject({ user: "ada" });
+    });
+
+    it.for(LANGUAGES)("passes the default limits of gRPC in %s", async (language) => {
+      const { headers } = await largestHeaders(await startSigning(), audience);
+
+      expect(await statusesOf(await startGrpcServer(language), headers, CALLS)).toEqual(["OK"]);
+    });
+  });
+
+  it("would fail some calls in Python, if a long token did not shorten it", async () => {
+    const { headers } = await largestHeaders(await startSigning(), AUDIENCES.at(-1)?.audience);
+    headers[SIGNED_HEADER] = "ccs1_".padEnd(SIGNED_SESSION_LENGTH_MAX, "a");
+
+    expect(await statusesOf(await startGrpcServer("Python"), headers, CALLS)).toEqual([
+      "OK",
+      "RESOURCE_EXHAUSTED",
+    ]);
+  });
+
+  async function startGrpcServer(language: Language): Promise<string> {
+    const child =
+      language === "Go"
+        ? startProcess(join(goFolder, "metadata"), [])
+        : startProcess(python, [`${import.meta.dirname}/metadata.py`]);
+    return (await deployment.adopt(child).waitForLine(/^listens on (\S+)/))[1] ?? "";
+  }
 });
 
 describe("the page's service config", () => {

@@ -4,10 +4,12 @@ import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { parseDelegation } from "#server/session/delegation-token.ts";
+import { SIGNED_SESSION_LENGTH_MAX } from "@coatcheck/proto/internal/signed-session";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Document, parseDocument } from "yaml";
 
 import { rotated } from "../../kit/deployment/delegation.ts";
+import { OTHER_HEADERS } from "../../kit/deployment/largest-headers.ts";
 import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.ts";
 import { codeBlocksOf, docsCodeBlock } from "../../kit/docs/code-blocks.ts";
@@ -78,6 +80,24 @@ it("every service names the user, and the last one receives the gateway's header
   expect(headers["coatcheck-forwarded"]).toBe("version=1");
   expect(body.next).not.toHaveProperty("COOKIE");
   await expectBy(0, "401 no-token", [`${urls.gateway}me`, headers]);
+});
+
+it("a signed session at the limit passes every service, with 2 KiB of other headers", async () => {
+  const login = await connectAsLogin();
+  async function headersWith(bytes: number) {
+    const attributes = { notes: "x".repeat(bytes) };
+    const { token } = await login.create({ subject: "ada", attributes });
+    const { headers } = await callChain({ cookie: `__Host-session=${token.reveal()}` });
+    const free = SIGNED_SESSION_LENGTH_MAX - (headers["coatcheck-signed-session"] ?? "").length;
+    return { headers, free };
+  }
+  // The encoding of a session's times varies by a few bytes.
+  const bytes = 1_000 + Math.floor(((await headersWith(1_000)).free * 3) / 4) - 24;
+
+  const { headers, free } = await headersWith(bytes);
+
+  expect(free).toBeLessThan(64);
+  await expectOfServices(0, "200 ada", { ...headers, ...OTHER_HEADERS });
 });
 
 it("each service validates as its own caller", async () => {
