@@ -12,6 +12,8 @@ import { Build, CURRENT, PATIENT } from "./support/build.ts";
 import { SUPPORTED } from "./support/releases.ts";
 
 const AGES = ["older", "current"] as const;
+/** An attribute whose signed session exceeds the 2,048 characters of release 0.5.0. */
+const LARGE = "x".repeat(2_400);
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
 type Age = (typeof AGES)[number];
@@ -49,10 +51,14 @@ async function connect(sdk: Build, { address }: { address: string }, name: keyof
   return { client, http, admit };
 }
 
-async function logIn({ client, http, admit }: End, subject: string) {
-  const token = (await client.create({ ...ADA, subject })).token.reveal();
-  const request = await admit({ authorization: `Bearer ${token}` });
-  return { token, headers: await http.delegationHeaders(request, CHAIN) };
+async function logIn(gateway: End, subject: string, notes = "") {
+  const attributes = { ...ADA.attributes, notes };
+  const token = (await gateway.client.create({ ...ADA, subject, attributes })).token.reveal();
+  return { token, headers: await headersFor(gateway, token) };
+}
+
+async function headersFor({ http, admit }: End, token: string) {
+  return await http.delegationHeaders(await admit({ authorization: `Bearer ${token}` }), CHAIN);
 }
 
 /** Returns what a service made of a request, and the headers that it passes on. */
@@ -106,6 +112,51 @@ it.each(SUPPORTED)(
       await gateway.client.revoke({ token });
       await untilRevoked(first, headers);
       await untilRevoked(second, atFirst.forwarded);
+    }
+  },
+);
+
+it.each(SUPPORTED)(
+  "a receiver of release $name drops a signed session above its limit, and calls the authority",
+  async ({ name }) => {
+    const { instances, sdks } = await startBoth(name);
+    const gateway = await connect(CURRENT, instances.current, "gateway");
+    const older = await connect(sdks.older, instances.current, "orders");
+    const current = await connect(CURRENT, instances.older, "orders");
+    const billing = await connect(CURRENT, instances.current, "billing");
+    const { token, headers } = await logIn(gateway, "ada", LARGE);
+    expect(headers[SIGNED_HEADER]?.length).toBeGreaterThan(3_500);
+
+    const [atOlder, atCurrent] = [await receive(older, headers), await receive(current, headers)];
+
+    const user = { subject: "ada", role: "admin" };
+    expect(atCurrent).toEqual({ result: { ...user, calls: 0 }, forwarded: headers });
+    expect(atOlder).toEqual({
+      result: { ...user, calls: 1 },
+      forwarded: { ...headers, [SIGNED_HEADER]: undefined },
+    });
+    expect((await receive(billing, atOlder.forwarded)).result).toEqual({ ...user, calls: 1 });
+    expect((await receive(older, headers)).result).toEqual({ ...user, calls: 0 });
+    await gateway.client.revoke({ token });
+    for (const service of [older, current, billing]) await untilRevoked(service, headers);
+  },
+);
+
+it.each(SUPPORTED)(
+  "a gateway or an instance of release $name sends the token alone for a session above its limit",
+  async ({ name }) => {
+    const { instances, sdks } = await startBoth(name);
+    const orders = await connect(CURRENT, instances.current, "orders");
+
+    for (const gateway of [
+      await connect(sdks.older, instances.current, "gateway"),
+      await connect(CURRENT, instances.older, "gateway"),
+    ]) {
+      const { token, headers } = await logIn(gateway, "ada", LARGE);
+
+      expect(Object.keys(headers)).toEqual(["authorization", "coatcheck-forwarded"]);
+      expect((await receive(orders, headers)).result).toMatchObject({ subject: "ada", calls: 1 });
+      expect(await headersFor(gateway, token)).toEqual(headers);
     }
   },
 );
@@ -175,8 +226,10 @@ it.each(SUPPORTED)(
         });
       }
 
-      for (const gateway of gateways) {
-        const { token, headers } = await logIn(gateway, "ada");
+      for (const [gateway, notes] of gateways.flatMap((each) =>
+        ["", LARGE].map((size) => [each, size] as const),
+      )) {
+        const { token, headers } = await logIn(gateway, "ada", notes);
         const requests = [headers, { cookie: `__Host-session=${token}` }];
         for (const request of requests)
           expect((await ask(request)).headers.get("x-session-subject")).toBe("ada");
