@@ -29,6 +29,11 @@ function quantiles(buckets: string): Panel["queries"] {
   };
 }
 
+/** The share of a counter's increase that has this result. */
+function share(metric: string, result: string): string {
+  return `${rate(series(metric, `result="${result}"`))} / ${rate(series(metric))}`;
+}
+
 /** The panels by the title of their row. */
 export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
   Services: [
@@ -64,6 +69,43 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       queries: {
         "{{reason}}": rate(series("coatcheck_resets_total"), "reason"),
         stale: rate(series("coatcheck_stale_accepts_total")),
+      },
+    },
+  ],
+  "Signed sessions": [
+    {
+      title: "Share of signed sessions used",
+      description:
+        "Of the signed sessions that reached a service or an edge without a cache entry, the share that saved a call to the authority. The panel is empty while none arrives.",
+      unit: "percentunit",
+      queries: { used: share("coatcheck_client_signed_sessions_total", "used") },
+    },
+    {
+      title: "Signed sessions ignored, by cause",
+      description:
+        "Signed sessions that a service or an edge could not use. Each can cost a call to the authority. The runbook explains the causes.",
+      unit: "ops",
+      queries: {
+        "{{result}}": rate(
+          series("coatcheck_client_signed_sessions_total", 'result!="used"'),
+          "result",
+        ),
+      },
+    },
+    {
+      title: "Share of header tokens signed",
+      description:
+        "Of the header tokens that the authority issued, the share that came with a signed session. The panel is empty unless delegation.signed_sessions is on.",
+      unit: "percentunit",
+      queries: { signed: share("coatcheck_signed_sessions_total", "signed") },
+    },
+    {
+      title: "Header tokens not signed, by cause",
+      description:
+        "Header tokens that came without a signed session, so each receiving process validates them with a call. The cause too-long means that the session does not fit into the header.",
+      unit: "ops",
+      queries: {
+        "{{result}}": rate(series("coatcheck_signed_sessions_total", 'result!="signed"'), "result"),
       },
     },
   ],

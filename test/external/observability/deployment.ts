@@ -1,11 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { SessionAuthorityError, type SessionClient, type Token } from "@coatcheck/client";
+import { delegationHeaders, SessionGate, SessionRefusal } from "@coatcheck/client/http";
 import { PrometheusExporter } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { Redis } from "ioredis";
 
 import type { Deployment } from "../../kit/deployment/deployment.ts";
+import { keysSection } from "../../kit/deployment/encryption-keys.ts";
 import { freePort } from "../../kit/process/free-port.ts";
 import type { RedisServer } from "../../kit/redis/start-redis.ts";
 import { eventually } from "../../kit/time/eventually.ts";
@@ -36,6 +38,7 @@ export async function startLoadedSystem(owner: Deployment): Promise<LoadedSystem
     redisUrl: redis.url,
     configuration: {
       policies: { default: { rotation_grace: "0s" } },
+      delegation: { ...keysSection(owner, { ids: ["one"], write: "one" }), signed_sessions: true },
       limits: { event_loop_delay_max: "0s" },
     },
     env: {
@@ -67,7 +70,10 @@ export async function startLoadedSystem(owner: Deployment): Promise<LoadedSystem
   });
   const validators = Array.from({ length: VALIDATORS }, connect);
   const stop = new AbortController();
-  const load = serveUsers(issuer, validators, stop.signal);
+  const load = Promise.all([
+    serveUsers(issuer, validators, stop.signal),
+    delegateUsers(issuer, connect(), stop.signal),
+  ]);
   owner.defer(async () => {
     stop.abort();
     await load;
@@ -113,6 +119,43 @@ async function serveUsers(
       if (token !== undefined) await issuer.revoke({ token }, { reason: "user-logout" });
     } catch (error) {
       if (!(error instanceof SessionAuthorityError)) throw error;
+    }
+  }
+}
+
+/**
+ * Generates signed sessions until aborted. Each round sends a new user's headers to the receiver.
+ * Some sessions are too large to sign, and some signed sessions arrive truncated.
+ */
+async function delegateUsers(
+  gateway: SessionClient,
+  receiver: SessionClient,
+  signal: AbortSignal,
+): Promise<void> {
+  const gate = new SessionGate(gateway);
+  for (let round = 0; !signal.aborted; round += 1) {
+    await sleep(ROUND_MS);
+    try {
+      const attributes = { notes: "x".repeat(round % 20 === 0 ? 4_000 : 10) };
+      const { token } = await gateway.create({ subject: `visitor-${round}`, attributes });
+      const { coatcheck } = await gate.open({
+        native: undefined,
+        method: "GET",
+        ipAddress: undefined,
+        header: (name) => (name === "authorization" ? `Bearer ${token.reveal()}` : undefined),
+        onEnd: () => undefined,
+      });
+      const headers = await delegationHeaders(coatcheck, { audience: ["orders"] });
+      await receiver.validate(headers["authorization"]?.slice("Bearer ".length), {
+        acceptDelegation: true,
+        signedSession: headers["coatcheck-signed-session"]?.slice(
+          0,
+          round % 10 === 5 ? -9 : undefined,
+        ),
+      });
+      await gateway.revoke({ token }, { reason: "user-logout" });
+    } catch (error) {
+      if (!(error instanceof SessionAuthorityError || error instanceof SessionRefusal)) throw error;
     }
   }
 }
