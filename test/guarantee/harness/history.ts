@@ -188,6 +188,12 @@ interface KeyRemoved {
   readonly key: string;
 }
 
+/** A receiver is about to create its SDK client. */
+interface ClientStarted {
+  readonly kind: "started";
+  readonly atMs: number;
+}
+
 /** A validation of this token filled the cache from its signed session. */
 interface SignedSessionUsed {
   readonly kind: "signed-used";
@@ -231,6 +237,7 @@ type Entry =
   | ResetRead
   | StreamBroken
   | KeyRemoved
+  | ClientStarted
   | SignedSessionUsed
   | SignedSessionCounts
   | ({ readonly kind: "carried"; readonly atMs: number } & TransportCounts);

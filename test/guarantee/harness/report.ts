@@ -123,6 +123,48 @@ export function countSignedSessions({ history, lifetimes, boundMs, mayBeLost }: 
   return { clients: counts.size, used, ignored, checked: checked.size, replayed: replayed.size };
 }
 
+/**
+ * Counts the cases that only a receiver's reading of the log's past decides, as pairs of a client
+ * and a signed session. `used`: it filled the cache, although a revocation in its partition lay
+ * between its signing and the client's start. `replayed`: its token had ended before that start.
+ * Both events precede the start by more than L, so that every authority instance knew them.
+ */
+export function countAcrossStarts({ history, lifetimes, boundMs, mayBeLost }: Evidence) {
+  const [sentMs, startedMs] = [new Map<string, number>(), new Map<string, number>()];
+  const signed = new Map<string, { partition: number | undefined; byMs: number }>();
+  const revocations: { partition: number; sentMs: number; returnedMs: number }[] = [];
+  const [used, replayed] = [new Set<string>(), new Set<string>()];
+  function isBeforeStart(atMs: number, by: string): boolean {
+    return atMs + boundMs < (startedMs.get(by) ?? -Infinity) && !mayBeLost(atMs);
+  }
+  for (const record of history) {
+    if (record.kind === "started") startedMs.set(record.by, record.atMs);
+    if (record.kind === "sent") sentMs.set(record.call, record.atMs);
+    if (record.kind === "returned") {
+      const { call, ticket, revision, wasEnded, wasUnknown, atMs } = record;
+      if (ticket?.isSigned === true)
+        signed.set(ticket.id, { partition: ticket.issued?.partition, byMs: atMs });
+      // Any other revocation may return the revision of an earlier event.
+      if (revision !== undefined && wasEnded === false && wasUnknown === false)
+        revocations.push({ ...revision, sentMs: sentMs.get(call) ?? 0, returnedMs: atMs });
+    }
+    if (record.kind !== "signed-used" && record.kind !== "validated") continue;
+    const { by, ticket } = record;
+    const copy = signed.get(ticket);
+    if (copy === undefined) continue;
+    if (record.kind === "validated") {
+      const hasResult = record.answer !== "unavailable";
+      if (hasResult && isBeforeStart(lifetimes.endOf(ticket), by)) replayed.add(`${by} ${ticket}`);
+      continue;
+    }
+    const later = revocations.filter(
+      (each) => each.partition === copy.partition && each.sentMs > copy.byMs,
+    );
+    if (later.some(({ returnedMs }) => isBeforeStart(returnedMs, by))) used.add(`${by} ${ticket}`);
+  }
+  return { used: used.size, replayed: replayed.size };
+}
+
 export function formatSignedSessions(counts: ReturnType<typeof countSignedSessions>): string {
   const { clients, used, ignored, checked, replayed } = counts;
   const causes = Object.entries(ignored).map(([cause, count]) => `${cause} ${count}`);

@@ -17,6 +17,7 @@ import { PAIR_PREFIX } from "./faults/pairs.ts";
 import { readHistories } from "./history.ts";
 import { NO_FAULT, injectFaults } from "./inject-faults.ts";
 import {
+  countAcrossStarts,
   countDelegations,
   countKeyRemovals,
   countKinds,
@@ -108,6 +109,11 @@ async function main(plan: Run): Promise<void> {
   );
   const signed = countSignedSessions(evidence);
   print(formatSignedSessions(signed));
+  const older = countAcrossStarts(evidence);
+  print(
+    `Signed sessions older than their receiver: ${older.used} used despite an event before its start, ` +
+      `${older.replayed} replayed that had ended before it`,
+  );
   const { removals, probed, latestMs } = countKeyRemovals(evidence);
   print(
     `Key removals: ${removals}, with ${probed} tokens accepted from a cache and probed past the bound; ` +
@@ -132,6 +138,7 @@ async function main(plan: Run): Promise<void> {
       isIncomplete && "the skipped kinds of faults",
       checked === 0 && "delegation tokens",
       Math.min(signed.used, signed.checked, signed.replayed) === 0 && "signed sessions",
+      older.replayed === 0 && "signed sessions that ended before their receiver started",
       removesKeys && probed === 0 && "key removals",
     ].filter((subject) => subject !== false);
     for (const subject of untested) print(`NOT TESTED: ${subject}`);

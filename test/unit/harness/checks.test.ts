@@ -15,6 +15,7 @@ import type {
   ValidationRun,
 } from "../../guarantee/harness/history.ts";
 import {
+  countAcrossStarts,
   countDelegations,
   countKeyRemovals,
   countSignedSessions,
@@ -429,6 +430,52 @@ describe("a signed session", () => {
     const rejection = { ...validated("d1", "revoked", atMs), by };
 
     expect(count([...filled, ...revoked(100), rejection])).toMatchObject(counts);
+  });
+
+  describe("that is older than its receiver", () => {
+    const started: HistoryRecord = { by: "new", kind: "started", atMs: 2_000 };
+
+    function countOlder(history: readonly HistoryRecord[], episodes = QUIET) {
+      const bounds = { maxStalenessMs: 1_000, maxLagMs: 3_000 };
+      return countAcrossStarts(gatherEvidence([...issued, ...history], episodes, bounds));
+    }
+
+    it.each([
+      ["between its signing and the start", 1, 100, {}, QUIET],
+      ["that may precede its signing", 0, 24, {}, QUIET],
+      ["less than L before the start", 0, 1_500, {}, QUIET],
+      ["in another partition", 0, 100, { revision: { ...rev(3), partition: 1 } }, QUIET],
+      ["of a session that had ended", 0, 100, { wasEnded: true }, QUIET],
+      ["that Redis may have lost", 0, 100, {}, [episode(200, 300, "unreplicated")]],
+    ])("and is used after a revocation %s counts as %i", (...[, used, atMs, given, episodes]) => {
+      const other = call("revoke", atMs, {
+        ticket: { ...ticket("t9"), sessionId: OTHER_ID },
+        result: { revision: rev(3), wasEnded: false, wasUnknown: false, ...given },
+      });
+      const use: HistoryRecord = { by: "new", kind: "signed-used", ticket: "d1", atMs: 2_100 };
+
+      expect(countOlder([...other, started, use], episodes)).toEqual({ used, replayed: 0 });
+    });
+
+    it.each([
+      [100, "revoked", 1],
+      [100, "unavailable", 0],
+      [1_500, "revoked", 0],
+    ])("and ends at %i ms, and is %s, counts as %i replays", (atMs, answer, replayed) => {
+      const replay = { ...validated("d1", answer, 3_000), by: "new" };
+
+      expect(countOlder([...revoked(atMs), started, replay])).toEqual({ used: 0, replayed });
+    });
+
+    it.each([
+      ["a revocation", revoked(100)],
+      ["its subject's revocation", call("revoke-subject", 100, { subject: "ada" })],
+      ["a login", call("log-in", 100, { ticket: ticket("t1"), result: { ticket: ticket("t2") } })],
+    ])("violates the bound if it is accepted after %s before the start", (_, end) => {
+      const replay = { ...validated("d1", "valid from memory", 2_001), by: "new" };
+
+      expect(violations([...issued, ...end, started, replay])).toContain("I1");
+    });
   });
 
   it("is counted from the latest counters of each client", () => {

@@ -36,6 +36,11 @@ const EXEMPT_MS = 600_000;
 interface CallerContext {
   readonly name: string;
   readonly client: SessionClient;
+  /**
+   * The client that gets header tokens. It validates a token only to delegate it, so most of those
+   * validations are cache misses with a recently used audience.
+   */
+  readonly gateway: SessionClient;
   readonly prober: Prober;
   readonly history: HistoryWriter;
   readonly random: () => number;
@@ -147,8 +152,13 @@ export class Caller {
       const exempt = { ...ticket, id, delegatedForMs: EXEMPT_MS };
       return this.#issue(delegated(exempt, result.token.reveal()));
     });
+    await this.#delegateAsGateway({ ticket, token });
+  }
+
+  async #delegateAsGateway({ ticket, token }: IssuedToken): Promise<void> {
+    const { gateway } = this.#context;
     await this.#record("delegate", { ticket }, async (id) => {
-      const issued = await delegateAsGateway(client, { ticket: { ...ticket, id }, token });
+      const issued = await delegateAsGateway(gateway, { ticket: { ...ticket, id }, token });
       return issued === undefined ? { outcome: "declined" } : this.#issue(issued);
     });
   }
@@ -162,14 +172,16 @@ export class Caller {
       });
       return;
     }
-    const { client, random, onRevoked } = this.#context;
-    const { about, send } = PLANS[operation](probed, {
+    const { client, gateway, random, onRevoked } = this.#context;
+    const { about, send, isDelegatedNext } = PLANS[operation](probed, {
       client,
+      gateway,
       random,
       chooseSubject: () => this.#chooseSubject(),
       issue: (issued) => this.#issue(issued),
     });
     const result = await this.#record(operation, about, send);
+    if (isDelegatedNext === true) await this.#delegateAsGateway(probed);
     // The other services then validate with this revision as `minRevision`.
     if (about.ticket !== undefined && result?.achieved !== undefined && result.revision) {
       const { sessionId } = ticket;

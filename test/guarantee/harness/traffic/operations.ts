@@ -11,10 +11,13 @@ export type Outcome = Omit<CallReturned, "kind" | "call" | "atMs" | "reason">;
 interface PlannedCall {
   readonly about: Target;
   readonly send: (requestId: string) => Promise<Outcome>;
+  /** True if the gateway should delegate the session next. */
+  readonly isDelegatedNext?: boolean;
 }
 
 interface PlanContext {
   readonly client: SessionClient;
+  readonly gateway: SessionClient;
   readonly random: () => number;
   readonly chooseSubject: () => string;
   /** Hands a new token to all services. */
@@ -80,11 +83,11 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
       return issue({ ticket: { ...ticket, id: requestId }, token: rotation.token.reveal() });
     },
   }),
-  delegate: ({ ticket, token }, { client, random, issue }) => ({
+  delegate: ({ ticket, token }, { client, gateway, random, issue }) => ({
     about: { ticket },
     send: async (id) => {
       if (random() < HEADER_FRACTION) {
-        const issued = await delegateAsGateway(client, { ticket: { ...ticket, id }, token });
+        const issued = await delegateAsGateway(gateway, { ticket: { ...ticket, id }, token });
         return issued === undefined ? { outcome: "declined" } : issue(issued);
       }
       const lifetimeMs = pick(random, DELEGATION_LIFETIMES_MS);
@@ -93,18 +96,24 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
       return issue(delegated({ ...ticket, id, delegatedForMs: lifetimeMs }, result.token.reveal()));
     },
   }),
-  update: ({ ticket }, { client }) => ({
-    about: { ticket },
-    send: async (requestId) => {
-      const set = { [requestId]: ticket.sessionId };
-      const { session } = await client.update(ticket.sessionId, {
-        set,
-        invalidateCaches: true,
-        requestId,
-      });
-      return { outcome: "done", sessions: [snapshotOf(session)] };
-    },
-  }),
+  update: ({ ticket, token }, { client, gateway, random }) => {
+    const isAtGateway = random() < 0.5;
+    return {
+      about: { ticket },
+      isDelegatedNext: isAtGateway,
+      send: async (requestId) => {
+        // The gateway then has a cached token and a signed session, which the update makes outdated.
+        if (isAtGateway) await delegateAsGateway(gateway, { ticket, token });
+        const set = { [requestId]: ticket.sessionId };
+        const { session } = await (isAtGateway ? gateway : client).update(ticket.sessionId, {
+          set,
+          invalidateCaches: true,
+          requestId,
+        });
+        return { outcome: "done", sessions: [snapshotOf(session)] };
+      },
+    };
+  },
   get: ({ ticket }, { client }) => ({
     about: { ticket },
     send: async () => {

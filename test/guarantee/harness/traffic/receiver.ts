@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { machineNowMs } from "#server/base/clock.ts";
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 
+import { shuffled } from "../../../kit/random/seeded-random.ts";
 import type { History, HistoryWriter } from "../history.ts";
 import type { IssuedToken, RevokedToken } from "./messages.ts";
 import { Prober } from "./prober.ts";
@@ -17,6 +18,8 @@ const REPLAYED_MAX = 48;
 /** Some tokens are withheld, so that their session can end before the client first sees them. */
 const WITHHELD_FRACTION = 0.5;
 const WITHHELD_MS_MAX = 6_000;
+/** A starting client gets a few tokens, one after another, while it may still be reading the log. */
+const EARLY = { tokens: 12, intervalMs: 4 };
 /** Every second client forgets revocations within seconds, which leaves only its floor (P-63). */
 const FORGETFUL = { cacheEntriesMax: 16 };
 
@@ -55,12 +58,12 @@ export class Receiver {
   async run(): Promise<void> {
     const { connect, history, isStopping } = this.#context;
     for (let number = 0; !isStopping(); number += 1) {
+      const ownHistory = history.forClient(`receiver-${number}`);
+      ownHistory.write({ kind: "started", atMs: machineNowMs() });
       const client = connect(number % 2 === 0 ? {} : FORGETFUL);
-      // A client connects at its first use. The loop below outlasts a fault that makes this reject.
+      // A client connects at its first use. `#start` outlasts a fault that makes this reject.
       client.ready().catch(() => undefined);
-      // Before its first Sync, a client has no keys, and would ignore every replay for that reason.
-      while (!isStopping() && client.status().state !== "fresh") await sleep(PROBE_INTERVAL_MS);
-      await this.#probe(client, history.forClient(`receiver-${number}`));
+      await this.#probe(client, ownHistory);
       await client.close();
     }
   }
@@ -74,9 +77,10 @@ export class Receiver {
       onSuccess: () => undefined,
       pauseFactor: PAUSE_FACTOR,
     });
+    const early = await this.#start(client, prober);
     this.#prober = prober;
     this.#dueMs.clear();
-    for (const issued of this.#recent) this.#schedule(issued);
+    for (const issued of this.#recent) if (!early.has(issued)) this.#schedule(issued);
     const endsAtMs = machineNowMs() + LIFETIME_MS.min + LIFETIME_MS.spread * random();
     while (!isStopping() && machineNowMs() < endsAtMs) {
       for (const [issued, dueMs] of this.#dueMs)
@@ -86,6 +90,26 @@ export class Receiver {
     }
     this.#prober = undefined;
     prober.finish();
+  }
+
+  /**
+   * Waits until the client is fresh, and returns the tokens that it got meanwhile. Most tokens wait,
+   * because a client without keys ignores every signed session, and then remembers the rejections.
+   */
+  async #start(client: SessionClient, prober: Prober): Promise<ReadonlySet<IssuedToken>> {
+    const { random, isStopping } = this.#context;
+    const waiting = shuffled(random, this.#recent).slice(0, EARLY.tokens);
+    const given = new Set<IssuedToken>();
+    while (!isStopping() && client.status().state !== "fresh") {
+      const issued = waiting.pop();
+      if (issued !== undefined) {
+        given.add(issued);
+        prober.add(issued);
+        prober.probeDueTokens();
+      }
+      await sleep(issued === undefined ? PROBE_INTERVAL_MS : EARLY.intervalMs);
+    }
+    return given;
   }
 
   #schedule(issued: IssuedToken): void {

@@ -34,6 +34,7 @@ const random = seededRandom(options.seed);
 const history = new HistoryWriter(options.folder, name);
 const transportCounts = tapStreams();
 const client = connect({ clientName: name });
+const gateway = connect({ clientName: `${name}-gateway` });
 const succeeded = new Set<Success>();
 const prober = new Prober({
   client,
@@ -44,6 +45,7 @@ const prober = new Prober({
 const caller = new Caller({
   name,
   client,
+  gateway,
   prober,
   history,
   random,
@@ -147,7 +149,7 @@ await Promise.all([
 ]);
 prober.finish();
 // Closing fails the pending calls.
-await client.close();
+await Promise.all([client.close(), gateway.close()]);
 await caller.finish();
 history.close();
 process.disconnect();
