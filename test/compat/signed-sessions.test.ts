@@ -3,10 +3,17 @@
 import type * as ForHttp from "@coatcheck/client/http";
 import { expect, it } from "vitest";
 
-import { ADA, CALLERS, delegatingConfiguration, gateOf } from "../kit/deployment/delegation.ts";
+import {
+  ADA,
+  CALLERS,
+  countCalls,
+  delegatingConfiguration,
+  gateOf,
+} from "../kit/deployment/delegation.ts";
 import { CHAIN, SIGNED_HEADER } from "../kit/deployment/signed-sessions.ts";
 import { LONG_TIMING } from "../kit/deployment/timing.ts";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
+import { freePort } from "../kit/process/free-port.ts";
 import { eventually } from "../kit/time/eventually.ts";
 import { Build, CURRENT, PATIENT } from "./support/build.ts";
 import { SUPPORTED } from "./support/releases.ts";
@@ -25,7 +32,9 @@ async function startBoth(release: string, { maxStalenessMs } = LONG_TIMING.autho
     ...delegatingConfiguration(undefined, undefined, { signed_sessions: true }),
     limits: PATIENT,
   };
+  const metricsAddress = `127.0.0.1:${await freePort()}`;
   const env = {
+    COATCHECK_METRICS_LISTEN: metricsAddress,
     COATCHECK_CONFIG: deployment.configurationFile(configuration).path,
     COATCHECK_MAX_STALENESS: String(maxStalenessMs),
   };
@@ -35,9 +44,22 @@ async function startBoth(release: string, { maxStalenessMs } = LONG_TIMING.autho
       redis: { url },
       maxStalenessMs,
       configuration,
+      metricsListen: { host: "127.0.0.1", port: 0 },
     }),
   };
-  return { instances, sdks: { older: new Build(release), current: CURRENT } };
+  /** Returns the validations and exchanges that each instance serves during an action. */
+  async function callsDuring(action: () => Promise<unknown>): Promise<Record<Age, number>> {
+    const [older, current] = [
+      await countCalls({ metricsAddress }),
+      await countCalls(instances.current),
+    ];
+    await action();
+    return {
+      older: (await countCalls({ metricsAddress })) - older,
+      current: (await countCalls(instances.current)) - current,
+    };
+  }
+  return { instances, callsDuring, sdks: { older: new Build(release), current: CURRENT } };
 }
 
 async function connect(sdk: Build, { address }: { address: string }, name: keyof typeof CALLERS) {
@@ -69,6 +91,21 @@ async function receive({ client, http, admit }: End, headers: Record<string, str
   const calls = client.status().counters.misses - before;
   const result = { subject, role: attributes?.get("role"), calls };
   return { result, forwarded: http.forwardingHeaders(request) };
+}
+
+/** Changes a new user's role in a request. No service may need a call, before or after that. */
+async function promoteNewUser({ client, http, admit }: End, services: readonly End[]) {
+  const request = await admit({
+    authorization: `Bearer ${(await client.create(ADA)).token.reveal()}`,
+  });
+  async function expectRole(role: string): Promise<void> {
+    const headers = await http.delegationHeaders(request, CHAIN);
+    for (const service of services)
+      expect((await receive(service, headers)).result).toEqual({ subject: "ada", role, calls: 0 });
+  }
+  await expectRole("admin");
+  await request.update({ set: { role: "owner" } });
+  await expectRole("owner");
 }
 
 async function untilRevoked({ admit }: End, headers: Record<string, string>): Promise<void> {
@@ -113,6 +150,59 @@ it.each(SUPPORTED)(
       await untilRevoked(first, headers);
       await untilRevoked(second, atFirst.forwarded);
     }
+  },
+);
+
+it.each(SUPPORTED)(
+  "a gateway saves its exchanges unless it or its instance is of release $name, and any service uses the result",
+  async ({ name }) => {
+    const { instances, sdks, callsDuring } = await startBoth(name);
+    const pairs = AGES.flatMap((sdk) => AGES.map((instance) => ({ sdk, instance })));
+    const services = await Promise.all(
+      pairs.map(({ sdk, instance }) => connect(sdks[sdk], instances[instance], "orders")),
+    );
+    const calls: Record<string, number> = {};
+
+    for (const { sdk, instance } of pairs) {
+      const gateway = await connect(sdks[sdk], instances[instance], "gateway");
+      await logIn(gateway, "first");
+      const counted = await callsDuring(() => promoteNewUser(gateway, services));
+      calls[`${sdk} SDK at ${instance} instance`] = counted.older + counted.current;
+    }
+
+    // One validation, and otherwise an exchange before and after the update.
+    expect(calls).toEqual({
+      "older SDK at older instance": 3,
+      "older SDK at current instance": 3,
+      "current SDK at older instance": 3,
+      "current SDK at current instance": 1,
+    });
+  },
+);
+
+it.each(SUPPORTED)(
+  "a current gateway behind a balancer makes exchanges only at the instance of release $name",
+  async ({ name }) => {
+    const { instances, sdks, callsDuring } = await startBoth(name);
+    const balancer = await deployment.startProxy(instances.current);
+    const gateway = await connect(CURRENT, balancer, "gateway");
+    const services = await Promise.all(
+      AGES.map((age) => connect(sdks[age], instances[age], "orders")),
+    );
+    await logIn(gateway, "first");
+    const calls = [];
+
+    for (const age of [...AGES, ...AGES]) {
+      balancer.redirect(instances[age].port);
+      await eventually(() => gateway.client.list("ada"));
+      calls.push(await callsDuring(() => promoteNewUser(gateway, services)));
+    }
+
+    const [atOlder, atCurrent] = [
+      { older: 3, current: 0 },
+      { older: 0, current: 1 },
+    ];
+    expect(calls).toEqual([atOlder, atCurrent, atOlder, atCurrent]);
   },
 );
 
