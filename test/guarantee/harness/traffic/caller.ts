@@ -93,6 +93,12 @@ export class Caller {
     this.#waiting.add(call);
   }
 
+  /** Issues a header token for a new exempt session, and gives it only to `onIssued`. */
+  async issueExemptHeader(onIssued: (issued: IssuedToken) => void): Promise<void> {
+    const created = await this.#createExempt();
+    if (created !== undefined) await this.#delegateAsGateway(created, onIssued);
+  }
+
   async finish(): Promise<void> {
     await Promise.all(this.#waiting);
   }
@@ -133,7 +139,8 @@ export class Caller {
     });
   }
 
-  async #issueExemptTokens(): Promise<void> {
+  /** Creates a session that no random call can end. Returns undefined if that fails. */
+  async #createExempt(): Promise<IssuedToken | undefined> {
     const { name, client } = this.#context;
     const [subject, deviceId] = [`${name}-exempt`, DEVICES[0]];
     let token = "";
@@ -144,22 +151,35 @@ export class Caller {
       const ticket = { id, sessionId: session.sessionId, subject, deviceId, issued, lifeMs: null };
       return { outcome: "done", ticket };
     });
-    const ticket = created?.ticket;
-    if (ticket === undefined) return;
+    return created?.ticket && { ticket: created.ticket, token };
+  }
+
+  async #issueExemptTokens(): Promise<void> {
+    const created = await this.#createExempt();
+    if (created === undefined) return;
+    const { ticket, token } = created;
     await this.#record("delegate", { ticket }, async (id) => {
-      const result = await client.delegate(token, { ...TERMS, lifetimeMs: EXEMPT_MS });
+      const result = await this.#context.client.delegate(token, {
+        ...TERMS,
+        lifetimeMs: EXEMPT_MS,
+      });
       if (result.kind === "invalid") return { outcome: "declined" };
       const exempt = { ...ticket, id, delegatedForMs: EXEMPT_MS };
       return this.#issue(delegated(exempt, result.token.reveal()));
     });
-    await this.#delegateAsGateway({ ticket, token });
+    await this.#delegateAsGateway(created);
   }
 
-  async #delegateAsGateway({ ticket, token }: IssuedToken): Promise<void> {
+  async #delegateAsGateway(
+    { ticket, token }: IssuedToken,
+    onIssued = this.#context.onIssued,
+  ): Promise<void> {
     const { gateway } = this.#context;
     await this.#record("delegate", { ticket }, async (id) => {
       const issued = await delegateAsGateway(gateway, { ticket: { ...ticket, id }, token });
-      return issued === undefined ? { outcome: "declined" } : this.#issue(issued);
+      if (issued === undefined) return { outcome: "declined" };
+      onIssued(issued);
+      return { outcome: "done", ticket: issued.ticket };
     });
   }
 

@@ -1,5 +1,16 @@
-import type { Revocation, Session, SessionClient, SubjectRevocation } from "@coatcheck/client";
-import { delegationHeaders, SessionGate, SessionRefusal } from "@coatcheck/client/http";
+import type {
+  Revocation,
+  Session,
+  SessionClient,
+  SubjectRevocation,
+  UpdateOptions,
+} from "@coatcheck/client";
+import {
+  delegationHeaders,
+  type RequestSession,
+  SessionGate,
+  SessionRefusal,
+} from "@coatcheck/client/http";
 
 import { pick } from "../../../kit/random/seeded-random.ts";
 import type { Operation, CallReturned, CallSent, SessionSnapshot, TokenRef } from "../history.ts";
@@ -102,14 +113,10 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
       about: { ticket },
       isDelegatedNext: isAtGateway,
       send: async (requestId) => {
-        // The gateway then has a cached token and a signed session, which the update makes outdated.
-        if (isAtGateway) await delegateAsGateway(gateway, { ticket, token });
         const set = { [requestId]: ticket.sessionId };
-        const { session } = await (isAtGateway ? gateway : client).update(ticket.sessionId, {
-          set,
-          invalidateCaches: true,
-          requestId,
-        });
+        const options = { set, invalidateCaches: true, requestId };
+        if (isAtGateway) return await updateAsGateway(gateway, token, options);
+        const { session } = await client.update(ticket.sessionId, options);
         return { outcome: "done", sessions: [snapshotOf(session)] };
       },
     };
@@ -140,13 +147,7 @@ export async function delegateAsGateway(
   client: SessionClient,
   { ticket, token }: IssuedToken,
 ): Promise<IssuedToken | undefined> {
-  const { coatcheck } = await new SessionGate(client).open({
-    native: undefined,
-    method: "GET",
-    ipAddress: undefined,
-    header: (name) => (name === "authorization" ? `Bearer ${token}` : undefined),
-    onEnd: () => undefined,
-  });
+  const coatcheck = await admit(client, token);
   try {
     const headers = await delegationHeaders(coatcheck, TERMS);
     const { authorization = "", "coatcheck-signed-session": signedSession } = headers;
@@ -156,6 +157,34 @@ export async function delegateAsGateway(
     if (error instanceof SessionRefusal) return undefined;
     throw error;
   }
+}
+
+/** Updates a session in a request that delegates, so that the response renews its header token. */
+async function updateAsGateway(
+  client: SessionClient,
+  token: string,
+  options: UpdateOptions,
+): Promise<Outcome> {
+  const coatcheck = await admit(client, token);
+  try {
+    await delegationHeaders(coatcheck, TERMS);
+    const session = await coatcheck.update(options);
+    return { outcome: "done", sessions: [snapshotOf(session)] };
+  } catch (error) {
+    if (error instanceof SessionRefusal) return { outcome: "unknown" };
+    throw error;
+  }
+}
+
+async function admit(client: SessionClient, token: string): Promise<RequestSession> {
+  const { coatcheck } = await new SessionGate(client).open({
+    native: undefined,
+    method: "GET",
+    ipAddress: undefined,
+    header: (name) => (name === "authorization" ? `Bearer ${token}` : undefined),
+    onEnd: () => undefined,
+  });
+  return coatcheck;
 }
 
 /** An update's value is its session's id, because a login copies attributes to a new session. */

@@ -24,6 +24,7 @@ import { tapStreams } from "./stream-tap.ts";
 const PROBE_INTERVAL_MS = 8;
 const REPORT_INTERVAL_MS = 25;
 const COUNT_INTERVAL_MS = 500;
+const EXEMPT_INTERVAL_MS = 1_000;
 /** The number of concurrent callers, and the mean pause after each call. */
 const CALLS_AT_ONCE = 3;
 const PAUSE_MS = 250;
@@ -140,7 +141,18 @@ async function keepCalling(): Promise<void> {
   }
 }
 
+/** Random calls end most sessions within seconds, so few others outlast a receiver's replacement. */
+async function keepIssuingExempt(): Promise<void> {
+  while (!isStopping) {
+    await caller.issueExemptHeader((issued) => {
+      receiver.add(issued);
+    });
+    await sleep(EXEMPT_INTERVAL_MS);
+  }
+}
+
 await Promise.all([
+  keepIssuingExempt(),
   keepProbing(),
   keepReporting(),
   keepCounting(),
