@@ -138,6 +138,7 @@ async function main(plan: Run): Promise<void> {
       isIncomplete && "the skipped kinds of faults",
       checked === 0 && "delegation tokens",
       Math.min(signed.used, signed.checked, signed.replayed) === 0 && "signed sessions",
+      older.used === 0 && "signed sessions that are older than their receiver",
       older.replayed === 0 && "signed sessions that ended before their receiver started",
       removesKeys && probed === 0 && "key removals",
     ].filter((subject) => subject !== false);
