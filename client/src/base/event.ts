@@ -172,6 +172,14 @@ export interface SyncReply {
   readonly storeTimeMs?: number | undefined;
   /** How far each partition's time is behind that, in ms, if the difference matters. */
   readonly partitionLagsMs?: readonly number[] | undefined;
+  /** The events that the request's `lookBack` asked for. */
+  readonly past?: EventBatch | undefined;
+}
+
+/** Ranges of the log, and their events in log order. */
+export interface EventBatch {
+  readonly ranges: readonly RevisionRange[];
+  readonly events: readonly RevocationEvent[];
 }
 
 /** The keys with which a client opens signed sessions. */

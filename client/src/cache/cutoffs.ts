@@ -46,6 +46,10 @@ export class Cutoffs {
     });
   }
 
+  get size(): number {
+    return this.#records.size;
+  }
+
   /**
    * Adds an event and returns its effect, which is usable even if the cutoff was evicted
    * immediately.

@@ -3,6 +3,7 @@ import { compareRevisions, type Revision } from "../base/revision.ts";
 import { sessionEndOf, subjectKey } from "./cutoffs.ts";
 import type { CacheEntry, EntryTable } from "./entry-table.ts";
 import type { KnownRevocations } from "./known-revocations.ts";
+import type { EventSink } from "./look-back.ts";
 import type { PartitionState } from "./partition-state.ts";
 
 /** The sessions that the cache accepted after their revocation, before the event arrived (S-14). */
@@ -16,7 +17,7 @@ export interface LateAccepts {
 }
 
 /** Applies log events to the cache: records each event and drops the entries that it affects. */
-export class EventApplier {
+export class EventApplier implements EventSink {
   readonly #entries: EntryTable;
   readonly #revocations: KnownRevocations;
   readonly #partition: (index: number) => PartitionState;
@@ -34,6 +35,10 @@ export class EventApplier {
 
   get lateAccepts(): LateAccepts {
     return this.#lateAccepts;
+  }
+
+  hasSpareCapacity(): boolean {
+    return !this.#revocations.isHalfFull;
   }
 
   /** Applies one event. Returns false if it is a revocation that was already known. */

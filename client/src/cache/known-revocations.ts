@@ -31,11 +31,13 @@ interface KnownRevocationLimits {
  * any response computed before that revision from being cached.
  */
 export class KnownRevocations {
+  readonly #limits: KnownRevocationLimits;
   readonly #tombstones: BoundedMap<string, Tombstone>;
   readonly #lastChangeRevisions: BoundedMap<string, Revision>;
   readonly #cutoffs: Cutoffs;
 
   constructor(limits: KnownRevocationLimits, onEvict: (revision: Revision) => void) {
+    this.#limits = limits;
     this.#tombstones = new BoundedMap(limits.tombstonesMax, (tombstone) => {
       onEvict(tombstone.revision);
     });
@@ -45,6 +47,15 @@ export class KnownRevocations {
 
   get tombstoneCount(): number {
     return this.#tombstones.size;
+  }
+
+  /** True if the records of any kind have reached half of their limit. */
+  get isHalfFull(): boolean {
+    return (
+      this.#tombstones.size >= this.#limits.tombstonesMax / 2 ||
+      this.#lastChangeRevisions.size >= this.#limits.changedSessionsMax / 2 ||
+      this.#cutoffs.size >= this.#limits.cutoffsMax / 2
+    );
   }
 
   /**

@@ -6,6 +6,7 @@ import {
   type Revision,
   type RevisionRange,
 } from "../base/revision.ts";
+import { type EventSink, LookBack } from "./look-back.ts";
 import { type Lease, leaseHolds, PartitionState } from "./partition-state.ts";
 
 type ResetCause = "first" | "gap" | "new-generation" | "too-old" | "history-forked";
@@ -26,6 +27,8 @@ export interface PendingSync {
   readonly sentAt: Instant;
   /** The log position that the request resumes from. */
   readonly position: readonly Revision[];
+  /** The floors to read back from, until the look-back has ended (P-173). */
+  readonly lookBack: readonly Revision[] | undefined;
 }
 
 /** The lease that a Sync response grants, and the time at which it arrived. */
@@ -45,6 +48,8 @@ export interface SyncResult {
    * immediately.
    */
   readonly hasMoreEvents: boolean;
+  /** True if the response lowered a floor, and the next Sync may lower it further. */
+  readonly hasMorePast: boolean;
 }
 
 function noChanges(): LogChanges {
@@ -60,14 +65,13 @@ export class LogFollower {
     { length: PARTITION_COUNT },
     () => new PartitionState(),
   );
-  readonly #applyEvent: (event: RevocationEvent) => boolean;
+  readonly #sink: EventSink;
+  readonly #lookBack: LookBack;
 
-  /**
-   * Starts without a position. `applyEvent` receives each event once, in order, and returns true if
-   * it was new.
-   */
-  constructor(applyEvent: (event: RevocationEvent) => boolean) {
-    this.#applyEvent = applyEvent;
+  /** Starts without a position. `sink` receives each event after the position once, in order. */
+  constructor(sink: EventSink) {
+    this.#sink = sink;
+    this.#lookBack = new LookBack(this.partitions, sink);
   }
 
   /** Returns the state of a partition. Its number was checked when it was decoded. */
@@ -109,7 +113,7 @@ export class LogFollower {
 
   /** Starts a Sync: its lease counts from `now`. */
   beginSync(now: Instant): PendingSync {
-    return { sentAt: now, position: this.position() };
+    return { sentAt: now, position: this.position(), lookBack: this.#lookBack.floors() };
   }
 
   /**
@@ -137,7 +141,8 @@ export class LogFollower {
         hasMoreEvents = true;
       }
     }
-    return { changes, renewedLeaseCount, hasMoreEvents };
+    const hasMorePast = this.#lookBack.apply(reply);
+    return { changes, renewedLeaseCount, hasMoreEvents, hasMorePast };
   }
 
   /** True if every partition's lease holds at `now`. */
@@ -196,7 +201,7 @@ export class LogFollower {
     for (const event of events) {
       const isNew =
         appliedRevision === undefined || compareRevisions(event.revision, appliedRevision) > 0;
-      if (isNew && rangeContains(range, event.revision) && this.#applyEvent(event)) {
+      if (isNew && rangeContains(range, event.revision) && this.#sink.apply(event)) {
         changes.events.push(event);
       }
     }

@@ -22,7 +22,7 @@ export function leaseHolds(lease: Lease, now: Instant): boolean {
  *
  * - `appliedRevision`: every event up to this revision was either applied or skipped by a reset.
  * - `resetFloor`: the revision of the last reset. An entry computed before it may have missed
- *   events, so it can use only its own lease and not the partition's.
+ *   events, so it can use only its own lease and not the partition's. A look-back lowers it.
  * - `lease`: the last Sync's proof that the client had applied all events. It is undefined from a
  *   reset until the next such Sync.
  */
@@ -40,7 +40,7 @@ type Position =
  * position.
  *
  * - `minCacheableRevision` (the protocol's floor): an older response is not cached. It is at least
- *   the revision of the last reset, and rises when a tombstone, change or cutoff is evicted.
+ *   `resetFloor`, and rises when a tombstone, change or cutoff is evicted.
  * - `minShareableRevision`: the later of that and the last change of any subject. A request cannot
  *   be shared once this has risen, because its session's subject is not known yet.
  * - `highestHead`: the newest head seen. An older head comes from an authority instance that is
@@ -48,7 +48,8 @@ type Position =
  */
 export class PartitionState {
   #position: Position = { state: "none" };
-  #minCacheableRevision: Revision | undefined;
+  /** The latest event that no record represents. A look-back cannot lower the floor below it. */
+  #lastUnrecorded: Revision | undefined;
   #lastSubjectChange: Revision | undefined;
   #highestHead: Revision | undefined;
 
@@ -71,11 +72,12 @@ export class PartitionState {
   }
 
   get minCacheableRevision(): Revision | undefined {
-    return this.#minCacheableRevision;
+    const { resetFloor } = this;
+    return resetFloor ? laterRevision(this.#lastUnrecorded, resetFloor) : this.#lastUnrecorded;
   }
 
   get minShareableRevision(): Revision | undefined {
-    const floor = this.#minCacheableRevision;
+    const floor = this.minCacheableRevision;
     return floor === undefined
       ? this.#lastSubjectChange
       : laterRevision(this.#lastSubjectChange, floor);
@@ -102,13 +104,17 @@ export class PartitionState {
     if (this.appliedRevision !== undefined && compareRevisions(at, this.appliedRevision) <= 0)
       return false;
     this.#position = { state: "reached", appliedRevision: at, resetFloor: at, lease: undefined };
-    this.#minCacheableRevision = laterRevision(this.#minCacheableRevision, at);
     return true;
   }
 
-  /** Ensures that no response computed before `at` is cached. The minimum never falls. */
+  /** Lowers the floor, once every event between `to` and it has been applied (P-173). */
+  lowerResetFloor(to: Revision): void {
+    this.#position = { ...this.#reached(), resetFloor: to };
+  }
+
+  /** Ensures that no response computed before `at` is ever cached. */
   raiseMinCacheableRevision(at: Revision): void {
-    this.#minCacheableRevision = laterRevision(this.#minCacheableRevision, at);
+    this.#lastUnrecorded = laterRevision(this.#lastUnrecorded, at);
   }
 
   /**

@@ -480,7 +480,7 @@ export class ValidationCache {
   }
 
   #createLogFollower(): LogFollower {
-    return new LogFollower((event) => this.#eventApplier.apply(event));
+    return new LogFollower(this.#eventApplier);
   }
 
   /**

@@ -57,6 +57,8 @@ export class SyncLoop {
   #state: SyncState = { state: "idle" };
   /** False if the next Sync is the first, a retry or part of catching up (P-40). */
   #isRoutine = false;
+  /** True if the last Sync failed. Its retry asks for no past events, which may be the cause. */
+  #isRetry = false;
   /** When `hurry` may send the next Sync. */
   #hurryAllowedAt: { readonly since: Instant; readonly afterMs: number } | undefined;
 
@@ -123,6 +125,7 @@ export class SyncLoop {
     const hasFailed = response instanceof SessionAuthorityError;
     if (hasFailed) this.#hooks.restoreStaleReport(staleReport);
     if (this.#state !== inFlightState) return;
+    this.#isRetry = hasFailed;
     const afterMs = Math.max(HURRY_SPACING_MS, hasFailed ? retryAfterMsOf(response) : 0);
     this.#hurryAllowedAt = { since: instantOf(this.#context.clock), afterMs };
     if (hasFailed) this.#onSyncFailure(request, response);
@@ -141,6 +144,7 @@ export class SyncLoop {
       staleAccepts: staleReport.staleAcceptCount,
       mayWait: this.#isRoutine,
       signedSessionKeysId: this.#context.cache.listedKeys.signedSessionKeys.id,
+      lookBack: this.#isRetry ? undefined : request.lookBack,
     };
     try {
       return await this.#context.transport.sync(call, { deadlineMs: this.#deadlineMs() });
@@ -154,13 +158,17 @@ export class SyncLoop {
     if (!this.#context.checkSource(reply)) return;
     this.#context.failures.recordSuccess("sync");
     const previousPosition = cache.position();
-    const { changes, hasMoreEvents } = cache.applySync(request, reply, instantOf(clock));
+    const { changes, hasMoreEvents, hasMorePast } = cache.applySync(
+      request,
+      reply,
+      instantOf(clock),
+    );
     this.#context.updateBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);
     if (changes.events.length > 0) this.#hooks.onEventsMissed();
     // Fetch the remaining events immediately, but only if this Sync made progress.
-    if (hasMoreEvents && !isSamePosition(previousPosition, cache.position())) {
+    if (hasMorePast || (hasMoreEvents && !isSamePosition(previousPosition, cache.position()))) {
       this.#scheduleSync(0);
       return;
     }

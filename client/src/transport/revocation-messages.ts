@@ -2,6 +2,7 @@ import type * as wire from "@coatcheck/proto";
 import * as proto from "@coatcheck/proto";
 
 import type {
+  EventBatch,
   EventTarget,
   GapReason,
   Reset,
@@ -43,6 +44,7 @@ export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
     staleAccepts: BigInt(call.staleAccepts),
     mayWait: call.mayWait ?? false,
     signedSessionKeysId: call.signedSessionKeysId,
+    lookBack: call.lookBack && { floors: call.lookBack.map(toRevision) },
   };
 }
 
@@ -62,7 +64,12 @@ export function fromSyncResponse(response: wire.SyncRevocationsResponse): SyncRe
     ...(signedSessionKeys && { signedSessionKeys: fromSignedSessionKeys(signedSessionKeys) }),
     ...(storeTime && { storeTimeMs: fromTimestamp(storeTime) }),
     ...(partitionLags && { partitionLagsMs: partitionLags.millis.map(Number) }),
+    ...(response.past && { past: fromBatch(response.past) }),
   };
+}
+
+function fromBatch({ ranges, events }: wire.RevocationBatch): EventBatch {
+  return { ranges: ranges.map(fromRange), events: events.map(fromEvent) };
 }
 
 function fromSignedSessionKeys({ id, keys }: wire.SignedSessionKeys): SignedSessionKeys {
@@ -94,11 +101,7 @@ export function fromWatchResponse(
         coverage: fromCoverage(body.value.coverage),
       };
     case "batch":
-      return {
-        kind: "batch",
-        ranges: body.value.ranges.map(fromRange),
-        events: body.value.events.map(fromEvent),
-      };
+      return { kind: "batch", ...fromBatch(body.value) };
     case "progress":
       return { kind: "progress", ranges: body.value.ranges.map(fromRange) };
     case "reset":

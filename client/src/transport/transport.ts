@@ -414,6 +414,8 @@ export interface SyncCall extends WatchCall {
   readonly mayWait?: boolean;
   /** The id of the client's keys for signed sessions, or an empty string if it has none. */
   readonly signedSessionKeysId?: string;
+  /** Asks for the events before these floors, and before the head if a partition has no position. */
+  readonly lookBack?: readonly Revision[] | undefined;
 }
 
 /** A request for the expiries after the cursors. */

@@ -155,6 +155,7 @@ function revocationContext(
     syncClients: context.syncClients,
     streams: context.overloadControl.streams,
     expiryTrail: options.noAudit === true ? undefined : context.store.audit,
+    headerLifetimeMs: () => context.settings.current.delegation.headerLifetimeMs,
     deploymentId: () => context.deployment.read(),
     counters: context.revocationCounters,
   };

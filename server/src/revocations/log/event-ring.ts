@@ -42,6 +42,11 @@ export class EventRing {
     return this.#head;
   }
 
+  /** The revision after which the buffer has every event. */
+  get start(): Revision {
+    return this.#startExclusive;
+  }
+
   get size(): number {
     return this.#head.sequence - this.#startExclusive.sequence;
   }
@@ -73,6 +78,21 @@ export class EventRing {
     if (lastEvictedSequence > this.#startExclusive.sequence) {
       this.#startExclusive = { ...this.#startExclusive, sequence: lastEvictedSequence };
     }
+  }
+
+  /** Adds the event that directly precedes the buffer, if it fits. Ignores any other event. */
+  prepend(entry: RingEntry): void {
+    const { revision } = entry;
+    if (this.size === this.#slots.length) return;
+    if (compareRevisions(revision, this.#startExclusive) !== 0) return;
+    this.#slots[revision.sequence % this.#slots.length] = entry;
+    this.#startExclusive = { ...revision, sequence: revision.sequence - 1 };
+  }
+
+  /** Returns the event with this sequence number, if it is in the buffer. */
+  at(sequence: number): RingEntry | undefined {
+    const entry = this.#slots[sequence % this.#slots.length];
+    return entry?.revision.sequence === sequence ? entry : undefined;
   }
 
   /** Evicts the events up to the time `maxEventTimeMs`. Returns true if there were any. */

@@ -15,8 +15,14 @@ import { FrameCache } from "./frame-cache.ts";
 import { GroupEvents } from "./group-events.ts";
 import { LogReader } from "./log-reader.ts";
 import { Puller, type PullUpdate } from "./puller.ts";
+import { readPast } from "./read-past.ts";
 import type { ResetReason, WatchCodec } from "./watch-codec.ts";
-import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-options.ts";
+import {
+  FRAME_EVENTS_MAX,
+  PAST_EVENTS_MAX,
+  PULL_EVENTS_MAX,
+  type WatchOptions,
+} from "./watch-options.ts";
 
 /*
  * Follows one partition's log and buffers its newest events.
@@ -68,6 +74,8 @@ export class PartitionTail {
   #frames = new FrameCache();
   #ring: EventRing | undefined;
   #groupEvents: GroupEvents | undefined;
+  /** The read of the events before the ring buffer, unless it has failed. */
+  #pastLoad: Promise<void> | undefined;
   #logHead: Revision | undefined;
   #pulledAtMs = -Infinity;
 
@@ -120,6 +128,20 @@ export class PartitionTail {
     return isComplete;
   }
 
+  /**
+   * Extends the ring buffer backwards to the events that a new client can ask for (P-174). All
+   * callers share one read, which is repeated only after a failure or a restart of the buffer.
+   */
+  async loadPast(sinceMs: number): Promise<void> {
+    const ring = this.#ring;
+    if (ring === undefined) return;
+    this.#pastLoad ??= this.#prependPast(ring, sinceMs).catch((error: unknown) => {
+      this.#pastLoad = undefined;
+      throw error;
+    });
+    await this.#pastLoad;
+  }
+
   /** Returns the next message for a cursor, from memory. */
   frame(request: FrameRequest): FrameResult {
     const ring = this.#ring;
@@ -132,6 +154,13 @@ export class PartitionTail {
     const entries = ring.slice(request.scanned, ring.head, FRAME_EVENTS_MAX);
     const through = entries.at(-1)?.revision ?? ring.head;
     return { kind: "frame", frame: this.#sharedFrame(request, { entries, through }) };
+  }
+
+  async #prependPast(ring: EventRing, sinceMs: number): Promise<void> {
+    const { log, options } = this.#context;
+    const countMax = Math.max(0, Math.min(PAST_EVENTS_MAX, options.ringCapacity) - ring.size);
+    const events = await readPast(log, { through: ring.start, countMax, sinceMs });
+    for (const event of events.toReversed()) ring.prepend(this.#toEntry(event));
   }
 
   #frameFromLog(request: FrameRequest): FrameResult {
@@ -222,6 +251,7 @@ export class PartitionTail {
     this.#context.counters.restarts += 1;
     this.reader.clear();
     ring.restart(at);
+    this.#pastLoad = undefined;
     this.#groupEvents = new GroupEvents(this.#context.log, at);
   }
 

@@ -72,6 +72,9 @@ export const PULL_EVENTS_MAX = 1000;
 /** The maximum number of events in a Sync response, as documented in the .proto file. */
 export const SYNC_EVENTS_MAX = 1000;
 
+/** How far before a partition's head a new client can look back, in events (P-174). */
+export const PAST_EVENTS_MAX = 1000;
+
 /** Fills in the defaults of omitted options. */
 export function resolveWatchOptions(
   options: Pick<WatchOptions, "maxStalenessMs"> & Partial<WatchOptions>,

@@ -33,6 +33,8 @@ export interface RevocationContext {
   readonly signedSessionKeyring: {
     grant(caller: Caller, deploymentId: string, heldKeysId: string): SignedSessionGrant;
   };
+  /** Returns the lifetime of a header token, and thus of its signed session, in ms. */
+  readonly headerLifetimeMs: () => number;
   readonly deploymentId: () => Promise<string>;
   readonly counters: RevocationCounters;
 }

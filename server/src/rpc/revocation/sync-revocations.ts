@@ -1,10 +1,12 @@
 import type { SyncRevocationsRequest } from "@coatcheck/proto";
 
+import { buildPastEvents, floorsOf } from "../../revocations/sync/past-events.ts";
 import {
   ALL_UNCHANGED,
   buildSyncResult,
   type SyncResult,
 } from "../../revocations/sync/sync-result.ts";
+import { fromWireRevision } from "../../session/codec/convert.ts";
 import type { Revision } from "../../session/revision.ts";
 import type { AdmittedCall } from "../pipeline/admitted-call.ts";
 import { enforceRules } from "../validation/field-rules.ts";
@@ -12,6 +14,9 @@ import { SYNC_RULES } from "../validation/watch-rules.ts";
 import { encodeSyncResponse } from "../wire/event-codec.ts";
 import type { RevocationContext } from "./revocation-context.ts";
 import { parseSubscription, type Subscription } from "./subscription.ts";
+
+/** Past events may delay a Sync by this share of the staleness bound, which leaves its lease intact. */
+const PAST_WAIT_FRACTION = 1 / 60;
 
 /** A Sync whose request has been validated. */
 export interface ParsedSync extends Subscription {
@@ -62,17 +67,28 @@ export async function serveSync(
     staleAllowed: request.staleAllowed,
     staleAccepts,
   });
-  const { signedSessionKeysId: keysId } = request;
+  const { signedSessionKeysId: keysId, lookBack } = request;
+  const signedSessions =
+    keysId === undefined
+      ? undefined
+      : context.signedSessionKeyring.grant(call.caller, sync.deploymentId, keysId);
+  const past =
+    lookBack === undefined || signedSessions?.storeTime === undefined
+      ? undefined
+      : await buildPastEvents(context, {
+          floors: floorsOf(lookBack.floors.map(fromWireRevision), position, result.heads),
+          filter,
+          sinceMs: clock.wallMs() - context.headerLifetimeMs(),
+          waitMaxMs: Math.min(boundMs * PAST_WAIT_FRACTION, call.leftMs() / 2),
+        });
   return encodeSyncResponse(result, {
     deploymentId: isRenewal ? "" : sync.deploymentId,
     coverage: isRenewal || request.tenantIds.length > 0 ? undefined : filter.coverage,
     // Read the bound again, because the pulls for this response may have changed the incident mode.
     maxStalenessMs: incidents.maxStalenessMs,
     delegationKeys: context.delegationSigner.keysFor(call.caller),
-    signedSessions:
-      keysId === undefined
-        ? undefined
-        : context.signedSessionKeyring.grant(call.caller, sync.deploymentId, keysId),
+    signedSessions,
+    past,
   });
 }
 

@@ -1,5 +1,6 @@
 import type {
   ListExpiriesRequest,
+  Revision,
   SyncRevocationsRequest,
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
@@ -38,25 +39,33 @@ export const TENANT_RULES: readonly FieldRule<Pick<PositionedRequest, "tenantIds
   ),
 ];
 
-/** The shared rules of watch and Sync requests that do not depend on server state. */
-export const SUBSCRIPTION_RULES = rulesOf<PositionedRequest>({
-  position: [
-    itemCount("position", (m) => m.position, PARTITION_COUNT),
-    mustBe("position.partition", `below ${PARTITION_COUNT}`, (m) =>
-      m.position.every(({ partition }) => partition < PARTITION_COUNT),
+/** Returns the rules for a list with at most one revision per partition. */
+function revisionRules<Message>(
+  field: string,
+  read: (message: Message) => readonly Revision[],
+): readonly FieldRule<Message>[] {
+  return [
+    itemCount(field, read, PARTITION_COUNT),
+    mustBe(`${field}.partition`, `below ${PARTITION_COUNT}`, (m) =>
+      read(m).every(({ partition }) => partition < PARTITION_COUNT),
     ),
     mustBe(
-      "position.partition",
+      `${field}.partition`,
       "different in each entry",
-      (m) => new Set(m.position.map(({ partition }) => partition)).size === m.position.length,
+      (m) => new Set(read(m).map(({ partition }) => partition)).size === read(m).length,
     ),
-    mustBe("position.generation", "below 2^53", (m) =>
-      m.position.every(({ generation }) => generation < SAFE_INTEGERS),
+    mustBe(`${field}.generation`, "below 2^53", (m) =>
+      read(m).every(({ generation }) => generation < SAFE_INTEGERS),
     ),
-    mustBe("position.sequence", "below 2^53", (m) =>
-      m.position.every(({ sequence }) => sequence < SAFE_INTEGERS),
+    mustBe(`${field}.sequence`, "below 2^53", (m) =>
+      read(m).every(({ sequence }) => sequence < SAFE_INTEGERS),
     ),
-  ],
+  ];
+}
+
+/** The shared rules of watch and Sync requests that do not depend on server state. */
+export const SUBSCRIPTION_RULES = rulesOf<PositionedRequest>({
+  position: revisionRules("position", (m) => m.position),
   tenantIds: TENANT_RULES,
   deploymentId: [identifier("deployment_id", (m) => m.deploymentId, { bytesMax: 128 })],
   clientName: [identifier("client_name", (m) => m.clientName, { bytesMax: 128 })],
@@ -72,6 +81,7 @@ export const SYNC_RULES = rulesOf<Omit<SyncRevocationsRequest, keyof PositionedR
   signedSessionKeysId: [
     identifier("signed_session_keys_id", (m) => m.signedSessionKeysId ?? "", { bytesMax: 64 }),
   ],
+  lookBack: { floors: revisionRules("look_back.floors", (m) => m.lookBack?.floors ?? []) },
   // This count is only shown to operators, so any caller that may Sync is trusted to report it.
   staleAccepts: [
     mustBe("stale_accepts", "below 2^32", ({ staleAccepts }) => staleAccepts < STALE_ACCEPTS_END),

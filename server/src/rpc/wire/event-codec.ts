@@ -15,6 +15,7 @@ import { encodeItem } from "@coatcheck/proto/internal/item-frames";
 
 import type { Coverage } from "../../revocations/log/tenant-filter.ts";
 import type { EventRange, ResetReason, WatchCodec } from "../../revocations/log/watch-codec.ts";
+import type { PastEvents } from "../../revocations/sync/past-events.ts";
 import type { SyncResult } from "../../revocations/sync/sync-result.ts";
 import {
   millisToDuration,
@@ -38,6 +39,7 @@ import { putVarint, varintBytes } from "./varint.ts";
 
 const EVENTS_FIELD = 2;
 const BATCH_FIELD = 2;
+const PAST_FIELD = 14;
 const RANGES_FIELD = 1;
 const LENGTH_DELIMITED = 2;
 
@@ -118,6 +120,7 @@ export function encodeSyncResponse(
     readonly coverage?: Coverage | undefined;
     readonly delegationKeys?: string[];
     readonly signedSessions?: SignedSessionGrant | undefined;
+    readonly past?: PastEvents | undefined;
   },
 ): Buffer {
   const rest = encodeItem(SyncRevocationsResponse, {
@@ -137,8 +140,14 @@ export function encodeSyncResponse(
     signedSessionKeys: grant.signedSessions?.signedSessionKeys,
     storeTime: grant.signedSessions?.storeTime,
     partitionLags: grant.signedSessions?.partitionLags,
+    past: undefined,
   });
-  return Buffer.concat([rest, ...response.events]);
+  return Buffer.concat([rest, ...response.events, ...(grant.past ? [encodePast(grant.past)] : [])]);
+}
+
+function encodePast({ ranges, events }: PastEvents): Uint8Array {
+  const encodedRanges = ranges.map((range) => encodeItem(RANGE, toWireRange(range)));
+  return encodeBatch([...encodedRanges, ...events], PAST_FIELD);
 }
 
 /** Converts an event to its protobuf message. */
@@ -192,10 +201,10 @@ function toWireRange(range: EventRange): WireRange {
   return { fromExclusive, through: toWireRevision(range.through) };
 }
 
-function encodeBatch(fields: readonly Uint8Array[]): Uint8Array {
+function encodeBatch(fields: readonly Uint8Array[], fieldNumber = BATCH_FIELD): Uint8Array {
   const length = fields.reduce((sum, field) => sum + field.length, 0);
   const head = Buffer.allocUnsafe(1 + varintBytes(length));
-  head[0] = tag(BATCH_FIELD);
+  head[0] = tag(fieldNumber);
   putVarint(head, 1, length);
   return Buffer.concat([head, ...fields], head.length + length);
 }
