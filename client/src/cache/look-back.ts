@@ -2,8 +2,11 @@ import type { RevocationEvent, SyncReply } from "../base/event.ts";
 import { compareRevisions, type Revision, type RevisionRange } from "../base/revision.ts";
 import type { PartitionState } from "./partition-state.ts";
 
-/** The number of Sync responses after which the look-back ends. A complete one needs about 18. */
-const SYNCS_MAX = 30;
+/**
+ * The number of Sync responses after which the look-back ends. A complete one needs about 18, and
+ * up to twice as many at an instance that must first read the events.
+ */
+const SYNCS_MAX = 50;
 
 /** Receives the events of the log. */
 export interface EventSink {

@@ -1,7 +1,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { RevocationEvent } from "../../session/event.ts";
 import { compareRevisions, laterRevision, type Revision } from "../../session/revision.ts";
-import type { PullResult, RevocationLog } from "../../store/revocation-log.ts";
+import type { PullResult } from "../../store/revocation-log.ts";
 import { StoreBehindError } from "../../store/store-error.ts";
 import {
   assembleFrame,
@@ -15,7 +15,7 @@ import { FrameCache } from "./frame-cache.ts";
 import { GroupEvents } from "./group-events.ts";
 import { LogReader } from "./log-reader.ts";
 import { Puller, type PullUpdate } from "./puller.ts";
-import { readPast } from "./read-past.ts";
+import { type PastReader, readPast } from "./read-past.ts";
 import type { ResetReason, WatchCodec } from "./watch-codec.ts";
 import {
   FRAME_EVENTS_MAX,
@@ -44,8 +44,7 @@ import {
 const GROUP_EVENTS_MS = 660_000;
 
 /** The dependencies that a tail receives from its hub. */
-export interface TailContext {
-  readonly log: RevocationLog;
+export interface TailContext extends PastReader {
   readonly clock: Clock;
   readonly codec: WatchCodec;
   readonly options: WatchOptions;
@@ -157,9 +156,9 @@ export class PartitionTail {
   }
 
   async #prependPast(ring: EventRing, sinceMs: number): Promise<void> {
-    const { log, options } = this.#context;
+    const { options } = this.#context;
     const countMax = Math.max(0, Math.min(PAST_EVENTS_MAX, options.ringCapacity) - ring.size);
-    const events = await readPast(log, { through: ring.start, countMax, sinceMs });
+    const events = await readPast(this.#context, { through: ring.start, countMax, sinceMs });
     for (const event of events.toReversed()) ring.prepend(this.#toEntry(event));
   }
 

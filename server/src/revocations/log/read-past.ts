@@ -1,7 +1,17 @@
+import type { KeyedMutex } from "../../base/keyed-mutex.ts";
 import type { RevocationEvent } from "../../session/event.ts";
 import type { Revision } from "../../session/revision.ts";
 import type { RevocationLog } from "../../store/revocation-log.ts";
 import { StoreUnavailableError } from "../../store/store-error.ts";
+
+export interface PastReader {
+  readonly log: RevocationLog;
+  /**
+   * Lets an instance read one partition's past at a time. Decoding all of them in one turn of the
+   * event loop would stall its calls.
+   */
+  readonly pastReads: KeyedMutex;
+}
 
 /** Selects the events of one generation that lead up to a revision. */
 interface PastQuery {
@@ -16,7 +26,7 @@ interface PastQuery {
  * report where a trimmed log begins, so a binary search finds the first event.
  */
 export async function readPast(
-  log: RevocationLog,
+  { log, pastReads }: PastReader,
   { through, countMax, sinceMs }: PastQuery,
 ): Promise<readonly RevocationEvent[]> {
   const { partition } = through;
@@ -31,10 +41,9 @@ export async function readPast(
   }
   const count = through.sequence - low;
   if (count === 0) return [];
-  const { verdict, events } = await log.pullHistory(
-    partition,
-    { ...through, sequence: low },
-    count,
+  const { verdict, events } = await pastReads.runExclusive(
+    "",
+    async () => await log.pullHistory(partition, { ...through, sequence: low }, count),
   );
   if (verdict === "continue") return events;
   throw new StoreUnavailableError(

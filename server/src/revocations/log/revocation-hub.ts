@@ -1,4 +1,5 @@
 import type { Clock, Timer } from "../../base/clock.ts";
+import { KeyedMutex } from "../../base/keyed-mutex.ts";
 import { PARTITION_COUNT } from "../../session/partition.ts";
 import type { Revision } from "../../session/revision.ts";
 import { PartitionTail, type TailContext, type TailCounters } from "./partition-tail.ts";
@@ -68,6 +69,7 @@ export class RevocationHub {
     const tailContext = {
       ...context,
       counters: this.counters,
+      pastReads: new KeyedMutex(),
       onUpdate: this.#notifyListeners.bind(this),
     };
     this.tails = Array.from(
