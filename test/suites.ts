@@ -44,7 +44,7 @@ const SLOW = [
     "backup migration expiry-feed metrics analytics sparing memory-pressure small-redis late-writes",
   ),
   ...within("store/redis/", "lost-subject-update startup-line tls-expiry enterprise/ uploads"),
-  ...["store/redis/signed-sessions", "guarantee/leaks/heap"],
+  ...["store/redis/signed-sessions", "store/redis/look-back", "guarantee/leaks/heap"],
   ...within("store/redis/votes/", "failover voter"),
   ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
   ...within("api/rpc/", "otlp-start changed-grpc limits health archive error-canary environment"),

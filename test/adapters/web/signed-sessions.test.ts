@@ -136,7 +136,7 @@ describe("an old signed session", () => {
     for (const { admit } of [warm, cold, started])
       expect((await admit(headers)).session?.attributes.get("role")).toBe("guest");
     expect(usageOf(cold.client)).toEqual({ used: 0, misses: 1, marked: 1 });
-    expect(usageOf(started.client)).toEqual({ used: 0, misses: 1, "below-floor": 1 });
+    expect(usageOf(started.client)).toEqual({ used: 0, misses: 1, marked: 1 });
   });
 
   it("is not accepted after its tombstone was evicted", async () => {

@@ -31,6 +31,9 @@ const ABSOLUTE_MS = 12 * 3_600_000;
 
 const EVENTS = new Set(["revoke", "rotate", "change", "cutoff"]);
 
+/** Starts the line of an event that belongs to a Sync response's `past`. */
+const PAST = "past ";
+
 type IdOf = (name: string, partition: number) => string;
 
 /** A scenario's sessions by name. An undeclared session has the default values. */
@@ -207,10 +210,16 @@ export function parseSync(
 ): SyncReply {
   const [first, ...others] = parsePositions(directive.rest());
   const resetAt = directive.names("reset");
+  const pastRanges = directive.names("past").map(parseRange);
+  const [pastLines, lines] = [body.filter(isPastEvent), body.filter((line) => !isPastEvent(line))];
+  const pastEvents = pastLines.map((line) =>
+    parseEvent(new Directive(line.slice(PAST.length)), sessions),
+  );
   const answer = syncReply(first ?? parseRevision("0"), {
     heads: first === undefined ? [] : [first, ...others],
     ranges: directive.names("range").map(parseRange),
-    events: body.map((line) => parseEvent(new Directive(line), sessions)),
+    events: lines.map((line) => parseEvent(new Directive(line), sessions)),
+    past: pastRanges.length === 0 ? undefined : { ranges: pastRanges, events: pastEvents },
     ...parseDeployment(directive),
     resets: resetAt.length === 0 ? [] : [parseReset(resetAt, directive.option("reason"))],
     maxStalenessMs: directive.time("grants") ?? L_MS,
@@ -220,6 +229,10 @@ export function parseSync(
   });
   directive.end();
   return answer;
+}
+
+function isPastEvent(line: string): boolean {
+  return line.startsWith(PAST);
 }
 
 /** Parses `store-time=`, which is an offset from the scenario's start. */

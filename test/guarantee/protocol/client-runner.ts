@@ -53,6 +53,7 @@ export class ClientRunner {
     ask: (directive) => this.#ask(directive),
     answer: (directive) => this.#answer(directive),
     signed: (directive) => this.#signed(directive),
+    "look-back?": () => this.#lookBack(),
     "join?": (directive) => this.#join(directive),
     "hit?": (directive) => this.#hit(directive),
     "stale?": (directive) => this.#stale(directive),
@@ -133,6 +134,12 @@ export class ClientRunner {
     return [after.length === 0 ? "asks without a position" : `asks after ${after.join(", ")}`];
   }
 
+  #lookBack(): readonly string[] {
+    const floors = this.#cache.beginSync(this.#now()).lookBack?.map(showRevision);
+    if (floors === undefined) return ["no"];
+    return [floors.length === 0 ? "from the heads" : `from ${floors.join(", ")}`];
+  }
+
   #answerSync(directive: Directive, body: readonly string[]): readonly string[] {
     const name = directive.next("the Sync's name");
     const request = this.#syncs.get(name);
@@ -150,11 +157,13 @@ export class ClientRunner {
       changes,
       renewedLeaseCount: renewed,
       hasMoreEvents: hasMore,
+      hasMorePast,
     } = this.#cache.applySync(request, answer, this.#now());
     const changeCount = changes.events.length + changes.resets.length;
     return [
       ...(changeCount === 0 ? [] : showChanges(changes, this.#sessions)),
       `renews ${renewed === 0 ? "nothing" : renewed}${hasMore ? "; there is more" : ""}`,
+      ...(hasMorePast ? ["looks further back"] : []),
     ];
   }
 

@@ -5,6 +5,7 @@ import {
   type Range,
   ResetReason,
   type Revision as WireRevision,
+  type RevocationBatch,
   type StreamSyncsResponse_Item,
   type WatchRevocationsResponse,
 } from "@coatcheck/proto";
@@ -65,7 +66,7 @@ export function showItemResult(
     const reasons = result.value.details.filter(({ typeUrl }) => typeUrl.endsWith("ErrorInfo"));
     return reasons.map(({ value }) => `item ${id}: ${ErrorInfo.decode(value).reason}`);
   }
-  const { resets, ranges, events, heads, unchangedPartitions, ...grant } = result.value;
+  const { resets, ranges, events, heads, unchangedPartitions, past, ...grant } = result.value;
   const unchanged = Array.from({ length: 32 }, (_, partition) => partition)
     .filter((partition) => (unchangedPartitions & (1 << partition)) !== 0)
     .map((partition) => [partition, "unchanged"] as const);
@@ -83,8 +84,16 @@ export function showItemResult(
     ...(events.length === 0 ? [] : [`events: ${events.length}`]),
     ...(sorted.length === 0 ? [] : [`heads ${showPositions(sorted, toScenario)}`]),
     ...byPartition(unchanged),
+    ...(past === undefined ? [] : [showPast(past, toScenario)]),
     ...(grant.nextSyncMs === 0 ? [] : [`next Sync after ${showTime(grant.nextSyncMs)}`]),
   ];
+}
+
+function showPast({ ranges, events }: RevocationBatch, toScenario: ScenarioGeneration): string {
+  const sorted = ranges
+    .map(fromWireRange)
+    .toSorted((a, b) => a.through.partition - b.through.partition);
+  return `past ${showRanges(sorted, toScenario) || "of no partition"}, events: ${events.length}`;
 }
 
 interface RevisionRange {

@@ -7,6 +7,7 @@
  * - `replica [retention=] [ring=]`: Starts the instance. The log keeps `retention` events per
  *   partition, 10,000 by default. The instance keeps `ring` events in memory, by default as in
  *   production, and polls every 100 ms.
+ *   `before=` is the number of events in partition 0 before the instance starts.
  * - `append N [partition=] [tenant=] [all]`: Commits N events.
  * - `fork [partition=] [lost=]`: Simulates a failover that loses the last `lost` events, 0 by
  *   default. The generation increases by 2, so the skipped number is an unknown generation.
@@ -20,6 +21,8 @@
  * - `item ID [renewal] [may-wait] POSITION…`: Writes a Sync to the Sync stream, complete or in the
  *   short form, and advances time by 20 ms. The step in which the result arrives prints its fields
  *   that are not empty, or the reason of its error.
+ *   `look-back` asks for past events, from the revisions of `floors=`, and `no-keys` leaves out
+ *   `signed_session_keys_id`.
  * - `allow TENANT…`, `redeploy`: `allow` sets the tenants that the Sync stream's caller may access,
  *   at first `acme`. `redeploy` changes the `deployment_id` that its items must match.
  * - `drain T`: Shuts the instance down.
@@ -97,6 +100,7 @@ export class ServerRunner {
   static async start(directive: Directive): Promise<ServerRunner> {
     const log = new ScriptedLog(directive.count("retention") ?? 10_000);
     const ring = directive.count("ring");
+    log.appendMany(0, directive.count("before") ?? 0, { tenantId: "acme" });
     directive.end();
     const bench = new WatchBench(ring === undefined ? {} : { ringCapacity: ring }, log);
     return new ServerRunner(await bench.start());
@@ -208,9 +212,18 @@ export class ServerRunner {
     const id = Number(directive.next("the id"));
     const $case = directive.has("renewal") ? "renewal" : "sync";
     const mayWait = directive.has("may-wait");
+    const looksBack = directive.has("look-back");
+    const signedSessionKeysId = looksBack && !directive.has("no-keys") ? "" : undefined;
+    const floors = directive.names("floors").map(logRevision).map(toWireRevision);
     const position = positionsOf(directive).map(toWireRevision);
     const deploymentId = $case === "sync" ? "deployment" : "";
-    const value = SyncRevocationsRequest.create({ position, deploymentId, mayWait });
+    const value = SyncRevocationsRequest.create({
+      position,
+      deploymentId,
+      mayWait,
+      signedSessionKeysId,
+      lookBack: looksBack ? { floors } : undefined,
+    });
     const items = [{ id, timeoutMs: MAX_STALENESS_MS / 4, request: { $case, value } } as const];
     this.#syncStream ??= this.#service.open().on("response", (message: Buffer) => {
       const results = StreamSyncsResponse.decode(message).items;
@@ -240,10 +253,12 @@ export class ServerRunner {
 }
 
 function positionsOf(directive: Directive): readonly Revision[] {
-  return directive.rest().map((text) => {
-    const { partition, generation, sequence } = parseRevision(text);
-    return { partition, generation: logGeneration(generation), sequence };
-  });
+  return directive.rest().map(logRevision);
+}
+
+function logRevision(text: string): Revision {
+  const { partition, generation, sequence } = parseRevision(text);
+  return { partition, generation: logGeneration(generation), sequence };
 }
 
 function logGeneration(generation: number): number {

@@ -118,7 +118,14 @@ export function showValidation(result: Validation): string {
 function showSync({ call, options }: Sync): string {
   const { staleAllowed, staleAccepts } = call;
   const stale = staleAllowed ? `, stale answers: ${staleAccepts}` : "";
-  return `syncs ${showFrom(call.position)} within ${showTime(options.deadlineMs)}${stale}`;
+  return `syncs ${showFrom(call.position)} within ${showTime(options.deadlineMs)}${stale}${showLookBack(call)}`;
+}
+
+/** Shows the floors. A first Sync has none, and always looks back from the heads. */
+function showLookBack({ lookBack = [] }: Sync["call"]): string {
+  if (lookBack.length === 0) return "";
+  const floors = byPartition(lookBack.map((at) => [at.partition, showPosition(at)]));
+  return `, looks back from ${floors.join(", ")}`;
 }
 
 function showFrom(position: readonly Revision[]): string {

@@ -16,7 +16,7 @@
  *   session's oldest pending validation request, with a response or an error. The arguments and
  *   defaults are those of a `client` scenario's `validate`.
  * - `answer-sync HEAD… [deployment=]`, `fail-sync REASON [retry-after=]`: Complete the oldest
- *   pending Sync request. The `deployment_id` defaults to `d`.
+ *   pending Sync request. The `deployment_id` defaults to `d`. `past=` is as in `client` scenarios.
  * - The message and event directives of `client` scenarios, `goaway T`, `end-stream REASON
  *   [retry-after=]`: Act on the most recently opened stream. `open` and `answer-sync` include a
  *   `coverage` field only if they have `covers=`.

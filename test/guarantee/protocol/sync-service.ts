@@ -9,6 +9,7 @@ import type { StreamContext } from "#server/rpc/pipeline/stream-items.ts";
 import type { RevocationContext } from "#server/rpc/revocation/revocation-context.ts";
 import { createRevocationService } from "#server/rpc/revocation/revocation-service.ts";
 import { parseSync, serveSync } from "#server/rpc/revocation/sync-revocations.ts";
+import { toWireTimes } from "#server/rpc/wire/event-codec.ts";
 import {
   RevocationServiceService,
   type SyncRevocationsRequest,
@@ -72,6 +73,7 @@ export class ServedCall extends EventEmitter {
 /** The authority's real handlers of StreamSyncs and SyncRevocations, without gRPC. */
 export class SyncService {
   deploymentId = "deployment";
+  headerLifetimeMs = Infinity;
   /** If true, the queue that validations wait in starts nothing. */
   isQueueFull = false;
   readonly #context: RevocationContext;
@@ -84,7 +86,8 @@ export class SyncService {
       ...dependencies,
       counters: { syncs: 0, staleAccepts: 0 },
       delegationSigner: { keysFor: (): string[] => [] },
-      signedSessionKeyring: { grant: () => ({}) },
+      signedSessionKeyring: { grant: () => toWireTimes([0]) },
+      headerLifetimeMs: () => this.headerLifetimeMs,
       syncClients: new SyncClientRegistry(dependencies.clock, () => false),
       deploymentId: async () => await Promise.resolve(this.deploymentId),
     } as RevocationContext;

@@ -1,8 +1,10 @@
 import type { SyncReply, WatchMessage } from "#client/base/event.ts";
 import type { ValidationReply } from "#client/base/session.ts";
+import type { PendingSync } from "#client/cache/log-follower.ts";
 import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.ts";
 import { fromUpdateResponse, fromValidateResponse } from "#client/transport/session-messages.ts";
 import type { Clock } from "#server/base/clock.ts";
+import { KeyedMutex } from "#server/base/keyed-mutex.ts";
 import { PartitionTail, type TailCounters } from "#server/revocations/log/partition-tail.ts";
 import type { TenantFilter } from "#server/revocations/log/tenant-filter.ts";
 import { resolveWatchOptions } from "#server/revocations/log/watch-options.ts";
@@ -17,6 +19,7 @@ import {
   type StreamMessage,
   type StreamState,
 } from "#server/revocations/stream/stream-state.ts";
+import { buildPastEvents, floorsOf } from "#server/revocations/sync/past-events.ts";
 import { buildSyncResult } from "#server/revocations/sync/sync-result.ts";
 import { encodeSyncResponse, eventCodec, toWireTimes } from "#server/rpc/wire/event-codec.ts";
 import {
@@ -139,14 +142,26 @@ export class AuthorityInstance {
 
   /** Serves a Sync. `isTruncated` simulates more events than fit in one response. */
   async sync(
-    position: readonly Revision[],
+    { position, lookBack }: PendingSync,
     { filter, isTruncated }: { readonly filter: TenantFilter; readonly isTruncated: boolean },
   ): Promise<SyncReply> {
     const response = await buildSyncResult(
       { hub: this, clock: this.#clock, maxStalenessMs: L_MS },
       { identity: { caller: "" }, position: byPartition(position), filter },
     );
+    const past =
+      lookBack &&
+      (await buildPastEvents(
+        { hub: this, clock: this.#clock },
+        {
+          floors: floorsOf(lookBack, byPartition(position), response.heads),
+          filter,
+          sinceMs: -Infinity,
+          waitMaxMs: L_MS,
+        },
+      ));
     const bytes = encodeSyncResponse(response, {
+      past,
       deploymentId: DEPLOYMENT,
       maxStalenessMs: L_MS,
       delegationKeys: this.#delegationKeys,
@@ -220,6 +235,7 @@ export class AuthorityInstance {
       codec: eventCodec,
       options: OPTIONS,
       counters: this.counters,
+      pastReads: new KeyedMutex(),
       onUpdate: () => undefined,
     });
   }

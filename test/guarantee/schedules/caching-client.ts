@@ -45,6 +45,8 @@ export class CachingClient {
   readonly subjectChanges: ChangeEvent[] = [];
   /** True if it has replaced an earlier client, so that signed sessions may predate its start. */
   isRestarted = false;
+  /** The signed sessions that existed when it started. */
+  earlierCopies: readonly unknown[] = [];
   /** True if the tenant filter withheld an event from it. */
   hasWithheld = false;
   /** When it sent the latest Sync that got a response, in true time. */

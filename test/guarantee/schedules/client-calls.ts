@@ -18,6 +18,7 @@ import {
   checkCache,
   checkOwnChange,
   checkRefused,
+  checkReported,
   checkSignedLease,
   checkTenantIsolation,
   isAfterRotation,
@@ -386,7 +387,7 @@ export class ClientCalls {
       async (instance) => {
         for (const partition of PARTITIONS) authority.recordServed(instance, partition);
         instance.unreadable = call.unreadable;
-        const reply = await instance.sync(request.position, {
+        const reply = await instance.sync(request, {
           filter,
           isTruncated: call.isTruncated,
         });
@@ -405,7 +406,9 @@ export class ClientCalls {
         const result = cache.applySync(request, response.reply, this.client.now());
         this.client.syncedAtMs = Math.max(this.client.syncedAtMs, sentAt.trueMs);
         this.#recordChanges(result.changes);
+        checkReported(response.reply, result.changes);
         this.#replay(call.copies);
+        if (result.hasMorePast) seen.add("a floor lowered by a look-back");
         if (result.renewedLeaseCount === 0) return;
         seen.add("a lease renewed");
         if (this.#streams.some(({ instance }) => instance !== response.instance)) {

@@ -14,6 +14,8 @@ export const FEATURES = [
   "a stale result from a signed session",
   "a session signed on a replaced primary",
   "a signed session used after a client's restart",
+  "a floor lowered by a look-back",
+  "a signed session from before a client's start used",
   "a signed session ignored after its session's end",
   "a signed session ignored as expired",
   "a signed session ignored below the floor",

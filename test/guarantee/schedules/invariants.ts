@@ -1,6 +1,7 @@
 import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/event.ts";
 import { compareRevisions, isSameRevision } from "#client/base/revision.ts";
 import type { SessionSnapshot } from "#client/cache/entry-table.ts";
+import type { LogChanges } from "#client/cache/log-follower.ts";
 
 import type { CachingClient, ChangeEvent, TracedInstant } from "./caching-client.ts";
 import { KEY_BOUND_MS, L_MS, PARTITIONS } from "./constants.ts";
@@ -131,6 +132,7 @@ export function checkCache(client: CachingClient, partitions: readonly Partition
         throw new Error(`P-71: ${snapshot.session.sessionId} is cached below its subject's change`);
     }
   }
+  checkCovered(client, partitions);
   for (const partition of PARTITIONS) {
     const { appliedRevision: applied, lease } = client.cache.partitions[partition] ?? {};
     const known = partitions[partition];
@@ -147,13 +149,38 @@ export function checkCache(client: CachingClient, partitions: readonly Partition
   }
 }
 
+/** Checks P-173: a Sync's past events reach no listener. */
+export function checkReported({ events }: SyncReply, changes: LogChanges): void {
+  if (changes.events.some((event) => !events.includes(event)))
+    throw new Error("P-173: a past event was reported");
+}
+
+/** Checks P-173: the entries that a partition's floor covers have missed no applied revision. */
+function checkCovered(client: CachingClient, partitions: readonly PartitionTruth[]): void {
+  for (const { snapshot } of client.cache.entries()) {
+    const { asOf, session } = snapshot;
+    const state = client.cache.partitions[asOf.partition];
+    const applied = state?.appliedRevision;
+    if (applied === undefined || state?.covers(asOf) !== true) continue;
+    const hasMissed = partitions[asOf.partition]?.primary.committed.some(
+      (event) =>
+        compareRevisions(event.revision, asOf) > 0 &&
+        compareRevisions(event.revision, applied) <= 0 &&
+        affects(event, snapshot),
+    );
+    if (hasMissed === true)
+      throw new Error(`P-173: ${session.sessionId} is covered, and has missed an event`);
+  }
+}
+
 /** Checks S-28: a client receives no event of another tenant. */
 export function checkTenantIsolation(
   client: CachingClient,
   message: WatchMessage | SyncReply,
 ): void {
   if (!("events" in message)) return;
-  const foreign = message.events.find(
+  const pastEvents = "past" in message ? (message.past?.events ?? []) : [];
+  const foreign = [...message.events, ...pastEvents].find(
     ({ target, tenantId }) => target.kind !== "all" && !client.options.tenants.includes(tenantId),
   );
   if (foreign !== undefined)

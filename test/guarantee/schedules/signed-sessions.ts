@@ -43,17 +43,16 @@ export function sign(data: MemoryPartition, session: SessionTruth, nowMs: number
  * Offers a signed session to a client's cache. Of the checks in `SignedSessionReader` it makes only
  * the tenant's, so the cache must be safe without the others.
  */
-export function replay(
-  client: CachingClient,
-  { session, token, opened }: SignedCopy,
-  seen: Set<Feature>,
-): void {
+export function replay(client: CachingClient, copy: SignedCopy, seen: Set<Feature>): void {
+  const { session, token, opened } = copy;
   if (!client.options.tenants.includes(session.tenantId)) return;
   const lookup = { sessionId: session.sessionId, digest: token.tokenDigest };
   const result = client.cache.cacheSigned(lookup, opened, client.now());
   if (result === "malformed") throw new Error(`P-160: ${token.tokenDigest} has unusable content`);
   if (typeof result !== "string") {
     if (client.isRestarted) seen.add("a signed session used after a client's restart");
+    if (client.earlierCopies.includes(copy))
+      seen.add("a signed session from before a client's start used");
     return;
   }
   if (result === "no-lease") return;

@@ -5,7 +5,7 @@ import { CachingClient, type ClientOptions } from "./caching-client.ts";
 import { ClientCalls } from "./client-calls.ts";
 import type { Feature } from "./features.ts";
 import { Network } from "./network.ts";
-import type { Call, Step } from "./steps.ts";
+import type { Step } from "./steps.ts";
 import { revokeGroup } from "./store-operations.ts";
 import type { SimulatedTime } from "./time.ts";
 
@@ -107,14 +107,15 @@ export class Simulation {
   }
 
   /** Replaces a client with one that has an empty cache, and sends that one's first requests. */
-  #restartClient(call: Call): void {
+  #restartClient(call: Extract<Step, { kind: "restart-client" }>): void {
     const options = this.#clients[call.client]?.client.options;
     if (options === undefined) return;
     const started = this.#startClient(options);
     started.client.isRestarted = true;
+    started.client.earlierCopies = [...this.#authority.signed];
     this.#clients[call.client] = started;
     started.act({ ...call, kind: "open" });
-    started.act({ ...call, kind: "sync", unreadable: undefined, isTruncated: false, copies: [] });
+    started.act({ ...call, kind: "sync", unreadable: undefined, isTruncated: false });
   }
 
   #restart(instance: number): void {

@@ -72,7 +72,11 @@ export type Step =
       readonly isUnknown: boolean;
     }
   | { readonly kind: "cut"; readonly client: number }
-  | ({ readonly kind: "restart-client" } & Call)
+  | ({
+      readonly kind: "restart-client";
+      /** Picks the signed sessions that arrive right after the first Sync's response. */
+      readonly copies: readonly number[];
+    } & Call)
   | { readonly kind: "restart"; readonly instance: number }
   | {
       readonly kind: "fail-over";
@@ -177,7 +181,7 @@ export const SCHEDULE = fc.array(
       arbitrary: step("push", { instance: zeroOrOne, responseDelayMs: delayMs, isUnknown: rarely }),
     },
     { weight: 1, arbitrary: step("cut", { client: zeroOrOne }) },
-    { weight: 1, arbitrary: step("restart-client", call) },
+    { weight: 2, arbitrary: step("restart-client", { copies, ...call }) },
     { weight: 1, arbitrary: step("restart", { instance: zeroOrOne }) },
     {
       weight: 5,

@@ -148,7 +148,8 @@ describe.each(Object.entries(LOSSES))("after %s", (_, startRedis) => {
         expect(outcomes).toEqual(["valid", "revoked", "revoked", "not-found"]);
       }
       expect([warm, cold].map(({ client }) => usageOf(client).used)).toEqual([4, 0]);
-      expect(usageOf(started.client)).toEqual({ used: 0, misses: 4, "other-generation": 4 });
+      // It has looked back at the two logouts (P-173), and needs no call to reject them.
+      expect(usageOf(started.client)).toEqual({ used: 0, misses: 2, "other-generation": 2 });
     },
   );
 });
@@ -227,9 +228,10 @@ it("a receiver with maxStaleOnErrorMs serves a user whom it has never seen while
   expect(await orders.outcome(live.headers)).toBe("stale");
   expect(await orders.outcome(loggedOut.headers)).toBe("revoked");
   expect(await strict.outcome(live.headers)).toBe("unavailable");
-  // This receiver has not seen the logout, and cannot ask about it.
-  expect(await started.outcome(loggedOut.headers)).toBe("unavailable");
-  expect(usageOf(started.client)).toMatchObject({ used: 0, "below-floor": 1 });
+  // This receiver has started after the logout, and has looked back at it (P-173).
+  expect(await started.outcome(loggedOut.headers)).toBe("revoked");
+  expect(await started.outcome(live.headers)).toBe("stale");
+  expect(usageOf(started.client)).toEqual({ used: 1, misses: 1 });
   orders.clock.shiftMs += 3 * L_MS;
   expect(await orders.outcome(other.headers)).toBe("unavailable");
 });

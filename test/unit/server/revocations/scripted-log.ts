@@ -29,6 +29,7 @@ interface EventScript {
   readonly tenantId?: string;
   readonly sessionId?: string;
   readonly all?: boolean;
+  readonly atMs?: number;
   /** The number of characters to add to the event. */
   readonly padding?: number;
 }
@@ -100,7 +101,7 @@ export class ScriptedLog implements RevocationLog {
       tenantId: script.all === true ? "" : (script.tenantId ?? "acme"),
       reason: "admin",
       initiatingEntity: "admin",
-      atMs: 1_700_000_000_000,
+      atMs: script.atMs ?? 1_700_000_000_000,
     });
     if (this.notifies) {
       for (const listener of this.#listeners) listener(partition);
