@@ -158,11 +158,8 @@ export class SyncLoop {
     if (!this.#context.checkSource(reply)) return;
     this.#context.failures.recordSuccess("sync");
     const previousPosition = cache.position();
-    const { changes, hasMoreEvents, hasMorePast } = cache.applySync(
-      request,
-      reply,
-      instantOf(clock),
-    );
+    const now = instantOf(clock);
+    const { changes, hasMoreEvents, hasMorePast } = cache.applySync(request, reply, now);
     this.#context.updateBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);

@@ -93,7 +93,8 @@ function showPast({ ranges, events }: RevocationBatch, toScenario: ScenarioGener
   const sorted = ranges
     .map(fromWireRange)
     .toSorted((a, b) => a.through.partition - b.through.partition);
-  return `past ${showRanges(sorted, toScenario) || "of no partition"}, events: ${events.length}`;
+  const shown = sorted.length === 0 ? "of no partition" : showRanges(sorted, toScenario);
+  return `past ${shown}, events: ${events.length}`;
 }
 
 interface RevisionRange {

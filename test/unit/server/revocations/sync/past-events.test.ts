@@ -44,9 +44,8 @@ describe("the past events of a Sync (P-174)", () => {
     for (const partition of [0, 1]) log.appendMany(partition, 5);
     const bench = await new WatchBench({}, log).start();
     const pulls = log.pullsOf(1);
-    const [first, second] = bench.hub.tails;
 
-    const loads = [first?.loadPast(0), second?.loadPast(0)];
+    const loads = bench.hub.tails.map((tail) => tail.loadPast(0));
     // Both have sent their probe. The read of the events follows it.
     log.held.add(0);
     await bench.pass(0);
@@ -54,7 +53,7 @@ describe("the past events of a Sync (P-174)", () => {
 
     log.releaseHeld();
     await Promise.all(loads);
-    expect(second?.ring?.size).toBe(5);
+    expect(bench.hub.tails[1]?.ring?.size).toBe(5);
   });
 
   it("leave out the events that are older than any signed session", async () => {
@@ -106,11 +105,12 @@ describe("the past events of a Sync (P-174)", () => {
   });
 
   it("end at the buffer's start if a failover has lost the events before it", async () => {
-    const { log, lookBack } = await startAfter(5);
+    const { log, bench, lookBack } = await startAfter(5);
     log.notifies = false;
     log.fork(0, 2);
     log.appendMany(0, 2);
 
     expect(await lookBack(at(0, 5))).toEqual([{ from: 5, through: 5, events: 0 }]);
+    expect(bench.hub.tails[0]?.ring?.start).toEqual(at(0, 5));
   });
 });
