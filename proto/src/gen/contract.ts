@@ -3196,8 +3196,23 @@ export interface SyncRevocationsRequest {
    * `signed_session_keys` that the client has, or empty if it has none. At most 64 bytes.
    */
   signedSessionKeysId: string | undefined;
+  /**
+   * Asks for `past`, in both forms of a Sync. A client that has just started sets it, so that it can
+   * use the signed sessions from before its start.
+   */
+  lookBack: LookBack | undefined;
 }
 export const SyncRevocationsRequest = messages.SyncRevocationsRequest as MessageFns<SyncRevocationsRequest>;
+
+/** Selects the past events that a Sync returns. */
+export interface LookBack {
+  /**
+   * The revisions to read back from, at most one per partition. A partition that is missing both
+   * here and in the request's `position` is read back from its newest revision.
+   */
+  floors: Revision[];
+}
+export const LookBack = messages.LookBack as MessageFns<LookBack>;
 
 /** The events that the client has missed, and the newest revision of each partition. */
 export interface SyncRevocationsResponse {
@@ -3255,6 +3270,12 @@ export interface SyncRevocationsResponse {
   storeTime: Timestamp | undefined;
   /** Set with `store_time` if the partitions' times differ by more than a second. */
   partitionLags: PartitionLags | undefined;
+  /**
+   * At most 1,000 events that lead up to the revisions of `look_back`. Each range lies in one
+   * generation, and an empty one means that no older events are available. A partition that could
+   * not be read is omitted. Set only with `store_time`. These ranges never move the position.
+   */
+  past: RevocationBatch | undefined;
 }
 export const SyncRevocationsResponse = messages.SyncRevocationsResponse as MessageFns<SyncRevocationsResponse>;
 

@@ -5395,7 +5395,23 @@ export interface SyncRevocationsRequest {
    * Set it to use signed sessions, in both forms of a Sync. It is the `id` of the
    * `signed_session_keys` that the client has, or empty if it has none. At most 64 bytes.
    */
-  signedSessionKeysId?: string | undefined;
+  signedSessionKeysId?:
+    | string
+    | undefined;
+  /**
+   * Asks for `past`, in both forms of a Sync. A client that has just started sets it, so that it can
+   * use the signed sessions from before its start.
+   */
+  lookBack?: LookBack | undefined;
+}
+
+/** Selects the past events that a Sync returns. */
+export interface LookBack {
+  /**
+   * The revisions to read back from, at most one per partition. A partition that is missing both
+   * here and in the request's `position` is read back from its newest revision.
+   */
+  floors?: Revision[] | undefined;
 }
 
 /** The events that the client has missed, and the newest revision of each partition. */
@@ -5477,7 +5493,15 @@ export interface SyncRevocationsResponse {
     | Timestamp
     | undefined;
   /** Set with `store_time` if the partitions' times differ by more than a second. */
-  partitionLags?: PartitionLags | undefined;
+  partitionLags?:
+    | PartitionLags
+    | undefined;
+  /**
+   * At most 1,000 events that lead up to the revisions of `look_back`. Each range lies in one
+   * generation, and an empty one means that no older events are available. A partition that could
+   * not be read is omitted. Set only with `store_time`. These ranges never move the position.
+   */
+  past?: RevocationBatch | undefined;
 }
 
 /** How far each partition's time is behind `store_time`. */
@@ -6855,6 +6879,7 @@ function createBaseSyncRevocationsRequest(): SyncRevocationsRequest {
     staleAccepts: 0n,
     mayWait: false,
     signedSessionKeysId: undefined,
+    lookBack: undefined,
   };
 }
 
@@ -6896,6 +6921,9 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
     }
     if (message.signedSessionKeysId !== undefined) {
       writer.uint32(82).string(message.signedSessionKeysId);
+    }
+    if (message.lookBack !== undefined) {
+      LookBack.encode(message.lookBack, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -6999,6 +7027,14 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
             message.signedSessionKeysId = reader.string();
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.lookBack = LookBack.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7028,6 +7064,69 @@ export const SyncRevocationsRequest: MessageFns<SyncRevocationsRequest> = {
       : 0n;
     message.mayWait = object.mayWait ?? false;
     message.signedSessionKeysId = object.signedSessionKeysId ?? undefined;
+    message.lookBack = (object.lookBack !== undefined && object.lookBack !== null)
+      ? LookBack.fromPartial(object.lookBack)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseLookBack(): LookBack {
+  return { floors: [] };
+}
+
+export const LookBack: MessageFns<LookBack> = {
+  encode(message: LookBack, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.floors !== undefined && message.floors.length !== 0) {
+      for (const v of message.floors) {
+        Revision.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LookBack {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLookBack();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = Revision.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.floors!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LookBack>): LookBack {
+    return LookBack.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LookBack>): LookBack {
+    const message = createBaseLookBack();
+    message.floors = object.floors?.map((e) => Revision.fromPartial(e)) || [];
     return message;
   },
 };
@@ -7047,6 +7146,7 @@ function createBaseSyncRevocationsResponse(): SyncRevocationsResponse {
     signedSessionKeys: undefined,
     storeTime: undefined,
     partitionLags: undefined,
+    past: undefined,
   };
 }
 
@@ -7100,6 +7200,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
     }
     if (message.partitionLags !== undefined) {
       PartitionLags.encode(message.partitionLags, writer.uint32(106).fork()).join();
+    }
+    if (message.past !== undefined) {
+      RevocationBatch.encode(message.past, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -7236,6 +7339,14 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
             message.partitionLags = PartitionLags.decode(reader, reader.uint32());
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.past = RevocationBatch.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7275,6 +7386,9 @@ export const SyncRevocationsResponse: MessageFns<SyncRevocationsResponse> = {
       : undefined;
     message.partitionLags = (object.partitionLags !== undefined && object.partitionLags !== null)
       ? PartitionLags.fromPartial(object.partitionLags)
+      : undefined;
+    message.past = (object.past !== undefined && object.past !== null)
+      ? RevocationBatch.fromPartial(object.past)
       : undefined;
     return message;
   },

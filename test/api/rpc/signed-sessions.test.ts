@@ -140,6 +140,15 @@ describe("a signed session", () => {
     );
   });
 
+  it("has at most 4,608 characters together with its token", async () => {
+    const { exchange, gateway, session } = await start();
+    const others = Array.from({ length: 15 }, (_, index) => `${index}`.padEnd(64, "s"));
+    await gateway.update(session.sessionId, { set: { notes: "x".repeat(2_400) } });
+
+    expect((await exchange()).signedSession).toBeDefined();
+    expect((await exchange({ audience: ["orders", ...others] })).signedSession).toBeUndefined();
+  });
+
   it("has at most 4,096 characters", async () => {
     const { exchange, gateway, session, results } = await start();
     const lengths: number[] = [];

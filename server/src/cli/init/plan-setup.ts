@@ -183,7 +183,7 @@ function configuration(tenant: string, callers: readonly Caller[]): string {
     "delegation:",
     "  keys: [{ id: key-1, file: secrets/delegation-1.key }]",
     "  write_key: key-1",
-    "  # Lets services accept a delegation token without a call. It adds a header of up to 2 KiB.",
+    "  # Lets services accept a delegation token without a call. It adds a header of up to 4 KiB.",
     "  signed_sessions: true",
     "callers:",
     ...callers.flatMap(({ name, roles, purpose, hasAllTenants = false }) => [

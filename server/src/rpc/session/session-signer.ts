@@ -5,7 +5,10 @@ import {
   type SignedSession,
   SignedSessionOmission,
 } from "@coatcheck/proto";
-import { sealSignedSession } from "@coatcheck/proto/internal/signed-session";
+import {
+  sealSignedSession,
+  signedSessionLengthMax,
+} from "@coatcheck/proto/internal/signed-session";
 
 import { safeStackTrace } from "../../base/error-trace.ts";
 import type { Log } from "../../base/log.ts";
@@ -124,7 +127,11 @@ export class SessionSigner {
     const value = sealSignedSession(
       { storeTimeMs, validation },
       hash("sha256", token.token, "buffer"),
-      { privateKey: keys.privateKey, recipients },
+      {
+        privateKey: keys.privateKey,
+        recipients,
+        lengthMax: signedSessionLengthMax(token.token.length),
+      },
     );
     if (value === undefined) return "too-long";
     return {
