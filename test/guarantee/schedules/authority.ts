@@ -1,5 +1,6 @@
 import type { RotationTrigger } from "#server/session/outcome.ts";
 import type { Revision } from "#server/session/revision.ts";
+import type { ValidateReply } from "#server/store/commands/validate-session.ts";
 import { createSession } from "#server/store/memory/create-session.ts";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
 
@@ -100,9 +101,9 @@ export class Authority {
    * Signs a session, and returns true if a replaced primary did so. That does not count as serving
    * (`staleAtMs`), because a signed session must not extend the bound.
    */
-  sign(instance: AuthorityInstance, session: SessionTruth): boolean {
+  sign(instance: AuthorityInstance, session: SessionTruth, updated?: ValidateReply): boolean {
     const primary = instance.primary(session.partition);
-    const copies = sign(primary.data, session, this.#time.nowMs);
+    const copies = sign(primary.data, session, { nowMs: this.#time.nowMs, updated });
     this.signed.push(...copies);
     return copies.length > 0 && primary !== this.#truthOf(session.partition).primary;
   }

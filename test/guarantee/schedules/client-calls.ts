@@ -6,6 +6,7 @@ import type { OwnMutation } from "#client/cache/mutation-applier.ts";
 import { SIGNED_SEQUENCE } from "#client/cache/mutation-order.ts";
 import { updatesAfterRevoke, updatesAfterRevokeSubject } from "#client/mutations/cache-updates.ts";
 import type { StreamState } from "#server/revocations/stream/stream-state.ts";
+import { replyAfterUpdate } from "#server/rpc/wire/validate-reply.ts";
 
 import { type AuthorityInstance, carriedValidationOf } from "./authority-instance.ts";
 import type { Authority } from "./authority.ts";
@@ -292,9 +293,15 @@ export class ClientCalls {
       (instance) => {
         const eventId = authority.newEvent(this.client);
         authority.recordServed(instance, partition);
-        return authority.change(instance, partition, (data) =>
+        const changed = authority.change(instance, partition, (data) =>
           change(data, session, { tenantIds, eventId, isQuiet: call.isQuiet, tokenDigest }),
         );
+        const updated = changed && replyAfterUpdate(changed);
+        if (updated !== undefined) {
+          authority.sign(instance, session, updated);
+          seen.add("a session signed with an update");
+        }
+        return changed;
       },
       (changed) => {
         if (changed === undefined) {

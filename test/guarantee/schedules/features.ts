@@ -12,6 +12,7 @@ export const FEATURES = [
   "a hit on a signed session",
   "a hit on a signed session under skewed store clocks",
   "a stale result from a signed session",
+  "a session signed with an update",
   "a session signed on a replaced primary",
   "a signed session used after a client's restart",
   "a floor lowered by a look-back",

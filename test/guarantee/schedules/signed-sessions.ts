@@ -1,6 +1,8 @@
+import { isSameRevision } from "#client/base/revision.ts";
 import type { OpenedSession } from "#client/cache/signed-entry.ts";
 import { fromValidateResponse } from "#client/transport/session-messages.ts";
 import { encodeValidateReply } from "#server/rpc/wire/validate-reply.ts";
+import type { ValidateReply } from "#server/store/commands/validate-session.ts";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.ts";
 import { ValidateSessionResponse } from "@coatcheck/proto";
 
@@ -19,12 +21,18 @@ export interface SignedCopy {
 
 /**
  * Signs a session for each of its valid delegation tokens, with the content that `SessionSigner`
- * builds. A removed key still signs, as it would after a leak.
+ * builds. A removed key still signs, as it would after a leak. With `updated`, the content is that
+ * result of an update instead (P-175).
  */
-export function sign(data: MemoryPartition, session: SessionTruth, nowMs: number): SignedCopy[] {
+export function sign(
+  data: MemoryPartition,
+  session: SessionTruth,
+  { nowMs, updated }: { readonly nowMs: number; readonly updated?: ValidateReply | undefined },
+): SignedCopy[] {
   return session.tokens.flatMap((token) => {
     if (token.tokenFamily === undefined || token.expiresAtMs <= nowMs) return [];
-    const result = validate(data, token, session.tenantId);
+    if (updated && !isSameRevision(updated.tokenFamily, token.tokenFamily)) return [];
+    const result = updated ?? validate(data, token, session.tenantId);
     if (result.record === undefined) return [];
     const storeTimeMs = Math.floor(result.record.nowMs);
     // Tokens expire on the slowest clock, which shows the true time.

@@ -21,7 +21,7 @@ import { refuseReusedId, requestRecord } from "../common/idempotency.ts";
 import type { AdmittedCall } from "../pipeline/admitted-call.ts";
 import { enforceRules } from "../validation/field-rules.ts";
 import { UPDATE_RULES } from "../validation/session-rules.ts";
-import { validationAfterUpdate } from "../wire/validate-reply.ts";
+import { replyAfterUpdate, validationAfterUpdate } from "../wire/validate-reply.ts";
 import { changeAttributes, updatePrivateAttributes } from "./attribute-changes.ts";
 import { missesSubjectUpdate, NO_VERSION, subjectUpdateConflict } from "./base-version.ts";
 import { isAnonymous } from "./change-quota.ts";
@@ -34,14 +34,6 @@ const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
 
 /** Bounds the size of an event, whose proof has a digest of each key. */
 const PROOF_KEYS_MAX = 32;
-
-/** The constant part of the validation of a session's current token. */
-const VALID = {
-  outcome: "valid",
-  graceLeftMs: undefined,
-  end: undefined,
-  bindingWarnings: [],
-} as const;
 
 /**
  * A subject-wide change also applies to a recoverable or replaced session. It deletes the earlier versions,
@@ -314,9 +306,9 @@ async function respond(
       }
       const session = sessionOf(result.record);
       const validation = validationAfterUpdate(result, context.incidents);
-      const { record, revision, currentToken } = result;
-      if (validation !== undefined && currentToken !== undefined && presentsToken(request)) {
-        const reply = { ...VALID, ...currentToken, record, asOf: revision };
+      const { record, revision } = result;
+      const reply = presentsToken(request) ? replyAfterUpdate(result) : undefined;
+      if (validation !== undefined && reply !== undefined) {
         const valid = { reply, record, tenantId: session.tenantId, caller: call.caller };
         validation.delegations = await issueHeaderTokens(context, valid, request.headerAudiences);
       }

@@ -120,6 +120,25 @@ export function encodeFollowedSessionReply(reply: ValidateReply, maxStalenessMs:
   return encode(response);
 }
 
+/** Returns the store's result for a validation just after an update, if its token is the current one. */
+export function replyAfterUpdate({
+  record,
+  revision,
+  currentToken,
+}: Extract<UpdateResult, { kind: "updated" }>): ValidateReply | undefined {
+  return (
+    currentToken && {
+      ...currentToken,
+      outcome: "valid",
+      asOf: revision,
+      record,
+      graceLeftMs: undefined,
+      end: undefined,
+      bindingWarnings: [],
+    }
+  );
+}
+
 /** Builds the validation that an update's response carries, if any (P-125). It has no session. */
 export function validationAfterUpdate(
   { record, revision, currentToken }: Extract<UpdateResult, { kind: "updated" }>,
