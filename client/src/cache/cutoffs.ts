@@ -119,7 +119,11 @@ function merge(existing: Cutoff | undefined, event: RevocationEvent): Cutoff {
       ? exemptionsOf(event, existing)
       : applyToExemptions(existing?.except ?? new Map(), event, bound),
     latest: laterRevision(existing?.latest, event.revision),
-    sessionEnd: sessionEndOf(event),
+    // A look-back applies the oldest event last.
+    sessionEnd:
+      existing && isAbove(existing.latest, event.revision)
+        ? existing.sessionEnd
+        : sessionEndOf(event),
   };
 }
 

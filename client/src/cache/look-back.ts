@@ -47,7 +47,7 @@ export class LookBack {
     return unfinished.flatMap(({ resetFloor }) => resetFloor ?? []);
   }
 
-  /** Applies the past events of a Sync response. Returns true if it is worth asking again at once. */
+  /** Applies the past events of a Sync response. Returns true if it is worth asking again soon. */
   apply({ past, storeTimeMs }: SyncReply): boolean {
     if (this.#syncsLeft === 0) return false;
     // Only a caller that has keys for signed sessions receives the store's time.

@@ -17,6 +17,11 @@ const INTERVAL_JITTER_FRACTION = 0.1;
 const DEADLINE_MIN_MS = 200;
 /** The shortest time from one Sync to a hurried one, in ms. */
 const HURRY_SPACING_MS = 100;
+/**
+ * The pause in a look-back, as a multiple of the last Sync's duration. Many clients that start
+ * together thus slow down as an instance's queue grows.
+ */
+const LOOK_BACK_PAUSE_FACTOR = 3;
 
 /** The use of stale results, as reported with each Sync. */
 export interface StaleAcceptReport {
@@ -165,11 +170,17 @@ export class SyncLoop {
     this.#context.report(changes);
     if (changes.events.length > 0) this.#hooks.onEventsMissed();
     // Fetch the remaining events immediately, but only if this Sync made progress.
-    if (hasMorePast || (hasMoreEvents && !isSamePosition(previousPosition, cache.position()))) {
+    if (hasMoreEvents && !isSamePosition(previousPosition, cache.position())) {
       this.#scheduleSync(0);
       return;
     }
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
+    if (hasMorePast) {
+      this.#scheduleSync(
+        Math.min(LOOK_BACK_PAUSE_FACTOR * elapsedMs, this.#intervalMs() - elapsedMs),
+      );
+      return;
+    }
     const { nextSyncMs = 0 } = reply;
     const boundMs = this.#context.boundMs();
     // Advice that suits another bound could waste calls, or leave no time for a retry.
