@@ -11,8 +11,12 @@ export class WarnOnce {
     this.#warningsMax = warningsMax;
   }
 
-  warn(fields: Readonly<Record<string, string>>, message: string): void {
-    const id = JSON.stringify([fields, message]);
+  /** Warnings with the same `id` count as one. */
+  warn(
+    fields: Readonly<Record<string, string | number>>,
+    message: string,
+    id = JSON.stringify([fields, message]),
+  ): void {
     if (this.#logged.has(id) || this.#logged.size >= this.#warningsMax) return;
     this.#logged.add(id);
     this.#log.warn(fields, message);

@@ -353,15 +353,18 @@ describe("a session that is too large for a signed session", () => {
     });
     const api = deployment.api(authority, { serviceKey: ALL.gateway.key });
 
-    for (const tenantId of ["acme", "globex", "acme"]) {
-      const attributes = { notes: "x".repeat(4_000) };
+    for (const [index, tenantId] of ["acme", "globex", "acme"].entries()) {
+      const attributes = { notes: "x".repeat(4_000 + index) };
       const { token } = await client.tenant(tenantId).create({ ...ADA, attributes });
       await api.validate(token.reveal(), { tenantId, headerAudiences: [{ callers: ["orders"] }] });
     }
 
     const warnings = log.entries.filter(({ message }) => message.includes("too large"));
     expect(warnings).toMatchObject([
-      { level: "warn", fields: { tenant: "acme" } },
+      {
+        level: "warn",
+        fields: { tenant: "acme", sessionBytes: expect.closeTo(4_100, -2.5) as number },
+      },
       { level: "warn", fields: { tenant: "globex" } },
     ]);
   });

@@ -93,8 +93,11 @@ export class SessionSigner {
     });
     if (result === "too-long") {
       this.#oncePerTenant.warn(
-        { tenant: terms.tenantId },
-        "a session is too large for a signed session, so each of its receivers calls the authority; move large values into private attributes",
+        { tenant: terms.tenantId, sessionBytes: reply.record?.data.length ?? 0 },
+        "a session is too large for a signed session, so each of its receivers calls the authority; " +
+          "keep the attributes below about 2,400 bytes, and move large values into private attributes. " +
+          'The tenant\'s further cases only count in coatcheck_signed_sessions_total{result="too-long"}',
+        terms.tenantId,
       );
     }
     const isSigned = typeof result !== "string";
