@@ -45,6 +45,15 @@ export const scenario: Scenario = {
     users: { type: "string", description: "sessions of each variant in a round" },
     rounds: { type: "string", description: "rounds after the warm-up" },
   },
+  tables: [1, 12].map(nameOfGateways).map((size) => ({
+    heading: `With 1 ms and ${size}`,
+    rows: { coatcheck: "Coatcheck", redis: "Redis at each hop", es256: "JWT, ES256" },
+    columns: {
+      "Added, p50": `delayed, ${size}, *: added latency, p50`,
+      "Added, p90": `delayed, ${size}, *: added latency, p90`,
+      "Busy cores": `delayed, ${size}, *: busy cores`,
+    },
+  })),
   async run(bench) {
     const plan = withOptions(bench, bench.quick ? QUICK : FULL);
     const figures: Figure[] = [];

@@ -44,6 +44,28 @@ export const scenario: Scenario = {
     clients: { type: "string", default: "1,100", description: "the numbers that start together" },
     rounds: { type: "string", default: "3", description: "the starts of each configuration" },
   },
+  tables: [
+    {
+      heading: "With 1,200 events in each partition",
+      rows: {
+        "warm instance, fleet of 1, baseline": "1 client, without a look-back",
+        "warm instance, fleet of 1, look-back": "1 client",
+        "warm instance, fleet of 100, baseline": "100 clients, without a look-back",
+        "warm instance, fleet of 100, look-back": "100 clients",
+        "new instance, fleet of 100, baseline":
+          "100 clients and a new instance, without a look-back",
+        "new instance, fleet of 100, look-back": "100 clients and a new instance",
+      },
+      columns: {
+        "Until ready": "full log, *: time until ready",
+        "Until all have looked back": "full log, *: time until all have looked back",
+        "CPU per client": "full log, *: CPU per client",
+        "CPU of the instance": "full log, *: CPU of the instance",
+        "CPU of Redis": "full log, *: CPU of Redis",
+        "Bytes per client": "full log, *: bytes per client",
+      },
+    },
+  ],
   async run(bench) {
     const figures: Figure[] = [];
     for (const [name, events] of Object.entries(PARTS)) {
@@ -55,7 +77,7 @@ export const scenario: Scenario = {
     return {
       figures,
       notes: [
-        "The baseline is an instance without signed sessions, whose clients stay at the head. All clients share one process, so with many of them the times are those of that process. The time until ready is the median of the clients. All other figures run until every client has the log's last 1,000 revocations of each partition, and include the instance's routine reads in that time.",
+        "The baseline is an instance without signed sessions, whose clients stay at the head. All clients share one process, so with many of them the times are those of that process, and L is 20 s so that its Syncs do not time out. The time until ready is the median of the clients. All other figures run until every client has the log's last 1,000 revocations of each partition, and include the instance's routine reads in that time.",
       ],
     };
   },
