@@ -1,3 +1,6 @@
+/** The number of changes without an eviction that end a series of evictions. */
+const SERIES_GAP = 64;
+
 /**
  * A map with a fixed capacity that evicts its oldest entry. `set` and `refresh` make a key the
  * newest. Evicted entries are passed to `onEvict`, because the cache has to compensate whenever it
@@ -12,6 +15,7 @@ export class BoundedMap<K, V> {
    * deleted slots again. An idle one would retain every table that the map has replaced.
    */
   #oldest: Iterator<[K, V], undefined> | undefined;
+  #changesSinceEviction = 0;
 
   /** Creates an empty map. With a capacity of 0, every entry is evicted as soon as it is set. */
   constructor(capacity: number, onEvict: (value: V, key: K) => void) {
@@ -31,7 +35,7 @@ export class BoundedMap<K, V> {
     this.#entries.delete(key);
     this.#entries.set(key, value);
     if (this.#entries.size > this.#capacity) this.evictOldest();
-    else this.#oldest = undefined;
+    else this.#recordChange();
   }
 
   /** Marks an existing key as the newest. Does nothing if the key is absent. */
@@ -40,7 +44,7 @@ export class BoundedMap<K, V> {
   }
 
   delete(key: K): boolean {
-    this.#oldest = undefined;
+    this.#recordChange();
     return this.#entries.delete(key);
   }
 
@@ -48,7 +52,7 @@ export class BoundedMap<K, V> {
     return this.#entries.values();
   }
 
-  entries(): IterableIterator<[K, V], undefined> {
+  entries(): MapIterator<[K, V]> {
     return this.#entries.entries();
   }
 
@@ -58,9 +62,17 @@ export class BoundedMap<K, V> {
   }
 
   evictOldest(): void {
+    // An iterator that has reached the end stays there.
+    if (this.#entries.size === 0) return;
+    this.#changesSinceEviction = 0;
     const entry = (this.#oldest ??= this.#entries.entries()).next().value;
     if (entry === undefined) return;
     this.#entries.delete(entry[0]);
     this.#onEvict(entry[1], entry[0]);
+  }
+
+  #recordChange(): void {
+    this.#changesSinceEviction += 1;
+    if (this.#changesSinceEviction >= SERIES_GAP) this.#oldest = undefined;
   }
 }

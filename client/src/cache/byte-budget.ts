@@ -16,13 +16,17 @@ export class ByteBudget {
     this.bytesMax = bytesMax;
   }
 
+  get bytes(): number {
+    return this.#shares.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
   add(share: BudgetShare): void {
     this.#shares.push(share);
   }
 
   /** Call this after a share has grown. */
   enforce(): void {
-    while (this.#shares.reduce((sum, { bytes }) => sum + bytes, 0) > this.bytesMax)
+    while (this.bytes > this.bytesMax)
       this.#shares.reduce((one, other) => (other.bytes > one.bytes ? other : one)).evictOldest();
   }
 }

@@ -122,7 +122,7 @@ export class EntryTable<
     this.#addToIndexes(entry);
     this.#entries.set(session.sessionId, entry);
     this.#budget.enforce();
-    const capacity = this.#bytes > this.#budget.bytesMax / 2 ? this.size : this.#capacity;
+    const capacity = this.#budget.bytes > this.#budget.bytesMax / 2 ? this.size : this.#capacity;
     this.#lruPromotionThreshold = Math.floor(capacity / 4);
   }
 

@@ -185,12 +185,11 @@ export class Delegator {
 
   /** Returns an earlier token if it may be reused. */
   #reuse({ key, terms }: Exchange, isOutage: boolean): Delegated | undefined {
-    const { options, prefetch } = this.#context;
-    const now = instantOf(options.clock);
+    const now = instantOf(this.#context.options.clock);
     const issued = this.#context.issued.findReusable(key, now, isOutage);
     if (issued === undefined) return undefined;
-    if (issued.savesExchange) prefetch.recordDemand(terms.audience);
-    issued.savesExchange = false;
+    issued.creditFor?.recordDemand(terms.audience);
+    issued.creditFor = undefined;
     const { token, validForMs, sentAt } = issued;
     return { kind: "delegated", token, validForMs: validForMs - ageMs(sentAt, now) };
   }
@@ -278,7 +277,7 @@ export class Delegator {
     if (outcome === "not-found") throw cannotDelegate({ reason: "behind" });
     if (outcome !== "valid") return { kind: "invalid", outcome, ...(ended && { ended }) };
     if (reply.isStreamed !== true) prefetch.recordAllowed(sentAt);
-    if (terms.forHeader === true) prefetch.recordDemand(terms.audience);
+    if (terms.forHeader === true) prefetch.recordExchange(terms);
     const { token, validForMs } = issued.put(terms, reply, sentAt);
     return { kind: "delegated", token, validForMs };
   }

@@ -10,6 +10,7 @@ import type { ValidationCache } from "../cache/validation-cache.ts";
 import { KEY_TRUST_MS, type KeyUse } from "../cache/verification.ts";
 import type { ResolvedOptions } from "../options/client-options.ts";
 import type { DelegateCall, DelegateReply } from "../transport/transport.ts";
+import type { AudienceForecast } from "./audience-forecast.ts";
 import { SignedSessionCopy } from "./signed-session-copy.ts";
 
 /** A header token is replaced before a call if it has less time left than this, in ms. */
@@ -41,8 +42,8 @@ export interface IssuedToken extends KeyUse, SessionIdentity {
   readonly renewInMs: number;
   /** The age before which no request starts another exchange in the background, in ms. */
   retryInMs: number;
-  /** True if it came with a validation, and will save an exchange at its first use (P-176). */
-  savesExchange: boolean;
+  /** The forecast that fetched it, if its next use will save an exchange (P-176). */
+  creditFor: AudienceForecast | undefined;
   readonly signed: SignedSessionCopy | undefined;
 }
 
@@ -59,6 +60,7 @@ export class IssuedTokens implements BudgetShare {
   readonly #cache: ValidationCache;
   readonly #records: BoundedMap<string, IssuedToken>;
   #bytes = 0;
+  /** The current pass. It skips the records that are added meanwhile, or it might never end. */
   #sweep: Iterator<[string, IssuedToken], undefined> | undefined;
 
   constructor(options: ResolvedOptions, cache: ValidationCache) {
@@ -129,7 +131,7 @@ export class IssuedTokens implements BudgetShare {
       keepForMs: terms.lifetimeMs === undefined ? validForMs - this.#options.deadlineMs : 0,
       renewInMs,
       retryInMs: 0,
-      savesExchange: false,
+      creditFor: undefined,
       signed,
     };
     this.#delete(key);
@@ -148,7 +150,7 @@ export class IssuedTokens implements BudgetShare {
     const now = instantOf(this.#options.clock);
     let work = 0;
     while (work < SWEEP_STEP) {
-      const next = (this.#sweep ??= this.#records.entries()).next().value;
+      const next = (this.#sweep ??= this.#records.entries().take(this.#records.size)).next().value;
       if (next === undefined) {
         this.#sweep = undefined;
         return;
@@ -168,7 +170,9 @@ export class IssuedTokens implements BudgetShare {
   }
 
   #delete(key: string): void {
-    this.#bytes -= this.#records.get(key)?.bytes ?? 0;
+    const record = this.#records.get(key);
+    if (record === undefined) return;
+    this.#bytes -= record.bytes;
     this.#records.delete(key);
   }
 }

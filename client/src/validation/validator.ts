@@ -17,7 +17,6 @@ import { isServed } from "../options/tenant-choice.ts";
 import type { CacheSynchronizer } from "../sync/cache-synchronizer.ts";
 import { traceMiss } from "../tracing/spans.ts";
 import type {
-  Audience,
   OutgoingValidation,
   UpdateCall,
   ValidateCall,
@@ -25,7 +24,7 @@ import type {
   Transport,
 } from "../transport/transport.ts";
 import { checkConditions, type ConditionVerdict } from "./conditions.ts";
-import type { HeaderPrefetch } from "./header-prefetch.ts";
+import type { HeaderPrefetch, Prefetch } from "./header-prefetch.ts";
 import { RetryAfterGate } from "./retry-after-gate.ts";
 import { SignedSessionReader } from "./signed-session-reader.ts";
 import {
@@ -88,8 +87,8 @@ interface CarriedValidation {
 
 /** A request as it was sent. */
 interface SentRequest extends Pick<SendState, "request"> {
-  readonly headerAudiences: readonly Audience[] | undefined;
-  readonly isMiss: boolean;
+  /** Undefined if the request cannot get header tokens. */
+  readonly prefetch: Prefetch | undefined;
 }
 
 interface ValidatorContext {
@@ -187,13 +186,15 @@ export class Validator {
    * session's token, the update also renews the signed sessions that it makes out of date.
    */
   beginCarried(tenantId: string, sessionId: string, token = ""): CarriedValidation | undefined {
-    const { cache, prefetch } = this.#context;
+    const { cache } = this.#context;
     const entry = cache.findById(sessionId);
     if (entry?.digest === undefined) return undefined;
     const { digest, snapshot } = entry;
     const request = cache.beginValidation(sessionId, instantOf(this.#clock));
-    const likely = cache.listedKeys.areSignedSessionsExpected ? prefetch.audiences() : undefined;
-    const headerAudiences = likely && binaryTokenDigest(token) === digest ? likely : undefined;
+    const mayRenew =
+      cache.listedKeys.areSignedSessionsExpected && binaryTokenDigest(token) === digest;
+    const prefetch = mayRenew ? this.#context.prefetch.begin("update") : undefined;
+    const headerAudiences = prefetch?.audiences;
     return {
       fields: {
         tokenDigest: toHexDigest(digest),
@@ -203,7 +204,7 @@ export class Validator {
       onResponse: (reply) =>
         this.#onResponse(
           { tenantId, digest, followed: undefined, isDelegated: false },
-          { request, headerAudiences, isMiss: false },
+          { request, prefetch },
           { ...reply, tokenProof: TOKEN_PROOFS.get(snapshot.session) },
         ),
     };
@@ -404,15 +405,15 @@ export class Validator {
     sendState: SendState,
     countsAsTouch: boolean,
   ): Promise<FlightOutcome> {
-    const { cache, options, synchronizer, prefetch } = this.#context;
+    const { cache, options, synchronizer } = this.#context;
     const { tenantId = "", token, tokenProof, minRevision } = input;
     const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
     const delegated =
       tokenProof === undefined ? { token: "", delegationToken: token } : { token, tokenProof };
     const isOwnToken = !input.isDelegated && input.followed === undefined;
-    const headerAudiences = isOwnToken ? prefetch.audiences() : undefined;
+    const prefetch = isOwnToken ? this.#context.prefetch.begin("miss") : undefined;
     const onResponse = (reply: ValidateReply): RequestAndReply =>
-      this.#onResponse(input, { request: sendState.request, headerAudiences, isMiss: true }, reply);
+      this.#onResponse(input, { request: sendState.request, prefetch }, reply);
     this.#flights.recordStart();
     return this.#sendValidation({
       call: {
@@ -422,7 +423,7 @@ export class Validator {
         followed: followedSessionOf(input),
         touch: countsAsTouch,
         minRevision,
-        ...(headerAudiences && { headerAudiences }),
+        headerAudiences: prefetch?.audiences,
       },
       partition: partitionOf(input.sessionId),
       deadlineMs: Math.min(options.deadlineMs, synchronizer.boundMs / 2),
@@ -477,10 +478,10 @@ export class Validator {
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
   #onResponse(
     input: Pick<ValidationInput, "tenantId" | "digest" | "followed" | "isDelegated">,
-    { request, headerAudiences: audiences, isMiss }: SentRequest,
+    { request, prefetch }: SentRequest,
     response: ValidateReply,
   ): RequestAndReply {
-    const { cache, counters, options, prefetch } = this.#context;
+    const { cache, counters, options } = this.#context;
     const { tenantId = "", digest, followed } = input;
     const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
     if (request === undefined)
@@ -494,15 +495,12 @@ export class Validator {
     const now = instantOf(this.#clock);
     const notCachedReason = cache.cacheResponse(request, { digest, reply }, now);
     if (notCachedReason !== undefined) countOne(counters.fillsRefused, notCachedReason);
-    if (isMiss && !input.isDelegated && reply.outcome === "valid") prefetch.recordMiss();
-    const { delegations } = response;
-    if (audiences !== undefined && delegations !== undefined) {
+    if (prefetch !== undefined) {
       const verdict = cache.checkResponse(request, reply, now);
-      if (verdict.kind === "accept")
-        prefetch.store(
-          { snapshot: verdict.snapshot, sentAt: request.sentAt },
-          { audiences, delegations, isMiss },
-        );
+      if (verdict.kind === "accept") {
+        const accepted = { snapshot: verdict.snapshot, sentAt: request.sentAt };
+        this.#context.prefetch.onAccepted(prefetch, accepted, response.delegations);
+      }
     }
     this.#context.onResponse(request, reply);
     return { request, reply };

@@ -157,30 +157,48 @@ describe("a gateway's cache miss", () => {
 });
 
 describe("a request's update", () => {
-  it("renews the signed session, so that neither the gateway nor the service makes a call", async () => {
-    const { authority, admit, token, headersOf, replica } = await start();
+  /** Lets one user make requests that update the session, and then call a service if `calls` says so. */
+  async function edit(count: number, calls: (index: number) => boolean) {
+    const { authority, admit, token, headersOf, replica, signatures } = await start();
     const orders = await replica();
     await headersOf();
-    const before = await countCalls(authority);
-
-    for (const cart of ["1", "2", "3"]) {
+    const before = { calls: await countCalls(authority), signatures: await signatures() };
+    for (let index = 0; index < count; index += 1) {
       const coatcheck = await admit(token);
-      await coatcheck.update({ set: { cart } });
+      await coatcheck.update({ set: { cart: String(index) } });
+      if (!calls(index)) continue;
       const received = await orders.admit(await delegationHeaders(coatcheck, CHAIN));
-      expect(received.session?.attributes.get("cart")).toBe(cart);
+      expect(received.session?.attributes.get("cart")).toBe(String(index));
     }
+    return {
+      exchanges: (await countCalls(authority)) - before.calls,
+      signatures: (await signatures()) - before.signatures,
+      ...usageOf(orders.client),
+    };
+  }
 
-    expect([await countCalls(authority), usageOf(orders.client)]).toEqual([
-      before,
-      { used: 3, misses: 0 },
-    ]);
+  it("renews the signed session, so that only the first needs an exchange", async () => {
+    expect(await edit(10, () => true)).toEqual({
+      exchanges: 1,
+      signatures: 10,
+      used: 10,
+      misses: 0,
+    });
   });
 
-  it("costs no signature at a gateway that calls no service", async () => {
-    const { admit, token, signatures } = await start();
+  it("costs no signature if few updates precede a call", async () => {
+    const counts = await edit(100, (index) => index % 20 === 10);
 
-    await (await admit(token)).update({ set: { cart: "1" } });
+    expect(counts).toEqual({ exchanges: 5, signatures: 5, used: 5, misses: 0 });
+  });
 
-    expect(await signatures()).toBe(0);
+  it("does not keep the gateway's misses from bringing their tokens", async () => {
+    const { admit, token, browse } = await start();
+    await browse(3, () => [CHAIN]);
+
+    for (let index = 0; index < 20; index += 1)
+      await (await admit(token)).update({ set: { cart: String(index) } });
+
+    expect(await browse(10, () => [CHAIN])).toEqual({ exchanges: 0, signatures: 10 });
   });
 });

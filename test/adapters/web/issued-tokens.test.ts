@@ -19,11 +19,12 @@ async function start(clientOptions = {}) {
   const { connect, clock, gateway } = started;
   const client = await connect("gateway", clientOptions);
   const admit = gateOf(client, { clock });
+  let subjects = 0;
   async function pass(count: number, bytes = KIB) {
     const users = [];
     for (let index = 0; index < count; index += 1) {
       const attributes = { notes: "x".repeat(bytes) };
-      const user = await gateway.create({ ...ADA, subject: `user-${index}`, attributes });
+      const user = await gateway.create({ ...ADA, subject: `user-${(subjects += 1)}`, attributes });
       await delegationHeaders(await admit(user.token), CHAIN);
       users.push(user);
     }
@@ -71,6 +72,17 @@ describe("a gateway's tokens", () => {
     expect(await exchanges()).toBe(before);
   });
 
+  it("do not push a session that is in use out of the cache", async () => {
+    const { client, gateway, pass } = await start({ cacheBytesMax: 128 * KIB });
+    const { token } = await gateway.create({ ...ADA, attributes: { notes: "x".repeat(2_000) } });
+    await client.validate(token);
+
+    for (let count = 0; count < 150; count += 1) {
+      await pass(1, 2_000);
+      expect(await client.validate(token)).toMatchObject({ source: "cache" });
+    }
+  });
+
   it("leave the count when cacheEntriesMax evicts them, or a newer one replaces them", async () => {
     const { admit, pass, bytes } = await start({ cacheEntriesMax: 1 });
     await pass(1, 500);
@@ -94,7 +106,7 @@ describe("a gateway's tokens", () => {
       expect(bytes()).toBeGreaterThan(0);
 
       if (target === "session") await gateway.revoke({ token: user.token });
-      else if (target === "subject") await gateway.revokeSubject("user-0");
+      else if (target === "subject") await gateway.revokeSubject("user-1");
       else await gateway.revokeTenant();
       await clock.advance(2_500);
 

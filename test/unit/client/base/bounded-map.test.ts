@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 const step = fc.tuple(
-  fc.constantFrom("set", "set", "set", "set", "set", "refresh", "delete", "clear"),
+  fc.constantFrom("set", "set", "set", "set", "set", "refresh", "delete", "clear", "evictOldest"),
   fc.nat(12),
 );
 
@@ -17,6 +17,10 @@ it("evicts the keys in the order in which they were last set or refreshed", asyn
 
       for (const [method, key] of steps) {
         map[method](key, key);
+        if (method === "evictOldest") {
+          expected.push(...order.splice(0, 1));
+          continue;
+        }
         const stays = method === "set" || (method === "refresh" && order.includes(key));
         order = order.filter((each) => each !== key && method !== "clear");
         if (stays) order.push(key);
