@@ -188,6 +188,7 @@ export class Delegator {
     const now = instantOf(this.#context.options.clock);
     const issued = this.#context.issued.findReusable(key, now, isOutage);
     if (issued === undefined) return undefined;
+    this.#context.issued.markUsed(key, issued);
     issued.creditFor?.recordDemand(terms.audience);
     issued.creditFor = undefined;
     const { token, validForMs, sentAt } = issued;

@@ -91,6 +91,11 @@ export class IssuedTokens implements BudgetShare {
     return this.#cache.listedKeys.trustedForMs(issued, now, staleMaxMs) > 0 ? issued : undefined;
   }
 
+  /** Marks a token as recently used, which protects it from eviction. */
+  markUsed(key: string, issued: IssuedToken): void {
+    this.#records.refresh(key, issued);
+  }
+
   /** True if a request for a header token would wait for an exchange at `now`. */
   needsExchange(key: string, session: Session, now: Instant): boolean {
     const issued = this.findReusable(key, now);

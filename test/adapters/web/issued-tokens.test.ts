@@ -83,6 +83,20 @@ describe("a gateway's tokens", () => {
     }
   });
 
+  it("stay while they are in use", async () => {
+    const { authority, admit, pass } = await start({ cacheBytesMax: 64 * KIB });
+    const [active] = await pass(1, 10);
+    const first = await delegationHeaders(await admit(active.token), CHAIN);
+    const before = await countCalls(authority);
+
+    for (let count = 0; count < 10; count += 1) {
+      await pass(10, 10);
+      expect(await delegationHeaders(await admit(active.token), CHAIN)).toEqual(first);
+    }
+
+    expect(await countCalls(authority)).toBe(before + 100);
+  });
+
   it("leave the count when cacheEntriesMax evicts them, or a newer one replaces them", async () => {
     const { admit, pass, bytes } = await start({ cacheEntriesMax: 1 });
     await pass(1, 500);
