@@ -5,7 +5,7 @@ import { mediansOf, type Results } from "../report/results.ts";
 import { markdownTable } from "../report/tables.ts";
 
 const CHAIN = "fleet/many-replicas";
-const SOURCES = [CHAIN, "sdk/express", "fleet/fan-out", "sdk/replacement"];
+const SOURCES = ["sdk/express", "fleet/fan-out", "sdk/replacement"];
 
 const VARIANTS = {
   coatcheck: "Coatcheck",
@@ -51,13 +51,20 @@ const CHAIN_ROWS: readonly ChainRow[] = [
   },
 ];
 
-/** Makes the README's tables. Throws unless all their figures come from one machine. */
+/** Makes the README's tables. Each names its machine. Throws if a table's figures come from several. */
 export function headlineTables(results: Results): Record<"chain" | "headline", string> {
   const [chain, others] = [chainTable(results), otherTable(results)];
   const machines = [...new Set(SOURCES.map((name) => results[name]?.machine))];
   if (machines.length > 1)
     throw new Error(`The README's figures need one machine, but have: ${machines.join("; ")}`);
-  return { chain, headline: `${others}\n\nAll processes ran on ${machines.join()}.` };
+  return {
+    chain: withMachine(chain, results[CHAIN]?.machine),
+    headline: withMachine(others, machines[0]),
+  };
+}
+
+function withMachine(table: string, machine = ""): string {
+  return `${table}\n\nAll processes ran on ${machine}.`;
 }
 
 function chainTable(results: Results): string {
