@@ -165,7 +165,8 @@ it.each(SUPPORTED)(
 
     for (const { sdk, instance } of pairs) {
       const gateway = await connect(sdks[sdk], instances[instance], "gateway");
-      await logIn(gateway, "first");
+      // The gateway learns its audience from the first miss and the first update.
+      await promoteNewUser(gateway, services);
       const counted = await callsDuring(() => promoteNewUser(gateway, services));
       calls[`${sdk} SDK at ${instance} instance`] = counted.older + counted.current;
     }
@@ -189,7 +190,7 @@ it.each(SUPPORTED)(
     const services = await Promise.all(
       AGES.map((age) => connect(sdks[age], instances[age], "orders")),
     );
-    await logIn(gateway, "first");
+    await promoteNewUser(gateway, services);
     const calls = [];
 
     for (const age of [...AGES, ...AGES]) {

@@ -43,6 +43,8 @@ it("serves again after a failover that leaves no replica, and keeps earlier revo
   resumeReplica();
   await eventually(async () => (await redis.primary()) !== old);
   await Promise.all(voters.map((voter) => voter.untilServing()));
+  // A login cannot be checked until the client's next Sync has shown it the new generation.
+  await sessions.ready();
   const promoted = await redis.primary();
 
   expect(await promoted.admin.get("marker")).toBe("replicated");
