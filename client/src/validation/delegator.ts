@@ -130,15 +130,14 @@ export class Delegator {
     if (validation.kind === "invalid") return validation;
     if (validation.kind === "unavailable") throw cannotDelegate(validation);
     if (sourceEntry === undefined) throw new Error("Internal error: a valid result has no entry");
-    const isForImmediateUse = lifetimeMs === undefined;
-    const forHeader = isForImmediateUse && request?.isHeader === true;
+    const forHeader = lifetimeMs === undefined && request?.isHeader === true;
     const terms = { snapshot: sourceEntry.snapshot, audience, lifetimeMs, forHeader };
     const call = { tenantId, audience, lifetimeMs, forHeader, ...credential };
     const exchange = { key: keyOfTerms(terms), terms, call };
     const isStale = validation.kind === "stale";
-    const reused = this.#reuse(exchange, isForImmediateUse && isStale);
+    const reused = this.#reuse(exchange, isStale);
     if (reused !== undefined && !isStale) this.#renewIfDue(exchange);
-    let result = reused ?? (await this.#exchangeOrReuse(exchange, isForImmediateUse));
+    let result = reused ?? (await this.#exchangeOrReuse(exchange));
     if (!forHeader || result.kind !== "delegated") return result;
     if (this.#context.cache.listedKeys.areSignedSessionsOff) return result;
     request.signedSession = this.#signedSessionOf(exchange, result);
@@ -212,13 +211,12 @@ export class Delegator {
   }
 
   /** Exchanges the user's token. During an outage, it falls back to an older delegation token. */
-  async #exchangeOrReuse(exchange: Exchange, isForImmediateUse: boolean): Promise<Delegation> {
+  async #exchangeOrReuse(exchange: Exchange): Promise<Delegation> {
     try {
       return await this.#joinOrStart(exchange);
     } catch (thrown) {
       const error = toSessionAuthorityError(thrown);
-      const isOutage = isForImmediateUse && STALE_ALLOWED_REASONS.has(error.reason);
-      const older = this.#reuse(exchange, isOutage);
+      const older = this.#reuse(exchange, STALE_ALLOWED_REASONS.has(error.reason));
       if (older === undefined) throw error;
       return older;
     }

@@ -132,8 +132,10 @@ export class IssuedTokens implements BudgetShare {
       sentAt,
       validForMs,
       reuseForMs,
-      // Leave time for the call, because the receiver rejects an expired token as invalid.
-      keepForMs: terms.lifetimeMs === undefined ? validForMs - this.#options.deadlineMs : 0,
+      // Leave time for the call, because the receiver rejects an expired token as invalid. A job
+      // needs the lifetime that it asked for, so an outage does not extend its token's reuse.
+      keepForMs:
+        terms.lifetimeMs === undefined ? validForMs - this.#options.deadlineMs : reuseForMs,
       renewInMs,
       retryInMs: 0,
       creditFor: undefined,

@@ -74,11 +74,11 @@ describe("a gateway's tokens", () => {
 
   it("do not push a session that is in use out of the cache", async () => {
     const { client, gateway, pass } = await start({ cacheBytesMax: 128 * KIB });
-    const { token } = await gateway.create({ ...ADA, attributes: { notes: "x".repeat(2_000) } });
+    const { token } = await gateway.create({ ...ADA, attributes: { notes: "x".repeat(4_000) } });
     await client.validate(token);
 
     for (let count = 0; count < 150; count += 1) {
-      await pass(1, 2_000);
+      await pass(1, 4_000);
       expect(await client.validate(token)).toMatchObject({ source: "cache" });
     }
   });
