@@ -109,7 +109,7 @@ async function exceedLimit({ bench, plan, chains }: Fleet): Promise<Figure[]> {
   const after = await Promise.all(chains.map(countExchanges));
   const [signed = NaN, unsigned = NaN] = after.map((total, at) => total - (before[at] ?? NaN));
   return [
-    { ...count("coatcheck: exchanges", signed), target: { atMost: unsigned } },
+    { ...count("coatcheck: exchanges", signed), target: { atMost: users } },
     count("unsigned: exchanges", unsigned),
     failedClicks("failed clicks", [{ clicks }]),
   ];

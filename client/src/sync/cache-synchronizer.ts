@@ -256,10 +256,10 @@ export class CacheSynchronizer {
 
   /**
    * True if the cache is fresh or the authority has turned caching off, which must not block a
-   * service's startup.
+   * service's startup. A look-back delays it briefly.
    */
   #isReady(): boolean {
-    return this.#isCachingStopped || this.state() === "fresh";
+    return this.#isCachingStopped || (this.state() === "fresh" && !this.#sync.delaysReady);
   }
 
   #context(): SyncContext {

@@ -18,10 +18,13 @@ const DEADLINE_MIN_MS = 200;
 /** The shortest time from one Sync to a hurried one, in ms. */
 const HURRY_SPACING_MS = 100;
 /**
- * The pause in a look-back, as a multiple of the last Sync's duration. Many clients that start
- * together thus slow down as an instance's queue grows.
+ * The pause in a look-back, as a multiple of the last Sync's duration beyond `UNLOADED_SYNC_MS`.
+ * Many clients that start together thus slow down as an instance's queue grows.
  */
 const LOOK_BACK_PAUSE_FACTOR = 3;
+const UNLOADED_SYNC_MS = 50;
+/** How long after its first response `ready` waits for the look-back's further Syncs, in ms. */
+const LOOK_BACK_WAIT_MS = 500;
 
 /** The use of stale results, as reported with each Sync. */
 export interface StaleAcceptReport {
@@ -64,6 +67,8 @@ export class SyncLoop {
   #isRoutine = false;
   /** True if the last Sync failed. Its retry asks for no past events, which may be the cause. */
   #isRetry = false;
+  #lookBackSinceMs: number | undefined;
+  #delaysReady = false;
   /** When `hurry` may send the next Sync. */
   #hurryAllowedAt: { readonly since: Instant; readonly afterMs: number } | undefined;
 
@@ -71,6 +76,11 @@ export class SyncLoop {
     this.#context = context;
     this.#hooks = hooks;
     this.#backoff = new Backoff(context.randomness);
+  }
+
+  /** True while `ready` should wait for the look-back, so that the first requests need no call. */
+  get delaysReady(): boolean {
+    return this.#delaysReady;
   }
 
   start(): void {
@@ -131,6 +141,7 @@ export class SyncLoop {
     if (hasFailed) this.#hooks.restoreStaleReport(staleReport);
     if (this.#state !== inFlightState) return;
     this.#isRetry = hasFailed;
+    this.#delaysReady = false;
     const afterMs = Math.max(HURRY_SPACING_MS, hasFailed ? retryAfterMsOf(response) : 0);
     this.#hurryAllowedAt = { since: instantOf(this.#context.clock), afterMs };
     if (hasFailed) this.#onSyncFailure(request, response);
@@ -176,9 +187,7 @@ export class SyncLoop {
     }
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
     if (hasMorePast) {
-      this.#scheduleSync(
-        Math.min(LOOK_BACK_PAUSE_FACTOR * elapsedMs, this.#intervalMs() - elapsedMs),
-      );
+      this.#continueLookBack(elapsedMs);
       return;
     }
     const { nextSyncMs = 0 } = reply;
@@ -186,6 +195,15 @@ export class SyncLoop {
     // Advice that suits another bound could waste calls, or leave no time for a retry.
     const isSuitable = nextSyncMs >= boundMs / 5 && nextSyncMs <= boundMs * 0.37;
     this.#scheduleSync((isSuitable ? nextSyncMs : this.#intervalMs()) - elapsedMs, true);
+  }
+
+  #continueLookBack(elapsedMs: number): void {
+    const loadedMs = Math.max(0, elapsedMs - UNLOADED_SYNC_MS);
+    const pauseMs = Math.min(LOOK_BACK_PAUSE_FACTOR * loadedMs, this.#intervalMs() - elapsedMs);
+    const nowMs = this.#context.clock.monotonicMs();
+    this.#lookBackSinceMs ??= nowMs;
+    this.#delaysReady = nowMs + pauseMs < this.#lookBackSinceMs + LOOK_BACK_WAIT_MS;
+    this.#scheduleSync(pauseMs);
   }
 
   #onSyncFailure(request: PendingSync, error: SessionAuthorityError): void {
