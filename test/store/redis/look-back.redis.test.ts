@@ -308,9 +308,10 @@ describe("a new receiver", () => {
     // The clock holds back the second Sync. The first has a share of only 62 events.
     const clock = new ManualClock();
     const client = deployment.sdk(system.instance, { serviceKey: CALLERS.orders.key, clock });
-    const ready = client.ready();
+    // It starts the client, but would wait for that Sync.
+    client.ready().catch(() => undefined);
     clock.advance(0);
-    await ready;
+    await eventually(() => client.status().state === "fresh");
     const api = deployment.api(system.instance, { serviceKey: CALLERS.orders.key });
     const { heads: before } = await api.sync({});
 
