@@ -1,5 +1,5 @@
+import type { Reporter } from "../base/reporter.ts";
 import type { BaselineSource } from "../web/baseline.ts";
-import type { Reporter } from "../web/reporter.ts";
 import { type SubjectOption, textsOf } from "./session-data.ts";
 
 /** How a baseline reads the data of `req.session`, and reports a value that it has not saved. */

@@ -1,9 +1,9 @@
 import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
 import { InvalidArgumentError } from "../base/invalid-argument.ts";
+import type { Reporter } from "../base/reporter.ts";
 import type { SessionClient } from "../session-client.ts";
 import { TARGET } from "../validation/validation-counters.ts";
 import { SessionRefusal } from "../web/refusal.ts";
-import type { Reporter } from "../web/reporter.ts";
 import { TRANSIENT_REASONS } from "../web/visit-state.ts";
 import { StoreError } from "./session-directory.ts";
 

@@ -1,13 +1,13 @@
 import type { Request } from "express";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.ts";
+import type { Reporter } from "../base/reporter.ts";
 import type { Session } from "../base/session.ts";
 import { type MoveRefusal, movesOf } from "../mutations/moves.ts";
 import type { SessionClient } from "../session-client.ts";
 import { RECHECK } from "../validation/validate-options.ts";
 import type { Validation } from "../validation/validation.ts";
 import { unsignedId } from "../web/imported-cookie.ts";
-import type { Reporter } from "../web/reporter.ts";
 import type { Secret } from "../web/signatures.ts";
 import { orUnavailable, type VisitState } from "../web/visit-state.ts";
 import { dateAfter } from "./cookie-lifetime.ts";

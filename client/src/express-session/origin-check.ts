@@ -1,7 +1,7 @@
 import type { IncomingMessage } from "node:http";
 
+import type { Reporter } from "../base/reporter.ts";
 import type { SessionRefusal } from "../web/refusal.ts";
-import type { Reporter } from "../web/reporter.ts";
 import { readCookie } from "../web/session-cookies.ts";
 
 /** An origin that is safe to log. Any client can send the header. */

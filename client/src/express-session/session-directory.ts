@@ -3,13 +3,13 @@ import { randomUUID } from "node:crypto";
 import { BoundedMap } from "../base/bounded-map.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 import { SessionAuthorityError } from "../base/errors.ts";
+import { Reporter } from "../base/reporter.ts";
 import type { Session } from "../base/session.ts";
 import { isSessionId } from "../base/token.ts";
 import { movesOf } from "../mutations/moves.ts";
 import type { TenantSessions } from "../session-client.ts";
 import { difference } from "../web/attribute-changes.ts";
 import { Baseline } from "../web/baseline.ts";
-import { Reporter } from "../web/reporter.ts";
 import { sessionDataSource } from "./baseline-source.ts";
 import { CookieLifetime, msUntil } from "./cookie-lifetime.ts";
 import {

@@ -1,10 +1,10 @@
 import { EventEmitter } from "node:events";
 
 import { argumentError } from "../base/invalid-argument.ts";
+import { Reporter } from "../base/reporter.ts";
 import { flag, name, withMethods } from "../options/option-validators.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type { TenantSessions } from "../session-client.ts";
-import { Reporter } from "../web/reporter.ts";
 import { checkOldStore } from "./dropped-options.ts";
 import { causeOf, isPermanent } from "./failures.ts";
 import {

@@ -1,5 +1,6 @@
 import type { Request } from "express";
 
+import type { Reporter } from "../base/reporter.ts";
 import type { Session } from "../base/session.ts";
 import type { Predecessor } from "../mutations/mutation-options.ts";
 import type { UpdatedSession } from "../mutations/mutation-results.ts";
@@ -7,7 +8,6 @@ import { type Changes, difference, withChanges } from "../web/attribute-changes.
 import { Baseline, type BaselineSource } from "../web/baseline.ts";
 import { markerOf } from "../web/login-check.ts";
 import { SessionRefusal } from "../web/refusal.ts";
-import type { Reporter } from "../web/reporter.ts";
 import type { SessionActions } from "../web/session-actions.ts";
 import { orUnavailable, type VisitState } from "../web/visit-state.ts";
 import { sessionDataSource } from "./baseline-source.ts";

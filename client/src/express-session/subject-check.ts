@@ -1,5 +1,5 @@
+import type { Reporter } from "../base/reporter.ts";
 import type { Session } from "../base/session.ts";
-import type { Reporter } from "../web/reporter.ts";
 import type { SessionStoreOptions } from "./options.ts";
 import { encodeValues, type SessionValues, subjectIfKnown } from "./session-data.ts";
 import { decode } from "./value-codec.ts";

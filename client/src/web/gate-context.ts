@@ -1,9 +1,9 @@
 import type { Arrivals } from "../base/arrival.ts";
 import type { Clock } from "../base/clock.ts";
+import type { Reporter } from "../base/reporter.ts";
 import type { SessionClient } from "../session-client.ts";
 import type { CsrfTokens } from "./csrf.ts";
 import type { GateOptions } from "./gate-options.ts";
-import type { Reporter } from "./reporter.ts";
 import type { RotationSchedule } from "./rotation-schedule.ts";
 import type { SessionCookies } from "./session-cookies.ts";
 

@@ -1,9 +1,9 @@
 // Lets the authority refuse a login that a revocation has overtaken (P-170).
 
 import { SessionAuthorityError } from "../base/errors.ts";
+import type { Reporter } from "../base/reporter.ts";
 import type { GuardedLogin } from "../mutations/mutation-options.ts";
 import { SessionRefusal } from "./refusal.ts";
-import type { Reporter } from "./reporter.ts";
 import type { VisitState } from "./visit-state.ts";
 
 /**

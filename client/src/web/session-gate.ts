@@ -1,6 +1,7 @@
 import { arrivalsOf } from "../base/arrival.ts";
 import { andThen, type Awaitable, recover } from "../base/awaitable.ts";
 import { systemClock } from "../base/clock.ts";
+import { Reporter } from "../base/reporter.ts";
 import { withMethods } from "../options/option-validators.ts";
 import { readArgument, readOptions } from "../options/read-options.ts";
 import type { SessionClient } from "../session-client.ts";
@@ -9,7 +10,6 @@ import { CsrfTokens } from "./csrf.ts";
 import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.ts";
 import { type GateOptions, gateOptionSchema, type Rule } from "./gate-options.ts";
 import { SessionRefusal } from "./refusal.ts";
-import { Reporter } from "./reporter.ts";
 import { ConnectionCloser } from "./request-follower.ts";
 import type { RequestSession } from "./request-session.ts";
 import { RequestStart } from "./request-start.ts";

@@ -1,5 +1,5 @@
 import { systemClock } from "#client/base/clock.ts";
-import { Reporter } from "#client/web/reporter.ts";
+import { Reporter } from "#client/base/reporter.ts";
 import { expect, it, onTestFinished, vi } from "vitest";
 
 it("emits a cause once, and logs it again after a minute unless it is of the configuration", () => {

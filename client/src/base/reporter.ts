@@ -1,6 +1,6 @@
-import { BoundedMap } from "../base/bounded-map.ts";
-import { systemClock } from "../base/clock.ts";
-import type { Logger } from "../base/logger.ts";
+import { BoundedMap } from "./bounded-map.ts";
+import { systemClock } from "./clock.ts";
+import type { Logger } from "./logger.ts";
 
 /**
  * Reports problems that no handler sees. So that no visitor can fill the log, each cause is one process
