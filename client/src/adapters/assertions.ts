@@ -1,6 +1,7 @@
 import { createRemoteJWKSet, customFetch, errors, jwtVerify, type JWTVerifyGetKey } from "jose";
 
 import { type Clock, systemClock } from "../base/clock.ts";
+import { fetchHttp1 } from "../base/fetch-http1.ts";
 import { InvalidArgumentError } from "../base/invalid-argument.ts";
 import { flag, name, numberInRange, withMethods } from "../options/option-validators.ts";
 import { readOptions, type Schema } from "../options/read-options.ts";
@@ -186,7 +187,7 @@ function remoteKeys({
     // jose applies its cooldown only after a successful fetch, so add one for failures.
     [customFetch]: async (url, init) => {
       if (clock.monotonicMs() < failedAtMs + COOLDOWN_MS) throw new KeysUnavailableError();
-      return await fetch(url, init);
+      return await fetchHttp1(url, init);
     },
   });
   return async (header, token) => {

@@ -1,6 +1,7 @@
 import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from "jose";
 
 import { sleep, systemClock } from "../base/clock.ts";
+import { fetchHttp1 } from "../base/fetch-http1.ts";
 import { InvalidArgumentError } from "../base/invalid-argument.ts";
 import { readText } from "../base/read-text.ts";
 import { isPlainObject } from "../options/option-validators.ts";
@@ -87,7 +88,7 @@ async function fetchJson(url: string, description: string): Promise<unknown> {
   let problem: string;
   try {
     const signal = AbortSignal.timeout(FETCH_TIMEOUT_MS);
-    const response = await fetch(url, { signal, redirect: "manual" });
+    const response = await fetchHttp1(url, { signal, redirect: "manual" });
     const text = await readText(response.body, DOCUMENT_BYTES_MAX);
     if (response.status === 200 && text !== undefined) return JSON.parse(text);
     problem = response.status === 200 ? "it exceeds 1 MiB" : `HTTP status ${response.status}`;
