@@ -157,7 +157,8 @@ export interface ValidateOptions extends Conditions {
   /**
    * Also accepts a delegation token that names this service. For such a token, `binding` is ignored
    * and the validation is never activity. By default, a delegation token is `malformed`, as it
-   * should be wherever users can reach the service.
+   * should be wherever users can reach the service. The client then warns once, unless this option
+   * is `false`.
    */
   readonly acceptDelegation?: boolean;
   /**

@@ -5,9 +5,10 @@ import {
   type SessionAuthorityError,
 } from "../base/errors.ts";
 import { ageMs, instantOf, type Instant } from "../base/instant.ts";
+import { Reporter } from "../base/reporter.ts";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.ts";
 import type { ValidationReply } from "../base/session.ts";
-import { binaryTokenDigest, toHexDigest } from "../base/token.ts";
+import { binaryTokenDigest, sessionIdOfDelegation, toHexDigest, Token } from "../base/token.ts";
 import type { CacheEntry, SessionSnapshot } from "../cache/entry-table.ts";
 import { SIGNED_SEQUENCE } from "../cache/mutation-order.ts";
 import type { ValidationCache } from "../cache/validation-cache.ts";
@@ -39,6 +40,7 @@ import {
 import type { TenantRefusals } from "./tenant-refusals.ts";
 import { passProofOn, TOKEN_PROOFS } from "./token-proofs.ts";
 import type { TouchReporter } from "./touch-reporter.ts";
+import { warnOfDelegation } from "./unexpected-delegation.ts";
 import type { AdapterValidateOptions } from "./validate-options.ts";
 import { countOne, type ValidationCounters } from "./validation-counters.ts";
 import {
@@ -50,7 +52,7 @@ import {
   type FollowTarget,
   type TenantScope,
 } from "./validation-input.ts";
-import type { SourceEntry, ValidationResult } from "./validation.ts";
+import type { SourceEntry, Validation, ValidationResult } from "./validation.ts";
 import { VersionHintValidator } from "./version-hint.ts";
 
 /** The maximum number of requests for one validation whose responses keep being discarded. */
@@ -116,10 +118,12 @@ export class Validator {
   readonly #retryAfterGate: RetryAfterGate;
   readonly #versionHintValidator: VersionHintValidator;
   readonly #signedSessions: SignedSessionReader;
+  readonly #reporter: Reporter;
 
   constructor(context: ValidatorContext) {
     this.#context = context;
     this.#clock = context.options.clock;
+    this.#reporter = new Reporter(context.options.logger);
     this.#retryAfterGate = new RetryAfterGate(this.#clock);
     this.#versionHintValidator = new VersionHintValidator({
       clock: this.#clock,
@@ -149,7 +153,7 @@ export class Validator {
     options: AdapterValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | undefined {
-    const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
+    const input = this.#parse(token, options, scope);
     if (input.kind !== "input") return { validation: input };
     const cached = this.#fromCache(input, instantOf(this.#clock));
     return cached ?? (input.ridesOutage ? this.#fromStaleEntry(input) : undefined);
@@ -161,7 +165,7 @@ export class Validator {
     options: AdapterValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | Promise<ValidationResult> {
-    const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
+    const input = this.#parse(token, options, scope);
     if (input.kind !== "input") return { validation: input };
     if (input.staleMaxMs > 0) this.#context.synchronizer.recordStaleAllowed();
     if (input.ridesOutage) this.#context.cache.prepareForOutages();
@@ -171,6 +175,20 @@ export class Validator {
       this.#fromCacheWithHint(input) ??
       (this.#signedSessions.fill(input) ? this.#fromCacheWithHint(input) : undefined);
     return hit ?? this.#versionHintValidator.validate({ ...input });
+  }
+
+  #parse(
+    token: unknown,
+    options: AdapterValidateOptions | undefined,
+    scope: TenantScope,
+  ): ValidationInput | Validation {
+    const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
+    // The SDK's own calls, such as those of `delegate`, have no option that a user could forget.
+    const mayLackOption =
+      input.kind !== "input" && scope.isChecked !== true && options?.acceptDelegation === undefined;
+    if (mayLackOption && sessionIdOfDelegation(Token.charactersOf(token) ?? "") !== undefined)
+      warnOfDelegation(this.#reporter);
+    return input;
   }
 
   /** Checks that a followed session is still live and still has the same token family. */

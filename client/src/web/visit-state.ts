@@ -12,6 +12,7 @@ import type { OwnCalls } from "../mutations/own-calls.ts";
 import { untrustedString } from "../options/option-validators.ts";
 import type { TenantSessions } from "../session-client.ts";
 import type { Admission } from "../validation/delegator.ts";
+import { warnOfDelegation } from "../validation/unexpected-delegation.ts";
 import {
   type AdapterValidateOptions,
   OUTAGE_MAX_MS,
@@ -249,7 +250,7 @@ export class VisitState<Native> {
   /** Adds to `options`, because copying it is a noticeable part of a cache hit. */
   #validate(options: OwnOptions, staleMaxMs: number): Awaitable<Validation> {
     const { sessions, token = "", context } = this;
-    if (this.isDelegated) options.acceptDelegation = true;
+    options.acceptDelegation = this.isDelegated;
     if (staleMaxMs === 0) return this.#callValidate(options);
     options[OUTAGE_MAX_MS] = staleMaxMs;
     const staleMs = this.#staleAt ? ageMs(this.#staleAt, instantOf(context.clock)) : Infinity;
@@ -359,12 +360,7 @@ function readDelegation<Native>(
   const token = readBearer(request.header("authorization"), DELEGATION_PREFIX);
   if (token === undefined) return undefined;
   const { acceptDelegation: accept } = options;
-  if (accept === undefined) {
-    reporter.warnOnce(
-      "ignored a delegation token",
-      "set acceptDelegation to true in an internal service, and to false at a public entrance",
-    );
-  }
+  if (accept === undefined) warnOfDelegation(reporter);
   return (typeof accept === "function" ? accept(request.native) : accept) === true
     ? token
     : undefined;

@@ -5,9 +5,10 @@ import {
   type GateOptions,
   type RequestSession,
 } from "@coatcheck/client/http";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { gateOf, startDelegating } from "../../kit/deployment/delegation.ts";
+import { deployment } from "../../kit/deployment/vitest.ts";
 import { onNode } from "./frameworks/http.ts";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.ts";
 
@@ -55,6 +56,20 @@ describe("a delegation token", () => {
     expect(warnings).toEqual(["ignored a delegation token"]);
     expect((await service.get("user", { headers: { cookie } })).is).toBe("401 malformed");
     expect(JSON.stringify(headers)).not.toMatch(/203\.0|Firefox|laptop/);
+  });
+
+  it("in a cookie causes no warning, because no option would accept it", async () => {
+    const { authority, clock } = await openSite(onNode);
+    const warn = vi.fn();
+    const logger = { info: () => undefined, warn };
+    const sessions = deployment.sdk(authority.address, { clock, logger });
+    const options = { logger, binding: () => DEVICE };
+    const service = new Browser([await startApplication(onNode, sessions, options)]);
+    const { headers } = await start();
+    const cookie = headers.authorization.replace("Bearer ", "__Host-session=");
+
+    expect((await service.get("user", { headers: { cookie } })).is).toBe("401 malformed");
+    expect(warn).not.toHaveBeenCalledWith("ignored a delegation token", expect.anything());
   });
 
   it("authorizes no change or exchange, but can be passed on", async () => {
