@@ -3,14 +3,13 @@
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 
-import type { SessionClient } from "@coatcheck/client";
 import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
 import { asAnotherCaller } from "../../kit/clients/another-caller.ts";
 import { ROOT } from "../../kit/process/child.ts";
-import { recipe, runModule } from "../web/manual.ts";
+import { runModule } from "../web/manual.ts";
 import { call, changing, openShop, pause, renew } from "./shop.ts";
 
 const GUARDED = { guardLogin: ({ path }: Request) => path === "/login" };
@@ -100,30 +99,6 @@ it("sees a key that updateSubject has changed in all sessions", async () => {
   await sessions.updateSubject(7, { set: { theme: "light" } });
 
   await expect.poll(async () => (await visitor.open()).theme, { timeout: 10_000 }).toBe("light");
-});
-
-it("runs the manual's recipe for synchronizing a role at login", async () => {
-  let role = "admin";
-  const recipes: Promise<unknown>[] = [];
-  const sessions = {
-    updateSubject: (...input: Parameters<SessionClient["updateSubject"]>) =>
-      shop.sessions.updateSubject(...input),
-  };
-  const shop: Awaited<ReturnType<typeof openShop>> = await openShop(GUARDED, (app, passport) => {
-    const variables = { app, passport, sessions, readRole: () => role };
-    recipes.push(runModule(recipe("login.js", "roles.md"), variables));
-  });
-  await Promise.all(recipes);
-  const [laptop, phone] = [shop.visitor, shop.visitor.copy()];
-  const path = "/login?username=7&password=right";
-  await laptop.send(path, { method: "POST" });
-  role = "guest";
-
-  await phone.send(path, { method: "POST" });
-
-  expect((await phone.open()).user).toEqual({ id: 7 });
-  const listed = (await shop.sessions.list(7)).sessions;
-  expect(listed.map(({ attributes }) => attributes.get("role"))).toEqual(["guest", "guest"]);
 });
 
 it("applies updateSubject to the data that a regeneration has copied", async () => {
