@@ -1,6 +1,6 @@
 /** The part of undici's dispatcher that Node's `fetch` calls. */
 interface Dispatcher {
-  readonly dispatch: (options: object, handler: unknown) => boolean;
+  readonly dispatch: (request: object, handler: unknown) => boolean;
 }
 
 /** Holds the dispatcher of Node's `fetch`, with the application's proxy and TLS settings. */
@@ -20,7 +20,9 @@ export async function fetchHttp1(url: string, init: RequestInit): Promise<Respon
   // Other runtimes have no such dispatcher.
   if (shared === undefined) return await fetch(url, init);
   const dispatcher: Dispatcher = {
-    dispatch: (options, handler) => shared.dispatch({ ...options, allowH2: false }, handler),
+    dispatch: (request, handler) => shared.dispatch({ ...request, allowH2: false }, handler),
   };
-  return await fetch(url, { ...init, headers, dispatcher } as RequestInit);
+  // The type of `dispatcher` is undici's whole class, of which `fetch` needs only this method.
+  const options: object = { ...init, headers, dispatcher };
+  return await fetch(url, options);
 }

@@ -37,14 +37,13 @@ async function check({ id, assertion, logoutToken }: Round): Promise<void> {
   process.stdout.write(`${id}: ${kind} ${status}\n`);
 }
 
-process.on("message", (round: Round) => {
-  ({ monotonicMs } = round);
-  void check(round);
-});
-
 // The application's own calls to the provider keep the shared HTTP/2 connection from going idle.
 await fetch(`${issuer}/userinfo`);
 setInterval(() => {
   fetch(`${issuer}/userinfo`, { signal: AbortSignal.timeout(1_000) }).catch(() => undefined);
 }, 200);
+process.on("message", (round: Round) => {
+  ({ monotonicMs } = round);
+  check(round).catch((error: unknown) => process.stdout.write(`${round.id}: ${String(error)}\n`));
+});
 process.stdout.write("started\n");
