@@ -128,7 +128,8 @@ function resultOf(action: string, event: AuditEvent): string {
   if (event.sessionId !== "" && (isRevocation || event.reason !== RevocationReason.UNSPECIFIED)) {
     return "Session revoked";
   }
-  return isRevocation ? "Sessions revoked" : (RESULTS.get(action) ?? "");
+  // An entry has no count, and is written even if no session matched.
+  return isRevocation ? "Any matching sessions revoked" : (RESULTS.get(action) ?? "");
 }
 
 export function millis(value: Duration | Timestamp | undefined): number | undefined {

@@ -104,8 +104,14 @@ export async function findEnded(
       record,
     });
   }
-  for (const entry of ends) {
-    if (!merged.has(entry)) rows.push(endRow(entry, records.get(entry.sessionId)));
+  const isPartial = trail.next !== "" || !hasAllRecords;
+  for (const entry of ends.filter((end) => !merged.has(end))) {
+    const row = endRow(entry, records.get(entry.sessionId));
+    if (row.sessionId === "") {
+      const otherwise = isPartial ? "unknown" : "none";
+      row.candidates = hasCandidate(row.atMs, trail.rows, records) ? "some" : otherwise;
+    }
+    rows.push(row);
   }
   // A deleted session with no end in the user's trail, as after a revocation of the whole tenant.
   const lastGroupMs = groups[0]?.atMs ?? -1;
@@ -114,7 +120,28 @@ export async function findEnded(
     listed.add(sessionId);
     rows.push({ sessionId, atMs, reason: undefined, caller: "", note: "", record: undefined });
   }
-  return { rows: rows.sort(newestFirst), isPartial: trail.next !== "" || !hasAllRecords };
+  return { rows: rows.sort(newestFirst), isPartial };
+}
+
+/** True if the history has a session that a revocation at `revokedAtMs` may have ended. */
+function hasCandidate(
+  revokedAtMs: number,
+  trail: readonly AuditRow[],
+  records: ReadonlyMap<string, SessionRow>,
+): boolean {
+  const earlier = trail.filter(
+    ({ sessionId, atMs = 0 }) => sessionId !== "" && atMs <= revokedAtMs,
+  );
+  const ended = new Set(earlier.filter(isEnd).map(({ sessionId }) => sessionId));
+  return (
+    earlier.some(({ sessionId }) => !records.has(sessionId) && !ended.has(sessionId)) ||
+    records
+      .values()
+      .some(
+        ({ state, createdAtMs = 0, endedAtMs = 0 }) =>
+          state === "revoked" && createdAtMs <= revokedAtMs && revokedAtMs <= endedAtMs,
+      )
+  );
 }
 
 function isEnd({ action, reason }: AuditRow): boolean {

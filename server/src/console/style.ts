@@ -283,6 +283,8 @@ export const STYLE = css`
     max-width: 35rem;
     padding: 1.5rem;
     border-radius: 0.6rem;
+    /* The sticky buttons cover the bottom. */
+    scroll-padding-block: 0.5rem 5.5rem;
   }
   dialog .actions {
     position: sticky;
@@ -290,6 +292,16 @@ export const STYLE = css`
     margin-block: 0 -1.5rem;
     padding-block: 1rem 1.5rem;
     background: var(--pico-card-background-color);
+  }
+  /* Scrolling to a field should not hide whose sessions are revoked. */
+  @media (height < 30rem) {
+    dialog > article {
+      padding-top: 0.75rem;
+      scroll-padding-bottom: 4rem;
+    }
+    dialog .actions {
+      padding-block: 0.5rem;
+    }
   }
   dialog fieldset {
     min-width: 0;
@@ -314,7 +326,7 @@ export const STYLE = css`
     border-radius: var(--pico-border-radius);
     background: color-mix(in srgb, var(--tone) 10%, var(--surface));
   }
-  .notice strong {
+  .notice :is(strong, a) {
     color: var(--tone);
   }
   .notice p {

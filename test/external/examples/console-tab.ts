@@ -4,6 +4,8 @@ import { createRequire } from "node:module";
 import type { Browser, Page } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
 
+import { eventually } from "../../kit/time/eventually.ts";
+
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 /** Phones, both sides of each breakpoint, and the range in which tables are tightest. */
@@ -80,6 +82,28 @@ export class ConsoleTab {
   /** Returns the text of the focused element. */
   async focused(): Promise<string> {
     return await this.page.evaluate("document.activeElement.textContent");
+  }
+
+  /** Moves the page's clock until the view shows a text. Needs `page.clock.install()`. */
+  async seesAfterRefresh(text: string): Promise<void> {
+    const found = this.page.getByRole("main").getByText(text);
+    await eventually(
+      async () => {
+        await this.page.clock.fastForward(15_000);
+        return (await found.count()) > 0;
+      },
+      { intervalMs: 300 },
+    );
+  }
+
+  /** True if an element is on the screen from top to bottom, and nothing covers it. */
+  async isInView(selector: string): Promise<boolean> {
+    return await this.page.evaluate(`(() => {
+      const element = document.querySelector(${JSON.stringify(selector)});
+      const { left, width, top, bottom } = element.getBoundingClientRect();
+      return [top + 1, bottom - 1].every((y) =>
+        element.contains(document.elementFromPoint(left + width / 2, y)));
+    })()`);
   }
 
   /** Presses Tab until the element with this text has the focus, and then Enter. */

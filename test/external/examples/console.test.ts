@@ -2,8 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { systemClock } from "#server/base/clock.ts";
 import { RevocationReason } from "@coatcheck/proto";
-import { type Browser, chromium } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import {
   KEYS,
@@ -13,10 +12,9 @@ import {
 } from "../../api/console/deployment.ts";
 import { PRODUCTION_TIMING } from "../../kit/deployment/timing.ts";
 import { deployment } from "../../kit/deployment/vitest.ts";
-import type { RedisServer } from "../../kit/redis/start-redis.ts";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.ts";
 import { eventually } from "../../kit/time/eventually.ts";
-import { ConsoleTab } from "./console-tab.ts";
+import { startOnRedis, suiteBrowser } from "./console-setup.ts";
 
 const PHONE = {
   ipAddress: "203.0.113.7",
@@ -31,28 +29,7 @@ const VIEWS = [
   "Incident mode",
 ];
 
-let browser: Browser;
-
-beforeAll(async () => {
-  const executablePath = process.env["COATCHECK_TEST_CHROMIUM"] ?? "/usr/bin/chromium";
-  browser = await chromium.launch({ executablePath });
-});
-
-afterAll(() => browser.close());
-
-async function openConsole(...targets: { address: string }[]): Promise<ConsoleTab> {
-  const { link } = await startConsole(targets.flatMap(({ address }) => ["--target", address]));
-  return await ConsoleTab.open(browser, link);
-}
-
-async function startOnRedis(): Promise<
-  Awaited<ReturnType<typeof startConsoleAuthority>> & { redis: RedisServer }
-> {
-  const redis = await deployment.startRedis();
-  const backend = await startConsoleAuthority({ redis: { url: redis.url } });
-  await eventually(() => backend.authority.isReady);
-  return { ...backend, redis };
-}
+const { openLink, openConsole } = suiteBrowser();
 
 describe("the console", () => {
   it("revokes with a click in every SDK, as the caller of its certificate, and gets no secret", async () => {
@@ -81,7 +58,7 @@ describe("the console", () => {
       ["--target", backend.authority.address, ...files],
       {},
     );
-    const tab = await ConsoleTab.open(browser, link);
+    const tab = await openLink(link);
 
     await tab.search("ada");
     await tab.sees("Firefox 140 on Android (mobile)");
@@ -182,7 +159,7 @@ describe("the console", () => {
     await tab.sees("20 active sessions on this page");
     await tab.tabAndEnter("Next");
     await tab.sees("1 active session on this page");
-    expect(await tab.focused()).toBe("Next");
+    expect(await tab.focused()).toContain(PHONE.ipAddress);
     await tab.tabAndEnter("Revoke");
     await tab.sees("Revoke this session?");
     await keyboard.press("Escape");
@@ -333,7 +310,7 @@ describe("the console", () => {
     const running = await startConsole(args);
     const tunnel = await deployment.startProxy(running);
     const origin = `http://localhost:${tunnel.port}`;
-    const tab = await ConsoleTab.open(browser, `${origin}/#secret=${running.secret}`);
+    const tab = await openLink(`${origin}/#secret=${running.secret}`);
     await tab.search("ada");
     await tab.page.reload();
     await tab.sees("No active sessions");
@@ -344,7 +321,7 @@ describe("the console", () => {
     await tab.sees("That is a session token");
     expect(tab.page.url()).toBe(`${origin}/`);
 
-    const other = await ConsoleTab.open(browser, running.link);
+    const other = await openLink(running.link);
     await other.sees("This browser needs a launch link");
     expect(await other.defects()).toEqual([]);
 
@@ -430,6 +407,7 @@ describe("what the console reports", () => {
     await backend.service("shop").create({ subject, device });
     const tab = await openConsole(backend.authority);
     await tab.search("bob ");
+    await tab.page.getByRole("link", { name: "search with the spaces" }).click();
     await tab.page.getByRole("heading", { name: "bob␣" }).waitFor();
     await tab.sees("begins or ends with a space");
     await tab.search("bob");
@@ -454,7 +432,7 @@ describe("what the console reports", () => {
     await tab.click("Cancel");
     await tab.click("Revoke all");
     await tab.click("Revoke all sessions");
-    await tab.sees("All sessions of this user have ended");
+    await tab.sees("All sessions have ended");
   });
 
   it("keeps session ids and addresses on one line at every width, and wraps other text", async () => {

@@ -137,6 +137,11 @@ export interface EndRow {
   note: string;
   /** Undefined after the policy's `retention`. */
   record: SessionRow | undefined;
+  /**
+   * Set for a revocation of all sessions. Its audit entry has no count, so this says whether the
+   * history has a session that it may have ended. It is `unknown` if the history is incomplete.
+   */
+  candidates?: "some" | "none" | "unknown";
 }
 
 /** Revokes one session or, without `sessionId`, all sessions of the user. */

@@ -37,7 +37,7 @@ export function Audit({ params, tenant }: ViewProps): VNode {
   const filter = {
     tenant,
     subject,
-    sessionId: session,
+    sessionId: session.trim(),
     maxAgeMs: Number(hours) * 3_600_000,
     routine: routine !== "",
   };
@@ -61,13 +61,15 @@ export function Audit({ params, tenant }: ViewProps): VNode {
 
 function Entries(filter: Omit<Api["audit"]["request"], "cursor">): VNode {
   const pages = usePages();
-  const query = useQuery("audit", { ...filter, cursor: pages.cursor });
+  const query = useQuery("audit", { ...filter, cursor: pages.cursor }, 10_000);
   const tenants = filter.tenant === "" ? "all tenants" : "this tenant";
   return (
     <section>
       <Loaded query={query} needs={`auditor or admin, with access to ${tenants}`}>
         {({ rows, next }) => {
-          if (rows.length > 0) return <Table label="Audit trail" rows={rows} columns={COLUMNS} />;
+          if (rows.length > 0) {
+            return <Table label="Audit trail" rows={rows} rowKey={keyOf} columns={COLUMNS} />;
+          }
           return next === "" ? (
             <Empty title={pages.cursor === "" ? "No matching entries" : "No older entries"}>
               {filter.routine !== true && "Updates and anonymous sessions are hidden."}
@@ -82,6 +84,10 @@ function Entries(filter: Omit<Api["audit"]["request"], "cursor">): VNode {
       <Pager pages={pages} next={query.data?.next} />
     </section>
   );
+}
+
+function keyOf({ eventId, sessionId }: AuditRow): string {
+  return `${eventId} ${sessionId}`;
 }
 
 const COLUMNS: Readonly<Record<string, (row: AuditRow) => VNode>> = {

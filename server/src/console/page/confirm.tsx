@@ -2,6 +2,7 @@ import type { ComponentChildren, TargetedSubmitEvent, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import type { Failure } from "./api.js";
+import { reveal } from "./focus.js";
 import { valuesOf } from "./forms.js";
 import { Problem } from "./parts.js";
 import type { Result } from "./request.js";
@@ -41,6 +42,9 @@ export function Confirm<Data>(props: ConfirmProps<Data>): VNode {
   /** The values of an attempt that may have taken effect. No later failure disproves that. */
   const [unconfirmed, setUnconfirmed] = useState<Record<string, string>>();
   useLayoutEffect(() => dialog.current?.showModal(), []);
+  useLayoutEffect(() => {
+    reveal(dialog.current?.querySelector(".notice") ?? null);
+  }, [failure]);
 
   function submit(event: TargetedSubmitEvent<HTMLFormElement>): void {
     const values = { ...valuesOf(event), ...unconfirmed };
@@ -70,7 +74,9 @@ export function Confirm<Data>(props: ConfirmProps<Data>): VNode {
       <article>
         <h2 id="confirm-title">{props.title}</h2>
         <form onSubmit={submit}>
-          <fieldset disabled={isUnknown}>{props.children}</fieldset>
+          <fieldset disabled={isUnknown} onFocusIn={revealField}>
+            {props.children}
+          </fieldset>
           {failure && (
             <Problem
               failure={failure}
@@ -92,6 +98,11 @@ export function Confirm<Data>(props: ConfirmProps<Data>): VNode {
       </article>
     </dialog>
   );
+}
+
+/** The browser itself may reveal only a part of the focused field, and not its label. */
+function revealField(): void {
+  reveal(document.activeElement?.closest("label") ?? null);
 }
 
 /** Reports an outcome. It takes the focus, because the button that led to it may be gone. */

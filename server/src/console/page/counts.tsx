@@ -72,6 +72,7 @@ function Charts({ active, samples, sampleEveryMs, days }: Counts): VNode {
         <Table
           label="Daily statistics"
           rows={days.toReversed()}
+          rowKey={(day) => day.atMs}
           columns={{
             "Day (UTC)": ({ atMs, partial }) =>
               `${dateText(atMs)}${partial ? " (incomplete)" : ""}`,

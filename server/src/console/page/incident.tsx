@@ -3,6 +3,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 
 import type { Incident } from "./api.js";
 import { Confirm, type Outcome, Report } from "./confirm.js";
+import { reveal } from "./focus.js";
 import { boundText, durationText } from "./format.js";
 import { Choice, valuesOf } from "./forms.js";
 import { Badge, Loaded, type ViewProps } from "./parts.js";
@@ -114,7 +115,7 @@ function Settings(props: {
         <button>Set incident mode</button>
       </div>
       {isEmpty && (
-        <p class="notice warn" role="alert">
+        <p class="notice warn" role="alert" ref={reveal}>
           Choose at least one restriction.
         </p>
       )}

@@ -1,6 +1,7 @@
 import { render } from "preact";
 
 import { App } from "./app.js";
+import { rescueLostFocus } from "./focus.js";
 import { redeemLaunchSecret } from "./request.js";
 import { readRoute } from "./route.js";
 
@@ -12,4 +13,5 @@ function show(): void {
 
 // A new launch link for the same port also changes only the fragment.
 addEventListener("hashchange", show);
+rescueLostFocus();
 show();

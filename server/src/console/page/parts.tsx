@@ -2,6 +2,7 @@ import { type ComponentChildren, createContext, type RefObject, type VNode } fro
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import type { Failure, Info, Status, User } from "./api.js";
+import { moveFocus } from "./focus.js";
 import { clockText, dateText } from "./format.js";
 import { isOutage, type Query } from "./query.js";
 import { linkTo, type Route } from "./route.js";
@@ -201,12 +202,22 @@ function useStacking(): RefObject<HTMLTableElement | null> {
 export function Table<Row>(props: {
   label: string;
   rows: readonly Row[];
-  rowKey?: (row: Row) => string | number;
+  /** Identifies a row across refreshes, so that a focused link keeps its target. */
+  rowKey: (row: Row) => string | number;
+  /** By default, a row that leaves `rows` stays at the end of the table while it has the focus. */
+  dropsFocusedRow?: boolean;
   /** The cells of a row, by column heading. */
   columns: Readonly<Record<string, (row: Row) => ComponentChildren>>;
 }): VNode {
   const columns = Object.entries(props.columns);
   const ref = useStacking();
+  const shown = useRef(props.rows);
+  const focusedIndex =
+    ref.current?.querySelector<HTMLTableRowElement>("tr:focus-within")?.sectionRowIndex;
+  const focused = props.dropsFocusedRow === true ? undefined : shown.current[focusedIndex ?? -1];
+  const hasLeft =
+    focused !== undefined && !props.rows.map(props.rowKey).includes(props.rowKey(focused));
+  shown.current = hasLeft ? [...props.rows, focused] : props.rows;
   return (
     <table ref={ref} aria-label={props.label}>
       <thead>
@@ -217,8 +228,8 @@ export function Table<Row>(props: {
         </tr>
       </thead>
       <tbody>
-        {props.rows.map((row, index) => (
-          <tr key={props.rowKey?.(row) ?? index}>
+        {shown.current.map((row) => (
+          <tr key={props.rowKey(row)}>
             {columns.map(([heading, cell]) => (
               <td data-label={heading}>
                 <div>{cell(row)}</div>
@@ -245,10 +256,22 @@ export function usePages(): Pages {
   return { cursor: trail.at(-1) ?? "", trail, setTrail };
 }
 
-/** Previous and Next. They are never `disabled` or removed once used, which would drop the focus. */
-export function Pager({ pages, next = "" }: { pages: Pages; next: string | undefined }): VNode {
+/**
+ * Previous and Next, for the list in the same section. They hand the focus to the new page's rows.
+ * They keep it on an empty page, so they are never `disabled` or removed once used.
+ */
+export function Pager(props: { pages: Pages; next: string | undefined }): VNode {
+  const { pages, next = "" } = props;
   const { trail, setTrail } = pages;
   const [wasUsed, setUsed] = useState(false);
+  const ref = useRef<HTMLDivElement>(null);
+  const isLoaded = props.next !== undefined;
+  useLayoutEffect(() => {
+    if (!isLoaded || ref.current?.contains(document.activeElement) !== true) return;
+    const section = ref.current.closest("section");
+    moveFocus(section?.querySelector<HTMLElement>("table, ul"));
+    section?.scrollIntoView();
+  }, [isLoaded]);
   function button(name: string, isEnabled: boolean, to: readonly string[]): VNode {
     function go(): void {
       if (!isEnabled) return;
@@ -262,7 +285,7 @@ export function Pager({ pages, next = "" }: { pages: Pages; next: string | undef
     );
   }
   return (
-    <div class="pager" hidden={!wasUsed && next === ""}>
+    <div class="pager" ref={ref} hidden={!wasUsed && next === ""}>
       {button("Previous", trail.length > 0, trail.slice(0, -1))}
       <span role="status">Page {trail.length + 1}</span>
       {button("Next", next !== "", [...trail, next])}

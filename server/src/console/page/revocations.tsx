@@ -42,6 +42,8 @@ export function Revocations(): VNode {
               label="Revocations"
               rows={rows}
               rowKey={(row) => row.number}
+              // An expired row may name an erased user.
+              dropsFocusedRow
               columns={{
                 "Time (UTC)": ({ atMs }) => <time title={timeText(atMs)}>{clockText(atMs)}</time>,
                 Event: eventOf,

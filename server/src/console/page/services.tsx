@@ -42,6 +42,7 @@ function Instance({ target }: { target: string }): VNode {
             <Table
               label={`Clients of ${target}`}
               rows={rows}
+              rowKey={(row) => `${row.name} ${row.instanceId}`}
               columns={{
                 Service: (row) => (
                   <>

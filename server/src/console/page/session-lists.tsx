@@ -1,7 +1,8 @@
 import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import type { EndRow, ListedRow, User } from "./api.js";
+import type { EndRow, Excerpt, ListedRow } from "./api.js";
+import { moveFocus } from "./focus.js";
 import {
   Badge,
   Empty,
@@ -33,7 +34,7 @@ export function RecentSessions({ tenant }: { tenant: string }): VNode {
           {rows.length === 0 ? (
             <Empty title="No recent logins" />
           ) : (
-            <Table label="Recent sessions" rows={rows} columns={LISTED} />
+            <Table label="Recent sessions" rows={rows} rowKey={keyOf} columns={LISTED} />
           )}
         </>
       )}
@@ -44,7 +45,7 @@ export function RecentSessions({ tenant }: { tenant: string }): VNode {
 /** The stored sessions that were created from an IP address or range. */
 export function AddressSessions(search: { tenant: string; address: string }): VNode {
   const pages = usePages();
-  const query = useQuery("address", { ...search, cursor: pages.cursor });
+  const query = useQuery("address", { ...search, cursor: pages.cursor }, 60_000);
   return (
     <section>
       <h2>
@@ -59,7 +60,12 @@ export function AddressSessions(search: { tenant: string; address: string }): VN
               </p>
             )}
             {rows.length > 0 && (
-              <Table label="Sessions from this address" rows={rows} columns={LISTED} />
+              <Table
+                label="Sessions from this address"
+                rows={rows}
+                rowKey={keyOf}
+                columns={LISTED}
+              />
             )}
             {rows.length === 0 && next === "" && (
               <Empty
@@ -77,11 +83,15 @@ export function AddressSessions(search: { tenant: string; address: string }): VN
   );
 }
 
-/** How a user's sessions ended. The search is expensive, so it does not repeat on a timer. */
-export function EndedSessions(user: User): VNode {
-  const { tenant } = user;
-  const query = useQuery("ended", user);
+/** How a user's sessions ended. */
+export function EndedSessions(props: { tenant: string; query: Query<Excerpt<EndRow>> }): VNode {
+  const { tenant, query } = props;
   const [shown, setShown] = useState(ENDED_SHOWN);
+  const toggle = useRef<HTMLButtonElement>(null);
+  // The added rows push the button out of view, so the first of them takes the focus.
+  useLayoutEffect(() => {
+    moveFocus(toggle.current?.closest("section")?.querySelector("tbody")?.rows[ENDED_SHOWN]);
+  }, [shown]);
   const columns: Readonly<Record<string, (row: EndRow) => ComponentChildren>> = {
     "Ended (UTC)": ({ atMs, reason }) => [reason === undefined && "after ", <Time atMs={atMs} />],
     Reason: ({ reason, caller, note }) => (
@@ -94,8 +104,8 @@ export function EndedSessions(user: User): VNode {
         <small>{note !== "" && <Text of={note} short />}</small>
       </>
     ),
-    Device: ({ sessionId, record }) =>
-      sessionId === "" ? "All devices, unless exempted" : deviceCell(record ?? "deleted"),
+    Device: ({ candidates, record }) =>
+      candidates === undefined ? deviceCell(record ?? "deleted") : scopeCell(candidates),
     Address: ({ record }) => <Text of={record?.address ?? ""} short />,
     Session: ({ sessionId }) =>
       sessionId === "" ? <Text of="" /> : <SessionLink {...{ tenant, sessionId }} />,
@@ -115,11 +125,16 @@ export function EndedSessions(user: User): VNode {
           {rows.length === 0 ? (
             <Empty title="No ended sessions found" />
           ) : (
-            <Table label="Ended sessions" rows={rows.slice(0, shown)} columns={columns} />
+            <Table
+              label="Ended sessions"
+              rows={rows.slice(0, shown)}
+              rowKey={keyOf}
+              columns={columns}
+            />
           )}
           {rows.length > ENDED_SHOWN && (
             <p>
-              <button class="quiet" onClick={showAll}>
+              <button class="quiet" ref={toggle} onClick={showAll}>
                 {shown === ENDED_SHOWN ? `Show all ${rows.length}` : "Show fewer"}
               </button>
             </p>
@@ -191,6 +206,18 @@ const LISTED: Readonly<Record<string, (row: ListedRow) => ComponentChildren>> = 
     ];
   },
 };
+
+function keyOf({ sessionId, atMs }: ListedRow | EndRow): string | number {
+  return sessionId === "" ? atMs : sessionId;
+}
+
+function scopeCell(candidates: EndRow["candidates"]): ComponentChildren {
+  if (candidates === "none") {
+    return ["No session matched", <small>as far as the stored history shows</small>];
+  }
+  const doubt = candidates === "some" ? "which sessions" : "whether a session";
+  return ["All devices, unless exempted", <small>Cannot tell {doubt} matched</small>];
+}
 
 function deviceCell(record: ListedRow["record"]): VNode {
   if (record === "deleted") return <Text of="" or="Unknown, no record" />;

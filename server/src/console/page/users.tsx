@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import type { SessionRow, User } from "./api.js";
+import type { EndRow, SessionRow, User } from "./api.js";
 import { type Outcome, Report } from "./confirm.js";
 import { Device } from "./device.js";
 import { countText } from "./format.js";
@@ -22,9 +22,13 @@ import { linkTo } from "./route.js";
 import { AddressSessions, EndedSessions, RecentSessions } from "./session-lists.js";
 
 const REFRESH_MS = 5000;
+/** The search for ended sessions takes more calls. */
+const ENDED_REFRESH_MS = 10_000;
 const REQUIRED_ROLES = "auditor, revoker, issuer or admin, with access to this tenant";
 
 const ONLY_SESSION_ID = new RegExp(`^${SESSION_ID}$`);
+/** About as long as a session id, and in mixed case. */
+const NEARLY_SESSION_ID = /^(?=.*[A-Z])(?=.*[a-z])[^\s@]{23,25}$/;
 const IP = String.raw`\d+(?:\.\d+){3}|(?:[\da-f]{0,4}:){2,8}(?:[\da-f]{0,4}|[\d.]+)`;
 const PARTIAL_IP = String.raw`\d+(?:\.\d+){1,2}\.?|[\da-f]{4}:[\da-f]{1,4}`;
 /** An address or a range, including a mistyped one, which must not be taken for a user. */
@@ -48,7 +52,9 @@ export function Users({ info, params, tenant }: ViewProps): VNode {
     if (subject === "") return <RecentSessions key={key} tenant={tenant} />;
     if (tenant === "")
       return (
-        <Empty title="Enter the user's tenant">A user id is unique only within a tenant.</Empty>
+        <Empty title="Enter the user's tenant">
+          A user id is unique only within a tenant. {sessionIdHint(subject)}
+        </Empty>
       );
     return <Devices key={key} tenant={tenant} subject={subject} />;
   }
@@ -73,9 +79,7 @@ export function Users({ info, params, tenant }: ViewProps): VNode {
       )}
       {results()}
       {q !== "" && subject === "" && (
-        <a href={linkTo("users", { tenant, subject: q.trim() })}>
-          Search for a user with this id instead
-        </a>
+        <a href={linkTo("users", { tenant, subject: q })}>Search for a user with this id instead</a>
       )}
     </>
   );
@@ -91,13 +95,28 @@ function classify(text: string): ViewProps["params"] {
 function Devices(user: User): VNode {
   const pages = usePages();
   const query = useQuery("sessions", { ...user, cursor: pages.cursor }, REFRESH_MS);
-  const [dialog, revoke] = useRevocation(query.refresh);
+  const ended = useQuery("ended", user, ENDED_REFRESH_MS);
+  const [dialog, revoke] = useRevocation(() => {
+    query.refresh();
+    ended.refresh();
+  });
   const isOnlyPage = pages.cursor === "" && query.data?.next === "";
   const wasFound = useRef(false);
   if (query.data?.rows[0]) wasFound.current = true;
   const isUser = wasFound.current || !IP_ADDRESS.test(user.subject.trim());
-  // The history is read again when the active sessions change.
+  // The history is read again at once when the active sessions change.
   const active = query.data?.rows.map(({ sessionId }) => sessionId).join();
+  const lastActive = useRef(active);
+  useEffect(() => {
+    if (active !== undefined && lastActive.current !== undefined) ended.refresh();
+    lastActive.current = active;
+  }, [active]);
+  function whyEmpty(): string {
+    if (wasFound.current || ended.data?.rows.some(provesSession) === true) {
+      return "All sessions have ended.";
+    }
+    return (ended.data ?? ended.failure) ? hintFor(user) : "";
+  }
   return (
     <>
       <section>
@@ -117,8 +136,7 @@ function Devices(user: User): VNode {
           {({ rows }) =>
             rows.length === 0 ? (
               <Empty title={isOnlyPage ? "No active sessions" : "No sessions on this page"}>
-                {isOnlyPage &&
-                  (wasFound.current ? "All sessions of this user have ended." : hintFor(user))}
+                {isOnlyPage && whyEmpty()}
               </Empty>
             ) : (
               <>
@@ -141,23 +159,34 @@ function Devices(user: User): VNode {
         </Loaded>
         <Pager pages={pages} next={query.data?.next} />
       </section>
-      {active !== undefined && <EndedSessions key={active} {...user} />}
+      {(query.data ?? ended.data) && <EndedSessions tenant={user.tenant} query={ended} />}
     </>
   );
 }
 
-function hintFor({ subject }: User): string {
-  return subject === subject.trim()
+/** A revocation of all sessions alone is no proof, because it is also stored for a mistyped user. */
+function provesSession({ sessionId, candidates }: EndRow): boolean {
+  return sessionId !== "" || candidates === "some";
+}
+
+function hintFor({ tenant, subject }: User): string {
+  const rule = [tenant, subject].every((value) => value === value.trim())
     ? "The tenant and the user must match exactly, including their case."
-    : "The user that you entered begins or ends with a space, and must match exactly.";
+    : "The tenant or the user begins or ends with a space, and must match exactly.";
+  return `The search has a typo, or any earlier sessions have ended. ${rule} ${sessionIdHint(subject)}`;
+}
+
+/** A typo can break the format of a session id, which is then taken for a user id. */
+function sessionIdHint(subject: string): string {
+  return NEARLY_SESSION_ID.test(subject) && !ONLY_SESSION_ID.test(subject)
+    ? "If you meant a session id, it has a typo: an id has 24 letters and digits, and starts with 00 to 0f."
+    : "";
 }
 
 function OneSession({ tenant, sessionId }: { tenant: string; sessionId: string }): VNode {
   const query = useQuery("session", { sessionId }, REFRESH_MS);
   const [dialog, revoke] = useRevocation(query.refresh);
   const { data, failure } = query;
-  // The link that led here may be gone, along with the focus.
-  useEffect(() => document.querySelector("h1")?.focus(), []);
   return (
     <section>
       <header class="bar">
@@ -166,8 +195,9 @@ function OneSession({ tenant, sessionId }: { tenant: string; sessionId: string }
       {dialog}
       {failure?.kind === "not-found" ? (
         <Empty title="No such session">
-          Its record was deleted after it ended, or it belongs to a tenant that the caller cannot
-          access. The{" "}
+          Check the id for a typo, because the session that you mean may still be active. If the id
+          is right, the session's record was deleted after it ended, or it belongs to a tenant that
+          the caller cannot access. The{" "}
           <a href={linkTo("audit", { tenant, session: sessionId })}>audit trail of this session</a>{" "}
           may still have its user and its end.
         </Empty>
