@@ -77,7 +77,7 @@ const TABLE = {
       configuration/environment overload/limits overload/shedding overload rpc/wire rpc/auth
       rpc/validation rpc/pipeline rpc/common rpc/admin rpc/health rpc/session rpc/migration
       rpc/revocation audit`,
-    testing: "base store store/memory configuration authority",
+    testing: "base store store/memory configuration/callers configuration authority",
     ".": `base store/redis/doctor store/redis transport telemetry configuration
       configuration/environment authority testing`,
     "console/page": "",

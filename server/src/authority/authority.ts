@@ -3,6 +3,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { LimitOverrides } from "../configuration/limits.ts";
 import type { PolicyOverrides } from "../configuration/policies.ts";
+import type { Settings } from "../configuration/settings.ts";
 import type { WatchOptions } from "../revocations/log/watch-options.ts";
 import type { AuthorityStats } from "../rpc/admin/admin-service.ts";
 import type { Store, StoreOptions } from "../store/store.ts";
@@ -77,6 +78,8 @@ export interface AuthorityOptions {
 
 /** The options with those that are not part of the public API. */
 export interface InternalOptions extends AuthorityOptions {
+  /** The callers of a test authority that has no configuration. */
+  readonly callerDirectory?: Settings["callers"];
   /** Tests set it, so that the same keys share a rate limit in every run. */
   readonly slotSecret?: string;
   /** Limits `reflection` to the time without callers, which a reload can add. */

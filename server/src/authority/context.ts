@@ -102,6 +102,7 @@ export function createAuthorityContext(options: InternalOptions): AuthorityConte
     path: options.configurationPath,
     text: options.configurationText,
     policies: options.policies ?? {},
+    callers: options.callerDirectory,
     onChange: () => {
       reauthorizer.recheck();
     },

@@ -21,6 +21,8 @@ interface SettingsSource {
   readonly text?: string | undefined;
   /** The policies to use if there is neither a file nor a text. */
   readonly policies: PolicyOverrides;
+  /** The callers to use if there is neither a file nor a text. */
+  readonly callers?: Settings["callers"];
   /** Called synchronously after the settings have been replaced. */
   readonly onChange?: () => void;
   readonly log: Log;
@@ -53,7 +55,7 @@ export function openSettings(source: SettingsSource): Reloadable<Settings> {
   }
   const staticSettings =
     source.text === undefined
-      ? defaultSettings(policies)
+      ? { ...defaultSettings(policies), callers: source.callers }
       : buildSettings(parseConfigurationFile(source.text), undefined);
   return new Reloadable(staticSettings, { read: () => undefined });
 }
