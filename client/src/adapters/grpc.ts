@@ -1,4 +1,5 @@
 import { Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
 
 import {
   Metadata,
@@ -24,7 +25,7 @@ import { isHandlerNotified } from "../web/request-follower.ts";
 import type { RequestSession } from "../web/request-session.ts";
 import { RequestSlot } from "../web/request-slot.ts";
 import { readMethodRules, refusalMetadata, requireAgain } from "../web/rpc-calls.ts";
-import { runHandler } from "../web/session-actions.ts";
+import { runHandler, SessionActions } from "../web/session-actions.ts";
 import { createGate, openVisit, refusalOf, type Visit } from "../web/session-gate.ts";
 
 export * from "./common.ts";
@@ -117,6 +118,44 @@ export function toStatus(error: unknown): StatusObject {
   if (!(error instanceof SessionRefusal)) return { code: status.INTERNAL, details: "", metadata };
   for (const [name, value] of Object.entries(refusalMetadata(error))) metadata.set(name, value);
   return { code: CODES[error.status], details: error.message, metadata };
+}
+
+/**
+ * Sends `source` as the response stream of a grpc-js call, with backpressure, and then ends the
+ * call. If the source throws, the call ends with the status of {@link toStatus}, and the
+ * interceptor's `logger` gets the class of an error that is no refusal.
+ *
+ * `source` is an async iterable, or a function that creates one. The function's signal aborts when
+ * the call ends for any reason, so that a waiting source can release its resources.
+ */
+export function sendStream<Message>(
+  call: Writable & {
+    readonly metadata: Metadata;
+    readonly cancelled: boolean;
+    write(message: Message): boolean;
+  },
+  source: AsyncIterable<Message> | ((signal: AbortSignal) => AsyncIterable<Message>),
+): void {
+  const { reporter } = SessionActions.stateOf(coatcheckOf(call)).context;
+  const ended = new AbortController();
+  if (call.cancelled) ended.abort();
+  call.once("close", () => {
+    ended.abort();
+  });
+  async function send(): Promise<void> {
+    const messages = typeof source === "function" ? source(ended.signal) : source;
+    // Without `end: false`, an error destroys the call, and grpc-js then sends no status.
+    await pipeline(messages, call, { end: false });
+    call.end();
+  }
+  send().catch((error: unknown) => {
+    if (call.cancelled) return;
+    call.emit("error", toStatus(error));
+    if (error instanceof SessionRefusal) return;
+    reporter.log("the source of a gRPC stream threw an error; the call failed with INTERNAL", {
+      error: errorClassOf(error),
+    });
+  });
 }
 
 /**
