@@ -28,7 +28,9 @@ export function addCertificateCommands(program: Command, printer: () => Printer)
     });
   certificates
     .command("issue")
-    .description("write a key and a certificate for a new caller, or with --host for a new server")
+    .description(
+      "write a key and a client certificate for a new caller; with --host, the certificate works for a server and a client, and has only the given names",
+    )
     .argument("<name>", "name of the files; a caller is <name>.coatcheck.test", nameArgument)
     .argument(...DIRECTORY)
     .addOption(daysOption("days until the certificate expires").default(DEFAULT_DAYS))
