@@ -1,0 +1,83 @@
+// The logger, the certificates and the life cycle that all programs share.
+
+import { readFileSync } from "node:fs";
+
+import { createSessionClient, type Logger, type SessionClient } from "@coatcheck/client";
+import { trace } from "@opentelemetry/api";
+import { pino } from "pino";
+
+import { type Name, TENANT } from "./programs.ts";
+import { telemetry } from "./telemetry.ts";
+
+/** How long open calls may continue after SIGTERM. A stream would otherwise never let it end. */
+export const DRAIN_MS = 5_000;
+
+export const log = pino({ base: { name: process.env["OTEL_SERVICE_NAME"], pid: process.pid } });
+
+/** The logger for Coatcheck, whose arguments are in the opposite order to pino's. */
+export const logger: Logger = {
+  info: (message, fields) => {
+    log.info(fields, message);
+  },
+  warn: (message, fields) => {
+    log.warn(fields, message);
+  },
+};
+
+function env(name: string): string {
+  const value = process.env[name];
+  if (value === undefined) throw new Error(`Set ${name}, as with --env-file=setup/<name>.env`);
+  return value;
+}
+
+/** Reads the CA and the program's certificate, which serves it as a server and as a client. */
+export function readTls(): Record<"ca" | "cert" | "key", Buffer> {
+  return {
+    ca: readFileSync(env("COATCHECK_CA")),
+    cert: readFileSync(env("COATCHECK_CERT")),
+    key: readFileSync(env("COATCHECK_CERT_KEY")),
+  };
+}
+
+/** Runs `main` with a ready client. The signal aborts on SIGTERM, and `main` then drains its work. */
+export async function run(
+  name: Name,
+  main: (sessions: SessionClient, stopping: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const sessions = createSessionClient({
+    target: env("COATCHECK_TARGET"),
+    credentials: {
+      rootCertificatesFile: env("COATCHECK_CA"),
+      certificateChainFile: env("COATCHECK_CERT"),
+      privateKeyFile: env("COATCHECK_CERT_KEY"),
+    },
+    tenantId: TENANT,
+    clientName: name,
+    logger,
+    tracerProvider: trace.getTracerProvider(),
+  });
+  try {
+    await sessions.ready();
+    const stopping = new AbortController();
+    for (const signal of ["SIGTERM", "SIGINT"]) {
+      process.on(signal, () => {
+        log.info("draining");
+        stopping.abort();
+      });
+    }
+    await main(sessions, stopping.signal);
+  } finally {
+    // The client closes last, because calls need it while they drain.
+    await sessions.close();
+    await telemetry?.shutdown().catch((error: unknown) => {
+      log.warn(error, "cannot export the last spans");
+    });
+  }
+  log.info("stopped");
+}
+
+/** Reports that the program is serving, also to start.ts. */
+export function announce(fields: object = {}): void {
+  log.info(fields, "started");
+  process.send?.("started");
+}
