@@ -177,6 +177,25 @@ describe("a command-line option", () => {
   });
 });
 
+describe("a session id that is pasted with white space", () => {
+  it("selects the session in --except and --session", async () => {
+    const subject = "paster";
+    const { session } = await api.create({ subject });
+    await api.create({ subject });
+    const { sessionId, tenantId } = session ?? expect.unreachable();
+    const pasted = `${sessionId} `;
+
+    await coatcheck(["sessions", "revoke-subject", tenantId, subject, "--except", pasted]);
+
+    const active = await coatcheck(["sessions", "list", tenantId, subject]);
+    const audit = await coatcheck(["audit", "--session", pasted]);
+    expect(JSON.parse(active.stdout)).toMatchObject([{ session_id: sessionId }]);
+    expect(JSON.parse(audit.stdout)).toContainEqual(
+      expect.objectContaining({ session_id: sessionId }),
+    );
+  });
+});
+
 describe("Unicode bidirectional control characters", () => {
   it("are escaped in --json output", async () => {
     const subject = "ada\u202egpj.exe";

@@ -5,7 +5,13 @@ import type { Command } from "commander";
 
 import { require } from "../../base/require.ts";
 import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.ts";
-import { echoInstant, INSTANT_HELP, parseCount, parseTimeArgument } from "../common/arguments.ts";
+import {
+  echoInstant,
+  INSTANT_HELP,
+  parseCount,
+  parseTimeArgument,
+  sessionIdArgument,
+} from "../common/arguments.ts";
 import type { CommandContext, Runner } from "../common/connection.ts";
 import { enumName, instantText, revisionText, type Row } from "../common/print.ts";
 
@@ -29,7 +35,7 @@ export function addAuditCommand(program: Command, run: Runner): void {
     .command("audit")
     .option("--tenant <tenant>", "show only entries for this tenant", "")
     .option("--subject <subject>", "show only entries for this subject (user)", "")
-    .option("--session <session-id>", "show only entries for this session", "")
+    .option("--session <session-id>", "show only entries for this session", sessionIdArgument, "")
     .option(
       "--since <instant>",
       "show only entries since this time, such as 2026-01-31T12:00:00Z, or 5m for five minutes ago",

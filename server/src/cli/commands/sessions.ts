@@ -14,6 +14,7 @@ import { type Command, Option } from "commander";
 
 import { randomBase62 } from "../../base/random.ts";
 import { describeUserAgent } from "../../base/user-agent.ts";
+import { sessionIdArgument } from "../common/arguments.ts";
 import type { Runner } from "../common/connection.ts";
 import { CommandError, EXIT } from "../common/exit.ts";
 import {
@@ -61,7 +62,11 @@ const PAGE_SIZE = 500;
 
 const TENANT = ["<tenant>", "id of the tenant"] as const;
 const SUBJECT = ["<subject>", "id of the user that the sessions belong to"] as const;
-const SESSION_ID = ["<session-id>", "id of the session (not its token)"] as const;
+const SESSION_ID = [
+  "<session-id>",
+  "id of the session (not its token)",
+  sessionIdArgument,
+] as const;
 
 /** The values of `--until`. */
 const STAGES = ["committed", "replicated", "everywhere"];
@@ -98,9 +103,7 @@ export function addSessionCommands(program: Command, run: Runner): Command {
     .argument(...SESSION_ID)
     .action(async (sessionId: string) => {
       await run(async ({ call, print }) => {
-        const { session, usage } = await call("getSession", {
-          sessionId: sessionId.trim(),
-        });
+        const { session, usage } = await call("getSession", { sessionId });
         if (session === undefined) return;
         print.one({
           ...viewSession(session),
@@ -120,8 +123,7 @@ function addRevoke(sessions: Command, run: Runner): void {
       .command("revoke")
       .description("revoke one session")
       .argument(...SESSION_ID),
-  ).action(async (text: string, options: CauseOptions) => {
-    const sessionId = text.trim();
+  ).action(async (sessionId: string, options: CauseOptions) => {
     await run(async ({ call, print }) => {
       const reply = await call("revokeSession", {
         target: { $case: "sessionId", value: sessionId },
@@ -151,7 +153,9 @@ function addRevokeSubject(sessions: Command, run: Runner): void {
       .argument(...TENANT)
       .argument(...SUBJECT)
       .addOption(
-        new Option("--except <session-id>", "do not revoke this session").conflicts("device"),
+        new Option("--except <session-id>", "do not revoke this session")
+          .argParser(sessionIdArgument)
+          .conflicts("device"),
       )
       .option("--device <device-id>", "revoke only sessions with this device id"),
   ).action(async (tenantId: string, subject: string, options: SubjectOptions) => {

@@ -53,6 +53,11 @@ export function tenantArgument(text: string): string {
   throw new InvalidArgumentError(`It must be ${TENANT_ID_BOUND}.`);
 }
 
+/** Removes the white space around a pasted session id. */
+export function sessionIdArgument(text: string): string {
+  return text.trim();
+}
+
 export function parseCount(text: string): number {
   const count = Number(text);
   if (!Number.isInteger(count) || count < 1 || count > 100_000) {
