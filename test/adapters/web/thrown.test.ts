@@ -16,7 +16,7 @@ function nextError(digest: string): Error {
 
 const REDIRECT = nextError("NEXT_REDIRECT;replace;/cart?a=1;b=2;307;");
 
-/** The values of other frameworks, as of SvelteKit 2.70 and React Router 7. */
+/** The values of other frameworks, as of SvelteKit 3 and React Router 7. */
 const FOREIGN = [
   { thrown: { status: 303, location: "/login" }, status: 303, location: "/login", body: "" },
   { thrown: { status: 404, body: { message: "No" } }, status: 404, body: '{"message":"No"}' },
