@@ -16,12 +16,14 @@ import { FETCH_CELLS } from "./fetch-cells.ts";
 import { INSTALL_CELLS } from "./install-cells.ts";
 import { useLockedRegistry } from "./locked-registry.ts";
 import { MANAGER_CELLS } from "./manager-cells.ts";
-import { NEXTJS_CELL } from "./nextjs-cell.ts";
+import { NEXTJS_CELLS } from "./nextjs-cells.ts";
 import { QUICKSTART_CELL } from "./quickstart-cell.ts";
 import { README_CELLS } from "./readme-cells.ts";
 import { RUNNER_CELLS } from "./runner-cells.ts";
 import { RUNTIME_CELLS } from "./runtime-cells.ts";
 import { Sandbox, shell } from "./sandbox.ts";
+import { SERVER_CELLS } from "./server-cells.ts";
+import { SVELTEKIT_CELL } from "./sveltekit-cell.ts";
 import { TYPESCRIPT_CELLS } from "./typescript-cells.ts";
 
 const { values, positionals: filters } = parseArgs({
@@ -44,7 +46,9 @@ const cells = [
   ...FETCH_CELLS,
   ...RUNNER_CELLS,
   ...TYPESCRIPT_CELLS,
-  NEXTJS_CELL,
+  ...SERVER_CELLS,
+  SVELTEKIT_CELL,
+  ...NEXTJS_CELLS,
 ]
   .filter(({ isCore }, index) => isCore === true || (!values.core && index % parts === part - 1))
   .filter(({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)));

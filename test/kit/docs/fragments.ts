@@ -41,20 +41,26 @@ export function fragmentsOf(pages: readonly SourceFile[], language: string): Sni
     );
 }
 
-/** Compiles the pages' TypeScript fragments, and returns the errors with their locations. */
-export function fragmentErrors(pages: readonly SourceFile[]): string[] {
-  // Next.js and SvelteKit are not dependencies of this repository.
+/** Returns the pages' TypeScript fragments with their variables, and last a module of globals. */
+export function compilableFragments(pages: readonly SourceFile[]): Snippet[] {
+  // Next.js and SvelteKit are not dependencies of this repository. The package tests build these.
   const fragments = fragmentsOf(pages, "ts").filter(
     ({ code }) => !/from "(?:next|@sveltejs)\//.test(code),
   );
   assert(fragments.length > 0, "The pages have no TypeScript fragment");
-  using pasted = new SnippetPackage([
+  return [
     ...fragments.map(({ location, code }) => ({
       location,
       code: code + (OTHER_CONTEXTS.find(([pattern]) => pattern.test(code))?.[1] ?? ""),
     })),
     { location: "the context", code: CONTEXT },
-  ]);
+  ];
+}
+
+/** Compiles the pages' TypeScript fragments, and returns the errors with their locations. */
+export function fragmentErrors(pages: readonly SourceFile[]): string[] {
+  const fragments = compilableFragments(pages);
+  using pasted = new SnippetPackage(fragments);
   return pasted
     .typeErrors()
     .flatMap((errors, at) => errors.map((error) => `${fragments[at]?.location}, ${error}`));
