@@ -12,7 +12,10 @@ type Step = () => Promise<unknown>;
 async function start() {
   const user = { role: "admin", syncedRole: "admin" as string | null };
   /** Each step runs once, inside the next call of that function. */
-  const steps = new Map<"readRole" | "updateSubject" | "storeSyncedRole", Step>();
+  const steps = new Map<
+    "readRole" | "readSyncedRole" | "updateSubject" | "storeSyncedRole",
+    Step
+  >();
   async function runStep(name: Parameters<typeof steps.get>[0]): Promise<void> {
     const step = steps.get(name);
     steps.delete(name);
@@ -24,7 +27,11 @@ async function start() {
       await runStep("readRole");
       return role;
     },
-    readSyncedRole: () => user.syncedRole,
+    async readSyncedRole() {
+      const { syncedRole } = user;
+      await runStep("readSyncedRole");
+      return syncedRole;
+    },
     async storeSyncedRole(_id: number, role: string | null) {
       if (role !== null) await runStep("storeSyncedRole");
       user.syncedRole = role;
@@ -101,7 +108,8 @@ it.for(["readRole", "updateSubject", "storeSyncedRole"] as const)(
     expect(await logIn()).toBe(name === "readRole" ? 409 : 302);
 
     expect(await roles()).toEqual(["guest", "guest", "guest"]);
-    expect(user.syncedRole).toBe("guest");
+    // A failed login makes the next one write the role again.
+    expect(user.syncedRole).toBe(name === "readRole" ? null : "guest");
   },
 );
 
@@ -116,4 +124,32 @@ it("repeats a call that failed halfway, even if the role has changed back", asyn
   expect(await logIn()).toBe(302);
 
   expect(await roles()).toEqual(["admin", "admin", "admin"]);
+});
+
+it("leaves no session with a withdrawn role if the users table cannot be read", async () => {
+  const { user, steps, logIn, roles } = await start();
+  user.role = "owner";
+  steps.set("readSyncedRole", () => Promise.reject(new Error("unreachable")));
+  expect(await logIn()).toBe(500);
+  user.role = "admin";
+
+  expect(await logIn()).toBe(302);
+
+  expect(await roles()).not.toContain("owner");
+});
+
+it("repairs a newer role that a failed login has overwritten", async () => {
+  const { user, steps, logIn, roles } = await start();
+  user.role = "owner";
+  steps.set("updateSubject", async () => {
+    user.role = "guest";
+    await logIn();
+    steps.set("storeSyncedRole", () => Promise.reject(new Error("unreachable")));
+  });
+  expect(await logIn()).toBe(500);
+  expect(await roles()).toEqual(["owner", "owner", "owner"]);
+
+  expect(await logIn()).toBe(302);
+
+  expect(await roles()).toEqual(["guest", "guest", "guest", "guest"]);
 });
