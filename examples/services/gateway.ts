@@ -9,7 +9,7 @@ import express from "express";
 
 import { PROGRAMS } from "./programs.ts";
 import { relay } from "./relay.ts";
-import { announce, DRAIN_MS, logger, readTls, run } from "./runtime.ts";
+import { announce, logger, readTls, run } from "./runtime.ts";
 
 await run("gateway", async (sessions, stopping) => {
   const auth = coatcheck(sessions, { logger });
@@ -39,6 +39,5 @@ await run("gateway", async (sessions, stopping) => {
   announce({ url: `https://localhost:${PROGRAMS.gateway.port}` });
 
   await aborted(stopping, server);
-  setTimeout(server.closeAllConnections.bind(server), DRAIN_MS).unref();
   await once(server.close(), "close");
 });

@@ -8,7 +8,7 @@ import { Server, ServerCredentials, type UntypedServiceImplementation } from "@g
 import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
 
 import { PROGRAMS, type ServiceName } from "./programs.ts";
-import { announce, DRAIN_MS, logger, readTls, run } from "./runtime.ts";
+import { announce, logger, readTls, run } from "./runtime.ts";
 
 /** Loads the service that <name>.proto defines. */
 export function contractOf(name: ServiceName): ServiceDefinition {
@@ -45,7 +45,6 @@ export async function serve(
     announce({ address });
 
     await aborted(stopping, server);
-    setTimeout(server.forceShutdown.bind(server), DRAIN_MS).unref();
     await promisify(server.tryShutdown.bind(server))();
   });
 }

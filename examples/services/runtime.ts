@@ -1,6 +1,8 @@
 // The logger, the certificates and the life cycle that all programs share.
 
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { createSessionClient, type Logger, type SessionClient } from "@coatcheck/client";
 import { trace } from "@opentelemetry/api";
@@ -9,8 +11,8 @@ import { pino } from "pino";
 import { type Name, TENANT } from "./programs.ts";
 import { telemetry } from "./telemetry.ts";
 
-/** How long open calls may continue after SIGTERM. A stream would otherwise never let it end. */
-export const DRAIN_MS = 5_000;
+/** How long a program may drain. A stream or a silent connection would otherwise delay its exit. */
+const DRAIN_MS = 5_000;
 
 export const log = pino({ base: { name: process.env["OTEL_SERVICE_NAME"], pid: process.pid } });
 
@@ -65,7 +67,8 @@ export async function run(
         stopping.abort();
       });
     }
-    await main(sessions, stopping.signal);
+    const overdue = once(stopping.signal, "abort").then(() => sleep(DRAIN_MS));
+    await Promise.race([main(sessions, stopping.signal), overdue]);
   } finally {
     // The client closes last, because calls need it while they drain.
     await sessions.close();
@@ -74,6 +77,7 @@ export async function run(
     });
   }
   log.info("stopped");
+  process.exit();
 }
 
 /** Reports that the program is serving, also to start.ts. */

@@ -23,6 +23,7 @@ import { RUNNER_CELLS } from "./runner-cells.ts";
 import { RUNTIME_CELLS } from "./runtime-cells.ts";
 import { Sandbox, shell } from "./sandbox.ts";
 import { SERVER_CELLS } from "./server-cells.ts";
+import { SERVICES_CELL } from "./services-cell.ts";
 import { SVELTEKIT_CELL } from "./sveltekit-cell.ts";
 import { TYPESCRIPT_CELLS } from "./typescript-cells.ts";
 
@@ -49,6 +50,7 @@ const cells = [
   ...SERVER_CELLS,
   SVELTEKIT_CELL,
   ...NEXTJS_CELLS,
+  SERVICES_CELL,
 ]
   .filter(({ isCore }, index) => isCore === true || (!values.core && index % parts === part - 1))
   .filter(({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)));

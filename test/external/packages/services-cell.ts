@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
@@ -203,6 +204,11 @@ async function checkDrain(project: Project, all: Child): Promise<void> {
   const stream = client.makeServerStreamRequest(path, raw, raw, Buffer.alloc(0), metadata);
   const streamFailure = once(stream, "error");
   await once(stream, "data");
+  // Neither server can close a connection whose TLS handshake has not begun.
+  const silent = ["localhost:3000", "localhost:3001"].map((address) =>
+    connect(Number(project.withPorts(address).split(":")[1]), "127.0.0.1"),
+  );
+  await Promise.all(silent.map((socket) => once(socket.resume(), "connect")));
 
   const exit = all.kill("SIGTERM");
   await all.waitForLine(/"name":"gateway".*"msg":"draining"/);
