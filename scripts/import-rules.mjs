@@ -81,7 +81,7 @@ const TABLE = {
     ".": `base store/redis/doctor store/redis transport telemetry configuration
       configuration/environment authority testing`,
     "console/page": "",
-    console: "base session/codec transport authority console/page",
+    console: "base session/codec transport configuration authority console/page",
     edge: "base transport telemetry configuration",
     "cli/common": `base session session/codec store/redis/connection transport telemetry
       configuration configuration/environment`,

@@ -1,3 +1,5 @@
+import { systemClock } from "../base/clock.ts";
+import { POLICY_DURATIONS } from "../configuration/policies.ts";
 import { isMalformedRange, RANGE_FORMAT } from "../session/codec/address-search.ts";
 import { ConsoleError } from "./failure.ts";
 import type { Instances } from "./instances.ts";
@@ -108,7 +110,9 @@ export async function findEnded(
   for (const entry of ends.filter((end) => !merged.has(end))) {
     const row = endRow(entry, records.get(entry.sessionId));
     if (row.sessionId === "") {
-      const otherwise = isPartial ? "unknown" : "none";
+      // After the retention, neither the record nor the login's audit entry need remain.
+      const isRecent = systemClock.wallMs() - row.atMs < POLICY_DURATIONS.retentionMs.min;
+      const otherwise = isRecent && !isPartial ? "none" : "unknown";
       row.candidates = hasCandidate(row.atMs, trail.rows, records) ? "some" : otherwise;
     }
     rows.push(row);

@@ -9,8 +9,6 @@ import type { ConsoleTab } from "./console-tab.ts";
 
 const { openConsole } = suiteBrowser();
 
-const device = { ipAddress: "203.0.113.7" };
-
 /** Opens a console whose clock the test can move. */
 async function start(): Promise<{ shop: SessionClient; tab: ConsoleTab }> {
   const backend = await startConsoleAuthority();
@@ -24,7 +22,7 @@ async function start(): Promise<{ shop: SessionClient; tab: ConsoleTab }> {
 /** Creates a session that is newer than all others, and returns its id. */
 async function logIn(shop: SessionClient, subject: string): Promise<string> {
   await sleep(2);
-  return (await shop.create({ subject, device })).session.sessionId;
+  return (await shop.create({ subject })).session.sessionId;
 }
 
 describe("Ended sessions", () => {
@@ -59,28 +57,24 @@ describe("Ended sessions", () => {
 });
 
 describe("the focus", () => {
-  it.each([
-    ["Recent sessions", 3],
-    ["Recent sessions", 25],
-    ["Sessions from this address", 3],
-    ["Audit trail", 3],
-    ["Audit trail", 55],
-  ])("stays on a user in %s when a refresh adds %i rows", async (list, count) => {
-    const { shop, tab } = await start();
-    for (const subject of ["bob", "ada", "eve"]) await logIn(shop, subject);
-    if (list === "Audit trail") await tab.go(list);
-    else await tab.search(list === "Recent sessions" ? "" : device.ipAddress);
-    const table = tab.page.getByRole("table", { name: list });
-    await table.getByRole("link", { name: "ada", exact: true }).focus();
+  it.each([3, 25])(
+    "stays on a user in Recent sessions when a refresh adds %i rows",
+    async (count) => {
+      const { shop, tab } = await start();
+      for (const subject of ["bob", "ada", "eve"]) await logIn(shop, subject);
+      await tab.search("");
+      const table = tab.page.getByRole("table", { name: "Recent sessions" });
+      await table.getByRole("link", { name: "ada", exact: true }).focus();
 
-    for (let index = 1; index <= count; index += 1) await logIn(shop, `user-${index}`);
-    await tab.seesAfterRefresh(`user-${count}`);
+      for (let index = 1; index <= count; index += 1) await logIn(shop, `user-${index}`);
+      await tab.seesAfterRefresh(`user-${count}`);
 
-    expect(await tab.focused()).toBe("ada");
-    await tab.page.keyboard.press("Enter");
-    await tab.page.getByRole("heading", { name: "ada", exact: true }).waitFor();
-    expect(await tab.focused()).toBe("Users");
-  });
+      expect(await tab.focused()).toBe("ada");
+      await tab.page.keyboard.press("Enter");
+      await tab.page.getByRole("heading", { name: "ada", exact: true }).waitFor();
+      expect(await tab.focused()).toBe("Users");
+    },
+  );
 
   it("stays in Ended sessions when another session ends, and follows Show all", async () => {
     const { shop, tab } = await start();

@@ -92,6 +92,19 @@ describe("a search that finds no active session", () => {
     await tab.sees("The search has a typo, or any earlier sessions have ended");
   });
 
+  it("does not say that nothing matched once a session's record may be deleted", async () => {
+    const clock = { ...systemClock, wallMs: () => systemClock.wallMs() - 11 * 60_000 };
+    const backend = await startConsoleAuthority({ clock });
+    const api = deployment.api(backend.authority, { serviceKey: KEYS.support });
+    await api.revokeSubject({ tenantId: "acme", subject: "ada" });
+    const tab = await openConsole(backend.authority);
+
+    await tab.search("ada");
+
+    await tab.sees("Cannot tell whether a session matched");
+    expect(await tab.rows("Ended sessions")).toEqual([expect.stringContaining("All devices")]);
+  });
+
   it("does not say that nothing matched if the history is incomplete", async () => {
     const backend = await startConsoleAuthority();
     const shop = backend.service("shop");

@@ -139,7 +139,7 @@ export interface EndRow {
   record: SessionRow | undefined;
   /**
    * Set for a revocation of all sessions. Its audit entry has no count, so this says whether the
-   * history has a session that it may have ended. It is `unknown` if the history is incomplete.
+   * history has a session that it may have ended. It is `unknown` if the history may be incomplete.
    */
   candidates?: "some" | "none" | "unknown";
 }

@@ -61,7 +61,7 @@ export function Audit({ params, tenant }: ViewProps): VNode {
 
 function Entries(filter: Omit<Api["audit"]["request"], "cursor">): VNode {
   const pages = usePages();
-  const query = useQuery("audit", { ...filter, cursor: pages.cursor }, 10_000);
+  const query = useQuery("audit", { ...filter, cursor: pages.cursor });
   const tenants = filter.tenant === "" ? "all tenants" : "this tenant";
   return (
     <section>

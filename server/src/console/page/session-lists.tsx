@@ -45,7 +45,7 @@ export function RecentSessions({ tenant }: { tenant: string }): VNode {
 /** The stored sessions that were created from an IP address or range. */
 export function AddressSessions(search: { tenant: string; address: string }): VNode {
   const pages = usePages();
-  const query = useQuery("address", { ...search, cursor: pages.cursor }, 60_000);
+  const query = useQuery("address", { ...search, cursor: pages.cursor });
   return (
     <section>
       <h2>
@@ -212,9 +212,7 @@ function keyOf({ sessionId, atMs }: ListedRow | EndRow): string | number {
 }
 
 function scopeCell(candidates: EndRow["candidates"]): ComponentChildren {
-  if (candidates === "none") {
-    return ["No session matched", <small>as far as the stored history shows</small>];
-  }
+  if (candidates === "none") return "No session matched";
   const doubt = candidates === "some" ? "which sessions" : "whether a session";
   return ["All devices, unless exempted", <small>Cannot tell {doubt} matched</small>];
 }

@@ -22,8 +22,8 @@ import { linkTo } from "./route.js";
 import { AddressSessions, EndedSessions, RecentSessions } from "./session-lists.js";
 
 const REFRESH_MS = 5000;
-/** The search for ended sessions takes more calls. */
-const ENDED_REFRESH_MS = 10_000;
+/** The search for ended sessions is expensive. A revocation here repeats it at once. */
+const ENDED_REFRESH_MS = 30_000;
 const REQUIRED_ROLES = "auditor, revoker, issuer or admin, with access to this tenant";
 
 const ONLY_SESSION_ID = new RegExp(`^${SESSION_ID}$`);
