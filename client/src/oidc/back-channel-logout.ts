@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { systemClock } from "../base/clock.ts";
 import { toSessionAuthorityError } from "../base/errors.ts";
 import type { Logger } from "../base/logger.ts";
+import { loggerOption } from "../options/logger-option.ts";
 import { readText } from "../base/read-text.ts";
 import { name, withMethods, numberInRange } from "../options/option-validators.ts";
 import { readArgument, readOptions, type Schema } from "../options/read-options.ts";
@@ -61,7 +62,7 @@ const OPTIONS: Schema<BackChannelLogoutOptions> = {
   jwksUrl: name,
   jwks: withMethods("a JSON Web Key Set", []),
   clockToleranceMs: numberInRange(0, 300_000, "ms"),
-  logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
+  logger: loggerOption,
 };
 
 const BODY_BYTES_MAX = 65_536;

@@ -9,6 +9,7 @@ import {
   wrongValue,
 } from "../base/invalid-argument.ts";
 import type { Logger } from "../base/logger.ts";
+import { loggerOption } from "./logger-option.ts";
 import { systemRandomness, type Randomness } from "../base/random.ts";
 import type { CacheLimits } from "../cache/validation-cache.ts";
 import { backgroundClock, callService } from "../tracing/background.ts";
@@ -309,7 +310,7 @@ export const CLIENT: Schema<SessionClientOptions> = {
   followUnprovenMaxMs: numberInRange(1_000, 86_400_000, "ms"),
   inFlightMax: integer(1, 100_000),
   batching: flag,
-  logger: withMethods("a logger with info and warn methods", ["info", "warn"]),
+  logger: loggerOption,
   meterProvider: withMethods("an OpenTelemetry MeterProvider", ["getMeter"]),
   tracerProvider: withMethods("an OpenTelemetry TracerProvider", ["getTracer"]),
   clock: withMethods("an object with the methods monotonicMs(), wallMs() and setTimer()", [

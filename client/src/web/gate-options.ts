@@ -1,5 +1,6 @@
 import type { Clock } from "../base/clock.ts";
 import type { Logger } from "../base/logger.ts";
+import { loggerOption } from "../options/logger-option.ts";
 import {
   callback,
   flag,
@@ -227,7 +228,7 @@ export function gateOptionSchema<Native>(): Schema<GateOptions<Native>> {
     whenUnavailable: oneOf({ refuse: true, continue: true }),
     maxStaleOnErrorMs: (limit, option) =>
       typeof limit === "function" ? (limit as () => number) : staleLimit(limit, option),
-    logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
+    logger: loggerOption,
     clock: withMethods<Clock>("a Clock", ["monotonicMs", "wallMs"]),
   };
 }
