@@ -224,7 +224,9 @@ export class SessionActions<Native> implements RequestSession {
     });
   }
 
-  async rotate(options: RenewOptions): Promise<Issued> {
+  async rotate(given: RenewOptions): Promise<Issued> {
+    // If a JavaScript caller passes nothing, the client's error then names the missing option.
+    const options = { ...given };
     return await this.#change(async ({ sessions, token = "", context }) => {
       const session = this.#validSession();
       this.#expectNoResponse();

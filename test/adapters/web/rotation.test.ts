@@ -102,3 +102,16 @@ it("counts a request that replaces the token as activity", async () => {
 
   expect((await browser.get("user")).is).toBe("200 ada");
 });
+
+it("names the missing trigger if a handler rotates without options", async () => {
+  const { browser } = await openSite(onNode);
+  await browser.logIn();
+  let failure: unknown;
+
+  await browser.post((c) =>
+    c.rotate(undefined as never).catch((error: unknown) => (failure = error)),
+  );
+
+  expect(failure).toMatchObject({ code: "COATCHECK_INVALID_ARGUMENT" });
+  expect(String(failure)).toContain("trigger");
+});
