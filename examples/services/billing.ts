@@ -3,9 +3,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { coatcheckOf, sendStream } from "@coatcheck/client/grpc";
-import type { sendUnaryData, ServerUnaryCall, ServerWritableStream } from "@grpc/grpc-js";
+import type { ServerWritableStream } from "@grpc/grpc-js";
 
-import { serve } from "./grpc.ts";
+import { serve, unary } from "./grpc.ts";
 
 interface Balance {
   user: string;
@@ -17,9 +17,7 @@ function balanceOf(user = ""): Balance {
 }
 
 export const handlers = {
-  GetBalance(call: ServerUnaryCall<object, Balance>, done: sendUnaryData<Balance>): void {
-    done(null, balanceOf(coatcheckOf(call).session?.subject));
-  },
+  GetBalance: unary((call) => balanceOf(coatcheckOf(call).session?.subject)),
   WatchBalance(call: ServerWritableStream<object, Balance>): void {
     sendStream(call, async function* (signal) {
       for (;;) {

@@ -9,10 +9,10 @@ import express from "express";
 
 import { PROGRAMS } from "./programs.ts";
 import { relay } from "./relay.ts";
-import { announce, logger, readTls, run } from "./runtime.ts";
+import { announce, log, readTls, run } from "./runtime.ts";
 
 await run("gateway", async (sessions, stopping) => {
-  const auth = coatcheck(sessions, { logger });
+  const auth = coatcheck(sessions, { logger: log });
   const app = express().use(express.urlencoded(), auth);
 
   app.post("/login", async (req, res) => {

@@ -3,19 +3,46 @@
 import { aborted, promisify } from "node:util";
 
 import type { SessionClient } from "@coatcheck/client";
-import { coatcheck } from "@coatcheck/client/grpc";
-import { Server, ServerCredentials, type UntypedServiceImplementation } from "@grpc/grpc-js";
+import { coatcheck, toStatus } from "@coatcheck/client/grpc";
+import {
+  type handleUnaryCall,
+  Server,
+  ServerCredentials,
+  type ServerUnaryCall,
+  type UntypedServiceImplementation,
+} from "@grpc/grpc-js";
 import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
 
 import { PROGRAMS, type ServiceName } from "./programs.ts";
-import { announce, logger, readTls, run } from "./runtime.ts";
+import { announce, log, readTls, run } from "./runtime.ts";
 
 /** Loads the service that <name>.proto defines. */
 export function contractOf(name: ServiceName): ServiceDefinition {
-  const definitions = loadSync(`${import.meta.dirname}/${name}.proto`, { defaults: true });
+  const definitions = loadSync(`${import.meta.dirname}/${name}.proto`, {
+    defaults: true,
+    enums: String,
+    longs: String,
+  });
   const service = Object.values(definitions).find((definition) => !("format" in definition));
   if (service === undefined) throw new Error(`${name}.proto defines no service`);
   return service as ServiceDefinition;
+}
+
+/** Wraps a unary handler. grpc-js ignores a rejected promise, which would crash the process. */
+export function unary<Request, Response>(
+  handler: (call: ServerUnaryCall<Request, Response>) => Response | Promise<Response>,
+): handleUnaryCall<Request, Response> {
+  return (call, done) => {
+    Promise.try(handler, call).then(
+      (response) => {
+        done(null, response);
+      },
+      (error: unknown) => {
+        log.error({ err: error, method: call.getPath() }, "handler failed");
+        done(toStatus(error));
+      },
+    );
+  };
 }
 
 /** Every method requires a logged-in user, and a stream ends with that user's session. */
@@ -24,9 +51,12 @@ export function createServer(
   handlers: UntypedServiceImplementation,
   sessions: SessionClient,
 ): Server {
-  const auth = coatcheck(sessions, { acceptDelegation: true, logger });
+  const auth = coatcheck(sessions, { acceptDelegation: true, logger: log });
   const server = new Server({ interceptors: [auth] });
-  server.addService(contractOf(name), handlers);
+  const contract = contractOf(name);
+  const missing = Object.keys(contract).find((method) => !(method in handlers));
+  if (missing !== undefined) throw new Error(`${name}.ts has no handler ${missing}`);
+  server.addService(contract, handlers);
   return server;
 }
 

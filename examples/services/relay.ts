@@ -4,7 +4,7 @@ import { pipeline } from "node:stream/promises";
 
 import { delegationHeaders } from "@coatcheck/client/express";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import type { RequestHandler } from "express";
+import type { Request, RequestHandler } from "express";
 
 import { contractOf } from "./grpc.ts";
 import { PROGRAMS, type ServiceName } from "./programs.ts";
@@ -15,10 +15,14 @@ const DEADLINE_MS = 3_000;
 const STREAM_LIFETIME_MS = 60 * 60_000;
 
 /**
- * Returns a route that sends its path parameters as the request. It responds with JSON, and for a
- * stream with one line of JSON for each message.
+ * Returns a route that sends the result of `requestOf`. It responds with JSON, and for a stream
+ * with one line of JSON for each message.
  */
-export function relay(name: ServiceName, methodName: string): RequestHandler {
+export function relay(
+  name: ServiceName,
+  methodName: string,
+  requestOf: (req: Request) => object = () => ({}),
+): RequestHandler {
   const method = contractOf(name)[methodName];
   if (method === undefined) throw new Error(`${name}.proto has no method ${methodName}`);
   const wire = [method.path, method.requestSerialize, method.responseDeserialize] as const;
@@ -35,6 +39,7 @@ export function relay(name: ServiceName, methodName: string): RequestHandler {
   }
 
   return async (req, res) => {
+    const request = requestOf(req);
     // The service gets a token that works only there, and never the user's own.
     const terms = {
       audience: [name],
@@ -43,7 +48,7 @@ export function relay(name: ServiceName, methodName: string): RequestHandler {
     const metadata = Metadata.fromHttp2Headers(await delegationHeaders(req.coatcheck, terms));
     if (!method.responseStream) {
       const options = { deadline: Date.now() + DEADLINE_MS };
-      client.makeUnaryRequest(...wire, req.params, metadata, options, (error, message) => {
+      client.makeUnaryRequest(...wire, request, metadata, options, (error, message) => {
         // A service's refusal is not a 401, because the user's own token may still be valid.
         if (error) res.status(502).json(failure(error));
         else res.json(message);
@@ -51,8 +56,8 @@ export function relay(name: ServiceName, methodName: string): RequestHandler {
       return;
     }
     if (res.closed) return;
-    const call = client.makeServerStreamRequest(...wire, req.params, metadata);
-    res.type("application/x-ndjson").on("close", call.cancel.bind(call));
+    const call = client.makeServerStreamRequest(...wire, request, metadata);
+    res.type("application/x-ndjson").on("close", call.cancel.bind(call)).flushHeaders();
     // The pipeline fails only if the browser has left.
     await pipeline(async function* () {
       try {

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createSessionClient, type Logger, type SessionClient } from "@coatcheck/client";
+import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { trace } from "@opentelemetry/api";
 import { pino } from "pino";
 
@@ -15,16 +15,6 @@ import { telemetry } from "./telemetry.ts";
 const DRAIN_MS = 5_000;
 
 export const log = pino({ base: { name: process.env["OTEL_SERVICE_NAME"], pid: process.pid } });
-
-/** The logger for Coatcheck, whose arguments are in the opposite order to pino's. */
-export const logger: Logger = {
-  info: (message, fields) => {
-    log.info(fields, message);
-  },
-  warn: (message, fields) => {
-    log.warn(fields, message);
-  },
-};
 
 function env(name: string): string {
   const value = process.env[name];
@@ -55,7 +45,7 @@ export async function run(
     },
     tenantId: TENANT,
     clientName: name,
-    logger,
+    logger: log,
     tracerProvider: trace.getTracerProvider(),
   });
   try {

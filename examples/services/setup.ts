@@ -2,6 +2,7 @@
 
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
 import { parseEnv } from "node:util";
 
 import { parseDocument } from "yaml";
@@ -15,6 +16,11 @@ export function writeSetup(initFlags: readonly string[]): void {
   if (!existsSync("setup")) {
     const flags = ["--tenant", TENANT, "--ports", "7443", "--redis-tls", ...initFlags];
     execFileSync(COATCHECK, ["init", "setup", ...flags]);
+  }
+  // The files of init have absolute paths, so a copy would run on the original's data and callers.
+  const { COATCHECK_CONFIG } = parseEnv(readFileSync("setup/authority-1.env", "utf8"));
+  if (COATCHECK_CONFIG !== resolve("setup/coatcheck.yaml")) {
+    throw new Error("setup/ was written for another folder. Delete it to get new keys and data");
   }
   const { COATCHECK_TARGET = "" } = parseEnv(readFileSync("setup/operator.env", "utf8"));
   const callers: object[] = [

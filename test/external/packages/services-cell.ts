@@ -98,6 +98,11 @@ async function run(sandbox: Sandbox): Promise<void> {
   const position = '{"text":"Parcel 42 is on its way to ada"}';
   checkStream(await project.shell(readme("try shipping")), position);
   assert.deepEqual(await second.kill("SIGTERM"), { code: 0, signal: null }, second.stderr);
+
+  await assert.rejects(
+    project.shell("mkdir copy && cp -a *.ts setup copy && cd copy && node start.ts"),
+    /setup\/ was written for another folder/,
+  );
 }
 
 /** The stream and the logout print concurrently. */
