@@ -9,7 +9,6 @@ import {
   wrongValue,
 } from "../base/invalid-argument.ts";
 import type { Logger } from "../base/logger.ts";
-import { loggerOption } from "./logger-option.ts";
 import { systemRandomness, type Randomness } from "../base/random.ts";
 import type { CacheLimits } from "../cache/validation-cache.ts";
 import { backgroundClock, callService } from "../tracing/background.ts";
@@ -19,6 +18,7 @@ import {
   toServiceKey,
   type TlsCredentials,
 } from "../transport/channel-options.ts";
+import { loggerOption } from "./logger-option.ts";
 import {
   buffer,
   bytes,
