@@ -28,7 +28,7 @@ export const MEMORY_FLAGS = [
 /**
  * Forces garbage collection in a process that has `PROBE_FLAGS`, and reads its memory use.
  *
- * @param unusedPages Node 24 retains the pages that a collection has emptied. Releasing them makes
+ * @param unusedPages V8 can retain the pages that a collection has emptied. Releasing them makes
  *   the resident size steady, but also discards compiled code.
  */
 export async function readMemory(

@@ -60,7 +60,7 @@ export async function measureIdle(chains: readonly Chain[], seconds: number): Pr
   );
 }
 
-export function latenciesOf(clicks: readonly Click[], variant: Variant): number[] {
+function latenciesOf(clicks: readonly Click[], variant: Variant): number[] {
   return clicks.filter((click) => click.variant === variant).map((click) => click.latencyMs);
 }
 
@@ -151,7 +151,7 @@ export function failedClicks(name: string, rounds: readonly Pick<Round, "clicks"
   return { ...count(name, failed.length), target: { atMost: 0 } };
 }
 
-export function busyCores(name: string, rounds: readonly Round[]): Figure {
+function busyCores(name: string, rounds: readonly Round[]): Figure {
   const cores = rounds.map(
     ({ cpuUs, seconds }) => Object.values(cpuUs).reduce((sum, us) => sum + us) / (seconds * 1e6),
   );

@@ -26,10 +26,8 @@ export const SIGNED_SESSIONS = /^ {2}signed_sessions: true\n/m;
 export const GATEWAYS = [1, 12];
 
 interface Layout {
-  /** The number of replicas of each of the two services. */
+  /** The number of replicas of each of the two services. Those of one service share a process. */
   readonly replicas: number;
-  /** The replicas are divided evenly among this many processes. */
-  readonly processes: number;
   /** Carries the connections to Redis and to the authority. */
   readonly network?: Network | undefined;
   /** If true, an authority serves the metrics that `countExchanges` reads. */
@@ -136,7 +134,7 @@ async function addVariables(path: string, { network, hasMetrics }: Layout): Prom
 async function startChain(
   bench: Bench,
   variant: Variant,
-  { setup, replicas, processes, network }: Layout & { readonly setup: Setup },
+  { setup, replicas, network }: Layout & { readonly setup: Setup },
 ): Promise<Chain> {
   const hasAuthority = variant === "coatcheck" || variant === "unsigned";
   const ownRedis = variant === "redis" ? await startRedis(bench, APPEND_ONLY) : undefined;
@@ -149,14 +147,11 @@ async function startChain(
   const startHop = hopStarter(bench, variant, { directory, target, redisUrl });
   const hops: Hop[] = [];
   async function startService(name: string, nextPorts: readonly number[]): Promise<number[]> {
-    const started = Array.from({ length: processes }, async (_none, index) => {
-      const hop = await startHop(name, index);
-      hops.push(hop);
-      const own: number[] = [];
-      while (own.length < replicas / processes) own.push(await hop.listen(nextPorts));
-      return own;
-    });
-    return (await Promise.all(started)).flat();
+    const hop = await startHop(name);
+    hops.push(hop);
+    const own: number[] = [];
+    while (own.length < replicas) own.push(await hop.listen(nextPorts));
+    return own;
   }
   async function startServices(): Promise<{ orders: number[]; callees: Callee[] }> {
     const billing = await startService("billing", []);
@@ -164,7 +159,7 @@ async function startChain(
     return { orders, callees: [orders, billing].map((each) => connectTo(directory, each)) };
   }
   let services = await startServices();
-  const gateway = await startHop("login", 0);
+  const gateway = await startHop("login");
   const ports = [await gateway.listen(services.orders)];
   return {
     variant,
@@ -198,7 +193,7 @@ function hopStarter(
   bench: Bench,
   variant: Variant,
   { directory, target, redisUrl }: Readonly<Record<"directory" | "target" | "redisUrl", string>>,
-): (name: string, index: number) => Promise<Hop> {
+): (name: string) => Promise<Hop> {
   const common = {
     variant,
     directory,
@@ -211,8 +206,8 @@ function hopStarter(
       publicKeyEncoding: { type: "spki", format: "pem" },
     }),
   };
-  return async (name, index) => {
-    const nodeArgs = profileFlags(bench, `${variant}-${name}-${index}`);
+  return async (name) => {
+    const nodeArgs = profileFlags(bench, `${variant}-${name}`);
     const hop = await startRemote<ChainHop>(bench, "chain-hop", {
       nodeArgs,
       env: cleanEnvironment(),

@@ -80,6 +80,7 @@ export function stallFigures(chains: readonly Chain[], clicks: readonly Click[])
     }
     return [
       share("admitted in the stall", admitted, own.length),
+      share("served in the stall", served, own.length),
       {
         ...share("served of the admitted", served, admitted),
         ...(variant === "coatcheck" && { target: { atLeast: 95 } }),

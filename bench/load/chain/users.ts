@@ -11,9 +11,6 @@ import { REQUESTS_PER_SESSION } from "../../runner/manual/capacity/formulas.ts";
 import type { Variant } from "./guards.ts";
 import type { Chain } from "./start.ts";
 
-/** A user logs out and in again in one of this many turns. */
-export const TURNS_PER_SESSION = 50;
-
 /** A user agent of a typical length, which takes up part of a signed session. */
 const USER_AGENT = { "user-agent": "Mozilla/5.0 ".repeat(10) };
 
@@ -28,8 +25,6 @@ interface Outcome {
 }
 
 interface Habits {
-  /** @default true */
-  readonly hasLogouts?: boolean;
   /** Each user changes the session in one of this many clicks. @default never */
   readonly clicksPerChange?: number;
   /** If false, a user clicks again even while the previous click is pending. @default true */
@@ -117,13 +112,11 @@ export class Browser {
     return { isAdmitted: response.status !== 503, isServed, isFirst };
   }
 
-  /** Logs in, and reaches every replica `passes` times. */
-  async arrive(passes: number): Promise<void> {
+  /** Logs in, and reaches every replica. */
+  async arrive(): Promise<void> {
     await this.logIn();
-    for (let pass = 0; pass < passes; pass += 1) {
-      for (let replica = 0; replica < this.chain.replicas; replica += 1)
-        await this.insist("GET", `/orders/${replica}/${replica}`);
-    }
+    for (let replica = 0; replica < this.chain.replicas; replica += 1)
+      await this.insist("GET", `/orders/${replica}/${replica}`);
   }
 
   /** Returns the headers that the gateway would send to the first service. */
@@ -149,14 +142,10 @@ export class Crowd {
     );
   }
 
-  /**
-   * Spreads the logins over `seconds`, so that the sessions' touches are not due together. Each
-   * session then reaches every replica `passes` times.
-   */
-  async arrive(seconds: number, passes: number): Promise<void> {
+  async logIn(): Promise<void> {
     const browsers = this.#users.flat();
-    const pace = { count: browsers.length, perSecond: browsers.length / seconds, width: 8 };
-    await paced(pace, async (index) => await browsers[index]?.arrive(passes));
+    const pace = { count: browsers.length, perSecond: Infinity, width: 8 };
+    await paced(pace, async (index) => await browsers[index]?.logIn());
   }
 
   /** Clicks as fast as possible, so that V8 compiles the code as in a service that has run for hours. */
@@ -170,7 +159,7 @@ export class Crowd {
 
   /** Starts `perSecond` turns in each variant. Latency counts from a click's scheduled time. */
   async browse(seconds: number, perSecond: number, habits: Habits = {}): Promise<Click[]> {
-    const { hasLogouts = true, clicksPerChange, isPatient = true } = habits;
+    const { clicksPerChange, isPatient = true } = habits;
     const clicks: Click[] = [];
     const { length } = this.#users;
     const count = Math.max(1, Math.round(seconds * perSecond)) * this.#variants;
@@ -183,13 +172,7 @@ export class Crowd {
       if (waiting.length === 0) waiting = [...(this.#users[++this.#turn % length] ?? [])];
       // In a fixed order, each variant would always compete with the same other variant.
       const browser = waiting.splice(randomInt(waiting.length), 1)[0] ?? assert.fail();
-      const isLogout = (this.#turn + Math.floor(this.#turn / length)) % TURNS_PER_SESSION === 0;
       browser.idle = (isPatient ? browser.idle : Promise.resolve()).then(async () => {
-        if (hasLogouts && isLogout) {
-          await browser.insist("POST", "/logout");
-          await browser.logIn();
-          return;
-        }
         const [outcome, endMs] = [await browser.click(clicksPerChange), performance.now()];
         const { variant } = browser.chain;
         clicks.push({ ...outcome, variant, latencyMs: endMs - dueMs, endMs });
@@ -207,7 +190,7 @@ export async function newCrowd(
   dataBytes = 0,
 ): Promise<Crowd> {
   const crowd = new Crowd(chains, users, dataBytes);
-  await crowd.arrive(0, 0);
+  await crowd.logIn();
   return crowd;
 }
 
@@ -229,7 +212,7 @@ export async function warmUp(
  */
 export async function lastAcceptance(chain: Chain, watchMs: number): Promise<number> {
   const browser = new Browser(chain, "leaver");
-  await browser.arrive(1);
+  await browser.arrive();
   const headers = await browser.internalHeaders();
   async function gatewayAccepts(): Promise<boolean> {
     const response = await browser.send("GET", "/headers");

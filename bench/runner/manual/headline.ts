@@ -1,8 +1,9 @@
 // The README's figures.
 
 import { formatNumber } from "../report/format.ts";
-import { mediansOf, type Results } from "../report/results.ts";
+import { figuresOf, mediansOf, type Results } from "../report/results.ts";
 import { markdownTable } from "../report/tables.ts";
+import { median } from "../statistics.ts";
 
 const CHAIN = "fleet/many-replicas";
 const SOURCES = ["sdk/express", "fleet/fan-out", "sdk/replacement"];
@@ -18,38 +19,39 @@ interface ChainRow {
   readonly label: string;
   /** The figure's name, with `*` for the variant. */
   readonly figure: string;
-  readonly unit?: string;
   /** True if only the variants with a Redis have the figure. */
   readonly needsRedis?: true;
 }
 
 const CHAIN_ROWS: readonly ChainRow[] = [
-  { label: "Added latency, median", figure: "1 gateway, *: added latency, p50", unit: "ms" },
-  { label: "Added latency, p99", figure: "1 gateway, *: added latency, p99", unit: "ms" },
-  {
-    label: "Added CPU per request, in all processes",
-    figure: "1 gateway, *: added CPU",
-    unit: "µs",
-  },
-  { label: "CPU of those processes while idle", figure: "1 gateway, *: idle CPU", unit: "ms/s" },
+  { label: "Last acceptance after a logout", figure: "1 gateway, *: last acceptance, maximum" },
+  ...latencyRows("1 gateway"),
+  ...latencyRows("12 gateways"),
   { label: "Network calls per request for sessions", figure: "1 gateway, plain, *: round trips" },
   {
     label: "Commands and scripts sent to Redis per second",
     figure: "1 gateway, plain, *: commands per second",
     needsRedis: true,
   },
+  { label: "Redis's CPU", figure: "1 gateway, *: total CPU of Redis", needsRedis: true },
   {
-    label: "Redis's CPU",
-    figure: "1 gateway, *: total CPU of Redis",
-    unit: "ms/s",
-    needsRedis: true,
+    label: "Added CPU per request, in all processes",
+    figure: "1 gateway, *: added CPU",
   },
-  {
-    label: "Added latency, median, with 12 gateways at random",
-    figure: "12 gateways, *: added latency, p50",
-    unit: "ms",
-  },
+  { label: "CPU of those processes while idle", figure: "1 gateway, *: idle CPU" },
+  ...["1 gateway", "12 gateways"].map((size) => ({
+    label: `Requests served while Redis stalls, ${size}`,
+    figure: `${size}, *: served in the stall`,
+  })),
 ];
+
+function latencyRows(size: string): ChainRow[] {
+  const figure = `${size}, *: added latency, p50`;
+  return [
+    { label: `Added latency, ${size}, 1 ms network`, figure: `delayed, ${figure}` },
+    { label: `Added latency, ${size}, no network`, figure },
+  ];
+}
 
 /** Makes the README's tables. Each names its machine. Throws if a table's figures come from several. */
 export function headlineTables(results: Results): Record<"chain" | "headline", string> {
@@ -68,15 +70,19 @@ function withMachine(table: string, machine = ""): string {
 }
 
 function chainTable(results: Results): string {
-  const medianOf = mediansOf(results, CHAIN);
+  const figureOf = figuresOf(results, CHAIN);
+  function cell(name: string): string {
+    const { text, samples, unit } = figureOf(name);
+    return text ?? `${formatNumber(median(samples))} ${unit}`;
+  }
   if (results[CHAIN]?.args !== undefined)
     throw new Error(`The README describes the defaults of ${CHAIN}. Run it without arguments`);
-  const rows = CHAIN_ROWS.map(({ label, figure, unit = "", needsRedis }) => [
+  const rows = CHAIN_ROWS.map(({ label, figure, needsRedis }) => [
     label,
     ...Object.keys(VARIANTS).map((variant) =>
       needsRedis === true && !["coatcheck", "redis"].includes(variant)
         ? "–"
-        : `${formatNumber(medianOf(figure.replace("*", variant)))} ${unit}`,
+        : cell(figure.replace("*", variant)),
     ),
   ]);
   return markdownTable(["Measurement", ...Object.values(VARIANTS)], rows);

@@ -99,6 +99,12 @@ function expand(figure: Figure | Summary): Figure {
 
 /** Returns a reader of a scenario's medians. Throws unless its full run succeeded. */
 export function mediansOf(results: Results, scenario: string): (name: string) => number {
+  const figureOf = figuresOf(results, scenario);
+  return (name) => median(figureOf(name).samples);
+}
+
+/** Returns a reader of a scenario's figures. Throws unless its full run succeeded. */
+export function figuresOf(results: Results, scenario: string): (name: string) => Figure {
   const result = results[scenario];
   if (result?.mode !== "full" || result.failure !== undefined) {
     throw new Error(
@@ -108,7 +114,7 @@ export function mediansOf(results: Results, scenario: string): (name: string) =>
   return (name) => {
     const figure = result.figures.find((each) => each.name === name);
     if (figure === undefined) throw new Error(`${scenario} has no figure "${name}"`);
-    return median(figure.samples);
+    return figure;
   };
 }
 

@@ -43,7 +43,7 @@ export const scenario: Scenario = {
     const chains = await startChains(
       bench,
       bench.parts.includes("oversized") ? ["coatcheck", "unsigned"] : ["coatcheck"],
-      { replicas: plan.replicas, processes: 1, hasMetrics: true },
+      { replicas: plan.replicas, hasMetrics: true },
     );
     const fleet = { bench, plan, chains, signed: chains[0] ?? assert.fail() };
     const figures: Figure[] = [];
@@ -59,7 +59,7 @@ export const scenario: Scenario = {
 /** Counts the calls of one click of each user, which no service can serve from an earlier click. */
 async function countFirstClicks({ plan, signed }: Fleet, crowd: Crowd): Promise<Figure[]> {
   const counted = await countRoundTrips([signed], () =>
-    crowd.browse(plan.users / plan.rate, plan.rate, { hasLogouts: false }),
+    crowd.browse(plan.users / plan.rate, plan.rate),
   );
   return [...counted.figures, failedClicks("failed clicks", [counted])];
 }
@@ -82,10 +82,10 @@ async function replaceServices(fleet: Fleet): Promise<Figure[]> {
   // The counted clicks have filled the caches, so the stall needs a deployment of its own.
   const crowd = await deploy();
   const clicks = await whileStoresStall([signed], plan.stallSeconds, () =>
-    crowd.browse(plan.stallSeconds, plan.users / plan.stallSeconds, { hasLogouts: false }),
+    crowd.browse(plan.stallSeconds, plan.users / plan.stallSeconds),
   );
   // Later parts need an authority that has recovered from the stall.
-  await new Browser(signed, "returner").arrive(1);
+  await new Browser(signed, "returner").arrive();
   return [...reads, ...stallFigures([signed], clicks)];
 }
 
@@ -105,7 +105,7 @@ async function exceedLimit({ bench, plan, chains }: Fleet): Promise<Figure[]> {
   const { users, bytes, seconds } = withOptions(bench, defaults);
   const before = await Promise.all(chains.map(countExchanges));
   const crowd = await newCrowd(chains, users, bytes);
-  const clicks = await crowd.browse(seconds, plan.rate, { hasLogouts: false });
+  const clicks = await crowd.browse(seconds, plan.rate);
   const after = await Promise.all(chains.map(countExchanges));
   const [signed = NaN, unsigned = NaN] = after.map((total, at) => total - (before[at] ?? NaN));
   return [
