@@ -9,7 +9,8 @@ import { CLICKS_PER_CHANGE, CLICKS_PER_ROLE_CHANGE, type Plan, SHAPES } from "./
 import { GATEWAYS, nameOfGateways } from "./start.ts";
 
 const COATCHECK = { coatcheck: LABELS.coatcheck, unsigned: LABELS.unsigned };
-const CHECKED = Object.fromEntries(Object.entries(LABELS).filter(([key]) => key !== "none"));
+const CHECKED = labelsExcept("none");
+const DELAYED = labelsExcept("none", "unsigned");
 
 export const TABLES: readonly Table[] = [
   ...GATEWAYS.map(nameOfGateways).flatMap(tablesOf),
@@ -22,6 +23,10 @@ export const TABLES: readonly Table[] = [
     },
   },
 ];
+
+function labelsExcept(...variants: readonly string[]): Record<string, string> {
+  return Object.fromEntries(Object.entries(LABELS).filter(([key]) => !variants.includes(key)));
+}
 
 function tablesOf(size: string): Table[] {
   const traffic = Object.entries(SHAPES).flatMap(([shape, label]) =>
@@ -39,8 +44,15 @@ function tablesOf(size: string): Table[] {
         "Added, p50": `${size}, *: added latency, p50`,
         "Added, p99": `${size}, *: added latency, p99`,
         "Added at new replicas, p50": `${size}, *: added latency at new replicas, p50`,
-        "Added with the delay, p50": `delayed, ${size}, *: added latency, p50`,
-        "Added with the delay, p90": `delayed, ${size}, *: added latency, p90`,
+      },
+    },
+    {
+      heading: `With the delay and ${size}`,
+      rows: DELAYED,
+      columns: {
+        "Added, p50": `delayed, ${size}, *: added latency, p50`,
+        "Added, p90": `delayed, ${size}, *: added latency, p90`,
+        "Added at new replicas, p50": `delayed, ${size}, *: added latency at new replicas, p50`,
       },
     },
     {

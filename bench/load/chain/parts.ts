@@ -80,18 +80,22 @@ async function measureNewUsers({ plan, chains }: Fleet, network?: Network): Prom
   );
 }
 
+function newReplicaFigures(chains: readonly Chain[], rounds: readonly Round[]): Figure[] {
+  const firsts = rounds.map(({ clicks }) => ({ clicks: clicks.filter(({ isFirst }) => isFirst) }));
+  return latencyFigures(chains, firsts, { percent: 50, name: "latency at new replicas" });
+}
+
 export async function measureLatency(fleet: Fleet): Promise<Figure[]> {
   const { plan, chains, gateways } = fleet;
   const rounds: Round[] = [];
   while (rounds.length < plan.rounds) rounds.push(await measureNewUsers(fleet));
-  const firsts = rounds.map(({ clicks }) => ({ clicks: clicks.filter(({ isFirst }) => isFirst) }));
   const figures = [
     ...latencyFigures(chains, rounds, { percent: 50 }),
     // One round has too few clicks for a p99.
     ...latencyFigures(chains, [{ clicks: rounds.flatMap(({ clicks }) => clicks) }], {
       percent: 99,
     }),
-    ...latencyFigures(chains, firsts, { percent: 50, name: "latency at new replicas" }),
+    ...newReplicaFigures(chains, rounds),
     ...cpuFigures(chains, rounds, await measureIdle(chains, plan.idleSeconds)),
     ...redisCpuFigures(chains, rounds),
     ...loadFigures(rounds),
@@ -118,6 +122,7 @@ export async function measureDelayed(fleet: Fleet, network: Network): Promise<Fi
   return [
     relativeLatency(latencies, "redis", { atMost: gateways === 1 ? 0.5 : 1 }),
     ...latencies,
+    ...newReplicaFigures(chains, rounds),
     ...Object.keys(delays[0] ?? {}).map((route) => {
       const samples = delays.map((each) => each[route] ?? NaN);
       return cost(`${route}: added round trip`, "ms", samples);

@@ -25,32 +25,25 @@ interface ChainRow {
 
 const CHAIN_ROWS: readonly ChainRow[] = [
   { label: "Last acceptance after a logout", figure: "1 gateway, *: last acceptance, maximum" },
-  ...latencyRows("1 gateway"),
-  ...latencyRows("12 gateways"),
-  { label: "Network calls per request for sessions", figure: "1 gateway, plain, *: round trips" },
-  {
-    label: "Commands and scripts sent to Redis per second",
-    figure: "1 gateway, plain, *: commands per second",
-    needsRedis: true,
-  },
-  { label: "Redis's CPU", figure: "1 gateway, *: total CPU of Redis", needsRedis: true },
-  {
-    label: "Added CPU per request, in all processes",
-    figure: "1 gateway, *: added CPU",
-  },
-  { label: "CPU of those processes while idle", figure: "1 gateway, *: idle CPU" },
-  ...["1 gateway", "12 gateways"].map((size) => ({
-    label: `Requests served while Redis stalls, ${size}`,
-    figure: `${size}, *: served in the stall`,
-  })),
+  ...rowsWith("1 gateway"),
+  ...rowsWith("12 gateways"),
 ];
 
-function latencyRows(size: string): ChainRow[] {
-  const figure = `${size}, *: added latency, p50`;
-  return [
-    { label: `Added latency, ${size}, 1 ms network`, figure: `delayed, ${figure}` },
-    { label: `Added latency, ${size}, no network`, figure },
+function rowsWith(size: string): ChainRow[] {
+  const rows: ChainRow[] = [
+    { label: "added latency, 1 ms network", figure: `delayed, ${size}, *: added latency, p50` },
+    { label: "added latency, no network", figure: `${size}, *: added latency, p50` },
+    { label: "network calls per request", figure: `${size}, plain, *: round trips` },
+    {
+      label: "Redis commands per second",
+      figure: `${size}, plain, *: commands per second`,
+      needsRedis: true,
+    },
+    { label: "added CPU per request", figure: `${size}, *: added CPU` },
+    { label: "CPU while idle", figure: `${size}, *: idle CPU` },
+    { label: "served while Redis stalls", figure: `${size}, *: served in the stall` },
   ];
+  return rows.map((row) => ({ ...row, label: `${size}: ${row.label}` }));
 }
 
 /** Makes the README's tables. Each names its machine. Throws if a table's figures come from several. */

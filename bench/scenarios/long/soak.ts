@@ -22,21 +22,6 @@ export const scenario: Scenario = {
   options: {
     minutes: { type: "string", description: "the length of the run, at least 10", default: "10" },
   },
-  tables: [
-    {
-      heading: "Memory",
-      rows: {
-        "Authority resident memory": "Authority resident memory",
-        "Authority heap": "Authority heap",
-        "SDK resident memory": "SDK resident memory",
-        "SDK heap": "SDK heap",
-      },
-      columns: {
-        "At the end": "*: at the end",
-        Growth: "*: growth",
-      },
-    },
-  ],
   run: soak,
 };
 
