@@ -26,7 +26,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["leaks", "npm run suite -- leaks"],
   ["http2", "npm run suite -- http2"],
   ["bench", "npm run bench -- --quick"],
-  ["soak", "npm run bench -- soak --minutes 60 --out bench/results/recorded"],
+  ["soak", "npm run bench -- soak --minutes 60"],
   ["fleet", "npm run bench -- long/fleet --out bench/results/recorded"],
   ["restores", "npm run bench -- journal restores && npm run bench -- failover"],
   ["faults", "npm run suite -- faults --once"],
@@ -39,7 +39,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["parsers", "npm run suite -- parsers"],
   ["schedules", "npm run suite -- schedules"],
   // All mutants take hours. CI runs their tests on the unmodified source.
-  ["mutants", `npm run suite -- mutants --touched ${LATEST_RELEASE} --green --minutes 60`],
+  ["mutants", `npm run suite -- mutants --touched ${LATEST_RELEASE} --green --minutes 90`],
 ]);
 
 const SEED = process.env["COATCHECK_TEST_SEED"] ?? String(randomInt(1, 2 ** 31));

@@ -23,7 +23,7 @@ interface Size {
   readonly revocations: number;
 }
 
-/** With conda-forge's Node 24, an SDK holds five files: two sockets, and `/dev/urandom` per channel. */
+/** An SDK can hold five files: two sockets, and `/dev/urandom` per channel. */
 const SIZES: readonly Size[] = [
   { watchers: 1, revocations: 100 },
   { watchers: 100, revocations: 100 },
