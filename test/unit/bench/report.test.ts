@@ -118,11 +118,11 @@ describe("the published figures", () => {
   });
 
   it("stand in the manual too, if the README has them", async () => {
-    const figure = /(?<=[|:] )-?[\d.,]+(?= )/g;
+    const figure = /(?<=[|:] )-?[\d.,]+(?= (?!gateway))/g;
     const tables = Object.values(headlineTables(RESULTS)).join();
     const figures = tables.match(figure) ?? [];
 
-    expect(figures).toHaveLength(34);
+    expect(figures).toHaveLength(60);
     expect((await renderReport(RECORDED, RESULTS)).match(figure)).toEqual(
       expect.arrayContaining(figures),
     );
