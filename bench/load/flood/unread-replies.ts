@@ -19,8 +19,11 @@ import {
 const BATCHES = 600;
 const REQUESTS = 2048;
 
-/** A caller's quota, a copy of it in Node and the kernel, and the growth of any busy process. */
-const GROWTH_MAX_MIB = (2 * LIMITS.heldBytesPerCallerMax.default) / 2 ** 20 + 150;
+/**
+ * A caller's quota, and the margin that the description of `held_bytes_max` asks for. V8 frees the
+ * buffers of aborted responses late, and the margin does not grow with the quota or the flood.
+ */
+const GROWTH_MAX_MIB = LIMITS.heldBytesPerCallerMax.default / 2 ** 20 + 300;
 
 /** Floods that make the instance buffer data, at no cost to the caller. */
 export const UNREAD_REPLIES = [false, true].flatMap((tls): Flood[] => [

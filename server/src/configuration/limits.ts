@@ -100,7 +100,7 @@ const definitions = {
     max: 65_536 * MIB,
     unit: "Bytes of requests and responses buffered by the instance. Each incomplete request counts an extra 16 KiB",
     meaning:
-      "The instance aborts calls, starting with the one whose request or response has been stalled longest. Give the process this much memory in addition to its normal use",
+      "The instance aborts calls, starting with the one whose request or response has been stalled longest. Beyond its normal use, give the process this much memory, and 300 MiB for aborted responses that await garbage collection",
   },
   receiveBytesMax: {
     default: 262_144,
