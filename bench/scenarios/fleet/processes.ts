@@ -98,7 +98,7 @@ export const scenario: Scenario = {
     return {
       figures: [...figures, { ...deviation, target: { atMost: 1 } }],
       notes: [
-        `Each process runs the express-session replacement with its own SDK client. nginx either picks a process at random, or runs the manual's recipe that hashes on the session cookie. In each row, ${plan.sessions} users log in through nginx, and then take turns to make ${REQUESTS_PER_SESSION} requests each, at up to ${formatNumber(PER_SECOND)} per second in all. No request failed. Hits and misses are the sums of the SDKs' counters, and leave out the logins. A request that changes the session validates it twice.`,
+        `Each process runs the express-session replacement with its own SDK client. nginx either picks a process at random, or runs the manual's recipe that hashes on the session cookie. In each row, ${plan.sessions} users log in through nginx, and then take turns to make ${REQUESTS_PER_SESSION} requests each, at up to ${formatNumber(PER_SECOND)} per second in all. No request failed. Hits and misses are the sums of the SDKs' counters, and leave out the logins. A request that changes the session validates it several times, which adds hits.`,
         "The authority's CPU time includes lease renewals and polls of the log. The last column estimates their share from a pause before the logins. A session's requests are so close together that they share touches, so slower users cause more touches per request.",
         SETUP_NOTE,
       ],
