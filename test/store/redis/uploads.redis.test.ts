@@ -118,6 +118,8 @@ describe("an upload", () => {
     const { redis, proxy, uploads } = await startBehindLink();
     const instance = await deployment.startAuthority({ redis: { url: proxy.redisUrl } });
     await untilServing(instance);
+    // On a slow machine, the instance serves before the other connection has sent every script.
+    await untilLoaded(redis);
     // The connection for revocations has sent the script before, and cannot fall back on EVAL.
     await redis.admin.acl("SETUSER", "default", "-eval");
     await redis.admin.script("FLUSH");
