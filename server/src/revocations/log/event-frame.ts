@@ -1,3 +1,4 @@
+import { unpooled } from "../../base/unpooled.ts";
 import { compareRevisions, type Revision } from "../../session/revision.ts";
 import type { RingEntry } from "./event-ring.ts";
 import type { TenantFilter } from "./tenant-filter.ts";
@@ -76,11 +77,10 @@ function frameOf(
   through: Revision,
   { events, codec }: { readonly events: readonly Uint8Array[]; readonly codec: WatchCodec },
 ): EventFrame {
-  return {
-    through,
-    events: events.length,
-    bytes: events.length === 0 ? undefined : codec.batch({ fromExclusive, through }, events),
-  };
+  if (events.length === 0) return { through, events: 0, bytes: undefined };
+  // `FrameCache` retains the frame until later events replace it.
+  const bytes = unpooled(codec.batch({ fromExclusive, through }, events));
+  return { through, events: events.length, bytes };
 }
 
 /** A page of the log: its entries and the range that they cover. */

@@ -13,8 +13,8 @@ function entries(count: number, bytes: number): RingEntry[] {
   }));
 }
 
-function through(count: number, bytes: number, tenants?: string[]): number | undefined {
-  const frame = assembleFrame(
+function assemble(count: number, bytes: number, tenants?: string[]) {
+  return assembleFrame(
     {
       announced: { partition: 0, generation: 1, sequence: 0 },
       entries: entries(count, bytes),
@@ -23,6 +23,10 @@ function through(count: number, bytes: number, tenants?: string[]): number | und
     },
     eventCodec,
   );
+}
+
+function through(count: number, bytes: number, tenants?: string[]): number | undefined {
+  const frame = assemble(count, bytes, tenants);
   return frame.bytes === undefined ? undefined : frame.through.sequence;
 }
 
@@ -50,5 +54,12 @@ describe("assembleFrame", () => {
 
   it("produces no message if the filter admits no event", () => {
     expect(through(10, 10, ["other"])).toBeUndefined();
+  });
+
+  it("retains only the bytes of its message, and no slab of Node's buffer pool", () => {
+    const { bytes = new Uint8Array() } = assemble(1, 100);
+
+    expect(bytes.length).toBeGreaterThan(100);
+    expect(bytes.buffer.byteLength).toBe(bytes.length);
   });
 });
