@@ -8,10 +8,14 @@ import type { Bench, Scenario } from "../../runner/scenario.ts";
 import { deploymentOf, startAuthority } from "../../runner/servers.ts";
 import { cost, count, fitSlope } from "../../runner/statistics.ts";
 
-const FULL = { clients: 500, faultIntervalMs: 15_000, freezeMs: 5_000, minutes: 42 };
+const FULL = { clients: 500, faultIntervalMs: 15_000, freezeMs: 5_000, minutes: 60 };
 const QUICK = { clients: 5, faultIntervalMs: 300, freezeMs: 50, minutes: 0 };
-/** A cycle has each fault once. A client remembers the leases of its last nine resets. */
-const WARM_UP_CYCLES = 9;
+/**
+ * A cycle has each fault once, and takes at least 105 s. A client remembers the leases of its last
+ * nine resets. In an instance, Node retains an empty list for the age timer of each closed
+ * connection until that timer would have fired, which is after up to 33 minutes.
+ */
+const WARM_UP_CYCLES = 19;
 const CYCLES_MIN = WARM_UP_CYCLES + 8;
 /** A client has recorded this many revocations after 100 s. */
 const CACHE_ENTRIES_MAX = 100;
@@ -101,7 +105,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         `One process runs ${formatNumber(clients)} SDK clients against two instances, with the default L of 3 s. Once a second, a user logs in and changes the session, 25 clients cache it, and it is revoked L later. Their caches are then checked for 3 L. These faults follow each other, at least ${faultIntervalMs / 1000} s apart, in ${cycle} cycles: ${faults.map(([name]) => name).join("; ")}. A freeze or a cut lasts ${freezeMs / 1000} s. After each fault, every client became fresh again.`,
-        `Memory is read after each cycle, for the instance that is never restarted and for the process with all clients, after V8 has released its unused pages. Growth is the slope of a line fitted to the readings after the first ${WARM_UP_CYCLES} cycles. The buffers have stopped growing by then: the clients have a \`cacheEntriesMax\` of ${CACHE_ENTRIES_MAX}, and each restart of Redis empties the instance's event buffers.`,
+        `Memory is read after each cycle, for the instance that is never restarted and for the process with all clients, after V8 has released its unused pages. Growth is the slope of a line fitted to the readings after the first ${WARM_UP_CYCLES} cycles. The buffers have stopped growing by then: the clients have a \`cacheEntriesMax\` of ${CACHE_ENTRIES_MAX}, each restart of Redis empties the instance's event buffers, and the timers of the first closed connections have expired.`,
       ],
     };
   },
@@ -144,10 +148,11 @@ async function startFleet(
     ["an instance freezes", () => freeze(steady.child.pid)],
     ["an instance is killed and restarted", () => restart("SIGKILL")],
     ["Redis freezes", () => freeze(redis.pid)],
-    ["an instance is drained and restarted", () => restart("SIGTERM")],
     ["an instance is cut off from Redis", cutOff],
     ["the clients freeze", () => freeze(fleet.child.pid)],
     ["Redis is killed and restarted", () => redis.restart()],
+    // This is last, so that the measured instance has every client's stream at each reading.
+    ["an instance is drained and restarted", () => restart("SIGTERM")],
   ];
   return { faults, fleet, steady: steady.child };
 }
