@@ -102,6 +102,17 @@ describe("the published figures", () => {
     expect(readFileSync(`${RECORDED}/results.json`, "utf8")).not.toContain('"samples"');
   });
 
+  it("come from a version of Node that the product supports", () => {
+    const manifest = readFileSync(`${ROOT}package.json`, "utf8");
+    const { engines } = JSON.parse(manifest) as { engines: { node: string } };
+    const supported = Number(/\d+/.exec(engines.node)?.[0]);
+    const outdated = Object.entries(RESULTS)
+      .filter(([, { machine }]) => !(Number(/Node (\d+)/.exec(machine)?.[1]) >= supported))
+      .map(([name]) => name);
+
+    expect(outdated).toEqual([]);
+  });
+
   it("come from one machine for the README and for the capacity model", async () => {
     const mixed = { ...RESULTS, "sdk/express": { ...RESULTS["sdk/express"], machine: "other" } };
 
