@@ -13,7 +13,8 @@ const UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child
 /**
  * Stands in for `systemctl enable --now` and `restart`. It runs a unit's command in its directory,
  * without root and with only its writable paths. The authority may read any file, because Node and
- * the clone can be in a private directory.
+ * the clone can be in a private directory. Without the secure bit, `access()` would ignore that
+ * capability, and the loader of the proto files would not find them.
  */
 const SYSTEMCTL = String.raw`
 declare -A unit_pids
@@ -22,7 +23,7 @@ systemctl() {
   for unit in "$@"; do
     [[ $unit == coatcheck-* ]] || continue
     if [ "$1" = restart ]; then kill "@{unit_pids[$unit]}" && wait "@{unit_pids[$unit]}"; fi
-    caps=$([ "$unit" != coatcheck-authority ] || echo --{inh,ambient}-caps=+dac_read_search)
+    caps=$([ "$unit" != coatcheck-authority ] || echo --{inh,ambient}-caps=+dac_read_search --securebits=+no_setuid_fixup)
     unshare --mount bash -ec "
       for path in $(value ReadWritePaths); do mount --bind \$path \$path; done
       mount --rbind $(value WorkingDirectory){,} && mount -o remount,bind,ro $(value WorkingDirectory)
