@@ -45,8 +45,9 @@ class Project {
     this.edit("programs.ts", (code) => code);
   }
 
+  /** Idempotent: a file can be edited again after it has received a free port such as 30035. */
   withPorts(code: string): string {
-    return code.replaceAll(/(?<=port: |localhost:)300\d/g, (port) => `${this.#ports.get(port)}`);
+    return code.replaceAll(/(?<=port: |localhost:)300\d\b/g, (port) => `${this.#ports.get(port)}`);
   }
 
   read(path: string): Buffer {
