@@ -215,14 +215,16 @@ describe("coatcheck watch across an authority restart", () => {
 
   it("prints a reset if the authority restarts with different data", async () => {
     instance = await deployment.startAuthority({ listen });
-    const watching = startAt(instance.address, "--json", "watch", "--limit", "2");
-    await eventually(() => instance.stats().watchers === 1);
-    // The command reconnects only after its first message, and the watcher count rises before that.
+    const path = join(deployment.folder(), "checkpoint");
+    const args = ["--json", "watch", "--limit", "2", "--checkpoint", path];
+    const watching = startAt(instance.address, ...args);
+    // With --json, only the file shows that the stream has a position. The watcher count rises earlier.
+    await eventually(() => existsSync(path));
     await revokeAt(instance.address);
     await watching.waitForLine(/"kind":"revoked"/);
 
     await restart(storeUnderTest.create);
-    await eventually(() => instance.stats().watchers === 1);
+    await watching.waitForLine(/"kind":"connected"/);
     await revokeAt(instance.address);
 
     expect(await watching.exited).toMatchObject({ code: 0 });
