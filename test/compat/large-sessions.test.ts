@@ -6,7 +6,6 @@ import { join } from "node:path";
 
 import { expect, it } from "vitest";
 
-import { failure } from "../kit/clients/session-api.ts";
 import { deployment, suiteDeployment } from "../kit/deployment/vitest.ts";
 import { eventually } from "../kit/time/eventually.ts";
 import { Build, PATIENT } from "./support/build.ts";
@@ -66,32 +65,5 @@ it.for(SUPPORTED)(
       await other.update({ sessionId: session?.sessionId ?? "", set: attributes });
       expect((await creator.validate(token)).session?.attributes).toEqual(attributes);
     }
-  },
-);
-
-it.for(SUPPORTED)(
-  "an instance of $name serves 64 KiB under the built-in express-session policy, and grows none",
-  async ({ name }) => {
-    const { path } = suite.configurationFile({ encryption, limits: PATIENT });
-    const older = await new Build(name).serveRedis(suite, url, { COATCHECK_CONFIG: path });
-    const subject = `express-${name}`;
-    await eventually(() => older.api.list({ subject }));
-    const large = new Map([["k", "w".repeat(60_000)]]);
-    const login = { subject, policy: "express-session" };
-    const { token, session } = await current.api.create({ ...login, attributes: large });
-    const sessionId = session?.sessionId ?? "";
-
-    expect((await older.api.validate(token)).session?.attributes).toEqual(large);
-    expect((await older.api.list({ subject })).sessions).toHaveLength(1);
-    const sameSize = new Map([["k", "x".repeat(60_000)]]);
-    await older.api.update({ sessionId, set: sameSize });
-    expect(await failure(older.api.update({ sessionId, set: attributes }))).toMatchObject({
-      reason: "INVALID_FIELD",
-    });
-    expect((await current.api.validate(token)).session?.attributes).toEqual(sameSize);
-
-    // The limit of a current instance also exempts the sessions that the older one has created.
-    for (let count = 0; count < 5; count += 1) await older.api.create(login);
-    expect((await current.api.create({ subject, policy: "web" })).evicted).toEqual([]);
   },
 );

@@ -79,7 +79,7 @@ describe.each(SUPPORTED)("with an instance of release $name, a current adapter",
     return (await visitor.send("/run")).status;
   }
 
-  it("fails no login that works with that release's SDK, and keeps its checks", async () => {
+  it("refuses a login after another caller's revocation, and not after its own", async () => {
     const { older } = await startBoth(name);
     function reset() {
       return older.revokeSubject(7);
@@ -92,9 +92,10 @@ describe.each(SUPPORTED)("with an instance of release $name, a current adapter",
       await logInAfter(reset, older),
       await logInAfter(() => older.updateSubject(7, { remove: ["role"] }), older),
       await logInAfter(reset, older, { isLoggedIn: true }),
+      await logInAfter(ban, older),
       await logInAfter(ban, older, { guardLogin: () => true }),
       await logInAfter(() => ban().then(reset), older, { isLoggedIn: true }),
-    ]).toEqual([302, 302, 302, 401, 401]);
+    ]).toEqual([302, 302, 302, 401, 401, 401]);
   });
 
   it("logs in at a current instance after its own updateSubject at the older one", async () => {
@@ -107,10 +108,7 @@ describe.each(SUPPORTED)("with an instance of release $name, a current adapter",
       await logInAfter(change, current),
       await logInAfter(() => asAnotherCaller(() => older.revokeSubject(7)).then(change), current),
       await logInAfter(() => change().then(() => asAnotherCaller(change)), current),
-      // The events of that release do not show which call wrote them.
-      await logInAfter(() => asAnotherCaller(change).then(change), current, {
-        guardLogin: () => true,
-      }),
+      await logInAfter(() => asAnotherCaller(change).then(change), current),
     ]).toEqual([302, 401, 401, 401]);
   });
 });

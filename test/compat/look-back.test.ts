@@ -22,7 +22,7 @@ async function connect(sdk: Build, { address }: { address: string }, name: keyof
 }
 
 it.each(SUPPORTED)(
-  "a new receiver looks back only if neither it nor its instance is of release $name",
+  "a new receiver looks back if it or its instance is of release $name",
   async ({ name }) => {
     const { maxStalenessMs } = LONG_TIMING.authority;
     const signing = delegatingConfiguration(undefined, undefined, { signed_sessions: true });
@@ -42,19 +42,18 @@ it.each(SUPPORTED)(
     await gateway.client.revoke({ token: ended.token });
     const current = await deployment.startAuthority({ redis: { url }, configuration });
 
-    for (const { sdk, instance, calls } of [
-      { sdk: CURRENT, instance: older, calls: 2 },
-      { sdk: release, instance: current, calls: 2 },
-      { sdk: CURRENT, instance: current, calls: 0 },
+    for (const { sdk, instance } of [
+      { sdk: CURRENT, instance: older },
+      { sdk: release, instance: current },
     ]) {
       const { client, admit } = await connect(sdk, instance, "orders");
-      if (calls === 0) await eventually(() => client.status().tombstones === 1);
+      await eventually(() => client.status().tombstones === 1);
 
       expect((await admit(live.headers)).validation.kind).toBe("valid");
       expect((await admit(ended.headers)).validation).toMatchObject({ outcome: "revoked" });
       const { misses, resets, syncFailures } = client.status().counters;
       expect({ misses, resets, syncFailures }).toEqual({
-        misses: calls,
+        misses: 0,
         resets: { first: 16 },
         syncFailures: 0,
       });

@@ -7,7 +7,6 @@ import expressSession from "express-session";
 import { describe, expect, it } from "vitest";
 
 import { startApplication } from "../adapters/express-session/application.ts";
-import { collectWarnings } from "../adapters/express-session/shop.ts";
 import { Visitor } from "../adapters/express-session/visitor.ts";
 import { importOne } from "../kit/clients/migration.ts";
 import { invoke } from "../kit/clients/session-api.ts";
@@ -18,30 +17,37 @@ import { Build, CURRENT } from "./support/build.ts";
 import { SUPPORTED } from "./support/releases.ts";
 
 describe.each(SUPPORTED)("an instance of release $name", ({ name }) => {
-  it("still moves the sessions of a current adapter, which warns", async () => {
+  it("moves the sessions of a current adapter, except those of a revoked user", async () => {
     const sessions = deployment.sdk(await new Build(name).serve(deployment));
     const oldStore = new expressSession.MemoryStore();
     const options = { secret: "old", resave: false, saveUninitialized: false };
-    const visitor = new Visitor([
-      await startApplication(expressSession({ ...options, store: oldStore })),
-    ]);
+    const old = await startApplication(expressSession({ ...options, store: oldStore }));
+    const [visitor, banned] = [new Visitor([old]), new Visitor([old])];
     const { id } = await visitor.logIn(7);
-    const warnings = collectWarnings();
+    await banned.logIn(8);
     const store = new SessionStore(sessions, { oldStore });
 
-    visitor.instances = [
+    visitor.instances = banned.instances = [
       await startApplication(session(sessions, { ...options, store, subject: "passport" })),
     ];
 
     expect(await store.get(id)).toMatchObject({ passport: { user: 7 } });
     expect((await visitor.open()).user).toEqual({ id: 7 });
-    await eventually(() => warnings.some((text) => text.includes("could not register")));
+    await sessions.revokeSubject(8);
+    expect((await banned.open()).user).toBeUndefined();
   });
 
-  it("restores the marks when it replays a current instance's journal", async () => {
+  it.for([
+    { writer: CURRENT, reader: new Build(name), title: "replays a current instance's marks" },
+    {
+      writer: new Build(name),
+      reader: CURRENT,
+      title: "journals marks that a current one replays",
+    },
+  ])("$title", async ({ writer, reader }) => {
     const redis = await deployment.startRedis();
     const environment = { COATCHECK_JOURNAL_DIR: deployment.folder() };
-    const first = await CURRENT.serveRedis(deployment, redis.url, environment);
+    const first = await writer.serveRedis(deployment, redis.url, environment);
     const { client } = deployment.api(first);
     await invoke(client.registerMigration.bind(client), { tenantIds: ["acme"] });
     const restore = await backUp(redis);
@@ -50,13 +56,13 @@ describe.each(SUPPORTED)("an instance of release $name", ({ name }) => {
     await first.child.kill("SIGTERM");
     await restore();
 
-    const older = await new Build(name).serveRedis(deployment, redis.url, environment);
+    const second = await reader.serveRedis(deployment, redis.url, environment);
     await eventually(() =>
-      Promise.all(["ada", "bob"].map((each) => deployment.sdk(older).list(each))),
+      Promise.all(["ada", "bob"].map((each) => deployment.sdk(second).list(each))),
     );
-    await older.child.kill("SIGTERM");
+    await second.child.kill("SIGTERM");
 
-    // This instance has no journal, so only the release can have restored a mark.
+    // This instance has no journal, so only the replay can have restored a mark.
     const api = deployment.api(await deployment.startAuthority({ redis: { url: redis.url } }));
     const refused = [];
     for (const subject of ["ada", "bob", "cy"]) {

@@ -23,7 +23,14 @@ describe.each(SUPPORTED)("the programs of release $name", { timeout: 600_000 }, 
   const pages = filesUnder(folder, ".md");
 
   it("the manual's TypeScript fragments compile", () => {
-    expect(fragmentErrors(pages)).toEqual([]);
+    // That example's fragment imports the files beside it.
+    const manual = pages.filter(({ path }) => !path.includes("examples/services/"));
+
+    expect(fragmentErrors(manual)).toEqual([]);
+  });
+
+  it("the services example compiles", async () => {
+    await expect(checkTypes("services")).resolves.toBeTypeOf("string");
   });
 
   it("the manual's JavaScript imports only names that exist", () => {
@@ -54,11 +61,17 @@ describe.each(SUPPORTED)("the programs of release $name", { timeout: 600_000 }, 
     }
   });
 
-  /** Checks an example's types with its own tsconfig.json, and starts it on a free port. */
-  async function startExample(name: string, env: Record<string, string> = {}) {
+  /** Checks an example's types with its own tsconfig.json, and returns its folder. */
+  async function checkTypes(name: string): Promise<string> {
     const example = join(ROOT, folder, "examples", name);
     const { ok, output } = await runToolAsync("tsc", ["--project", example]);
     expect(ok, output).toBe(true);
+    return example;
+  }
+
+  /** Checks an example's types, and starts it on a free port. */
+  async function startExample(name: string, env: Record<string, string> = {}) {
+    const example = await checkTypes(name);
     compile(example, example);
     const options = { env: { PORT: "0", ...env } };
     return deployment.adopt(startProcess(process.execPath, [join(example, "main.js")], options));

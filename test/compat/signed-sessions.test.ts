@@ -19,7 +19,7 @@ import { Build, CURRENT, PATIENT } from "./support/build.ts";
 import { SUPPORTED } from "./support/releases.ts";
 
 const AGES = ["older", "current"] as const;
-/** An attribute whose signed session exceeds the 2,048 characters of release 0.5.0. */
+/** An attribute whose signed session is close to the limit of 4,096 characters. */
 const LARGE = "x".repeat(2_400);
 const { url } = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
@@ -154,7 +154,7 @@ it.each(SUPPORTED)(
 );
 
 it.each(SUPPORTED)(
-  "a gateway saves its exchanges unless it or its instance is of release $name, and any service uses the result",
+  "a gateway saves its exchanges if it or its instance is of release $name, and any service uses the result",
   async ({ name }) => {
     const { instances, sdks, callsDuring } = await startBoth(name);
     const pairs = AGES.flatMap((sdk) => AGES.map((instance) => ({ sdk, instance })));
@@ -171,18 +171,18 @@ it.each(SUPPORTED)(
       calls[`${sdk} SDK at ${instance} instance`] = counted.older + counted.current;
     }
 
-    // One validation, and otherwise an exchange before and after the update.
+    // One validation, and no exchange before or after the update.
     expect(calls).toEqual({
-      "older SDK at older instance": 3,
-      "older SDK at current instance": 3,
-      "current SDK at older instance": 3,
+      "older SDK at older instance": 1,
+      "older SDK at current instance": 1,
+      "current SDK at older instance": 1,
       "current SDK at current instance": 1,
     });
   },
 );
 
 it.each(SUPPORTED)(
-  "a current gateway behind a balancer makes exchanges only at the instance of release $name",
+  "a current gateway behind a balancer makes no exchange at an instance of release $name either",
   async ({ name }) => {
     const { instances, sdks, callsDuring } = await startBoth(name);
     const balancer = await deployment.startProxy(instances.current);
@@ -200,7 +200,7 @@ it.each(SUPPORTED)(
     }
 
     const [atOlder, atCurrent] = [
-      { older: 3, current: 0 },
+      { older: 1, current: 0 },
       { older: 0, current: 1 },
     ];
     expect(calls).toEqual([atOlder, atCurrent, atOlder, atCurrent]);
@@ -208,46 +208,25 @@ it.each(SUPPORTED)(
 );
 
 it.each(SUPPORTED)(
-  "a receiver of release $name drops a signed session above its limit, and calls the authority",
+  "SDKs and instances of release $name and current ones accept each other's large signed sessions",
   async ({ name }) => {
     const { instances, sdks } = await startBoth(name);
-    const gateway = await connect(CURRENT, instances.current, "gateway");
-    const older = await connect(sdks.older, instances.current, "orders");
-    const current = await connect(CURRENT, instances.older, "orders");
-    const billing = await connect(CURRENT, instances.current, "billing");
-    const { token, headers } = await logIn(gateway, "ada", LARGE);
-    expect(headers[SIGNED_HEADER]?.length).toBeGreaterThan(3_500);
 
-    const [atOlder, atCurrent] = [await receive(older, headers), await receive(current, headers)];
-
-    const user = { subject: "ada", role: "admin" };
-    expect(atCurrent).toEqual({ result: { ...user, calls: 0 }, forwarded: headers });
-    expect(atOlder).toEqual({
-      result: { ...user, calls: 1 },
-      forwarded: { ...headers, [SIGNED_HEADER]: undefined },
-    });
-    expect((await receive(billing, atOlder.forwarded)).result).toEqual({ ...user, calls: 1 });
-    expect((await receive(older, headers)).result).toEqual({ ...user, calls: 0 });
-    await gateway.client.revoke({ token });
-    for (const service of [older, current, billing]) await untilRevoked(service, headers);
-  },
-);
-
-it.each(SUPPORTED)(
-  "a gateway or an instance of release $name sends the token alone for a session above its limit",
-  async ({ name }) => {
-    const { instances, sdks } = await startBoth(name);
-    const orders = await connect(CURRENT, instances.current, "orders");
-
-    for (const gateway of [
-      await connect(sdks.older, instances.current, "gateway"),
-      await connect(CURRENT, instances.older, "gateway"),
-    ]) {
+    for (const [sender, receiver] of [
+      ["older", "current"],
+      ["current", "older"],
+    ] as const) {
+      const gateway = await connect(sdks[sender], instances[receiver], "gateway");
+      const orders = await connect(sdks[receiver], instances[sender], "orders");
       const { token, headers } = await logIn(gateway, "ada", LARGE);
 
-      expect(Object.keys(headers)).toEqual(["authorization", "coatcheck-forwarded"]);
-      expect((await receive(orders, headers)).result).toMatchObject({ subject: "ada", calls: 1 });
-      expect(await headersFor(gateway, token)).toEqual(headers);
+      expect(headers[SIGNED_HEADER]?.length).toBeGreaterThan(3_500);
+      expect(await receive(orders, headers)).toEqual({
+        result: { subject: "ada", role: "admin", calls: 0 },
+        forwarded: headers,
+      });
+      await gateway.client.revoke({ token });
+      await untilRevoked(orders, headers);
     }
   },
 );

@@ -44,7 +44,7 @@ export interface ReadyOptions {
 export const READY: Schema<ReadyOptions> = { signal };
 
 /** The SDK version that is reported to the authority. */
-export const SDK_VERSION = "0.6.0";
+export const SDK_VERSION = "0.7.0";
 
 /** The options of {@link createSessionClient}. */
 export interface SessionClientOptions {

@@ -1,6 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join, relative } from "node:path";
+import { relative } from "node:path";
 
 import { ROOT } from "../../kit/process/child.ts";
 import { createTemporaryFolder } from "../../kit/process/compile.ts";
@@ -26,15 +25,5 @@ export function extractManual(commit: string): string {
     maxBuffer: Infinity,
   });
   execFileSync("tar", ["-xC", folder], { input });
-  addConflictCode(folder);
   return relative(ROOT, folder);
-}
-
-/** Applies the changelog's upgrade step for a table of refusal statuses without 409. */
-function addConflictCode(folder: string): void {
-  for (const page of ["docs/sdk/graphql.md", "docs/sdk/trpc.md"]) {
-    const path = join(folder, page);
-    const text = readFileSync(path, "utf8");
-    writeFileSync(path, text.replace('"FORBIDDEN", 503:', '"FORBIDDEN", 409: "CONFLICT", 503:'));
-  }
 }

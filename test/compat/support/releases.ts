@@ -11,7 +11,7 @@ export const RELEASES = readFileSync(join(VERSIONS, "releases.txt"), "utf8")
   .map((commit) => ({ commit, name: commit.slice(0, 8) }));
 
 /** The releases whose documented programs keep working, and from which a rolling upgrade works. */
-export const SUPPORTED = releasesSince("cdd485ce");
+export const SUPPORTED = releasesSince("16052325");
 
 export function isSupported(release: string): boolean {
   return SUPPORTED.some(({ name }) => name === release);

@@ -13,7 +13,7 @@ import { CHART, manualValues, type PodSpec, runHelm, setFlags } from "./chart.ts
 import { CONTROLLER_VERSIONS, kubeControllerManager } from "./programs.ts";
 
 const PODS = "/api/v1/namespaces/auth/pods";
-const RELEASE = "cdd485ce";
+const RELEASE = "16052325";
 const WAIT_SECONDS = 4;
 
 interface Pod {

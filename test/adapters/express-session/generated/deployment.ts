@@ -100,10 +100,10 @@ export function deployCoatcheck(
     // The cross-site requests stand for callbacks, which an application exempts from the origin check.
     csrf: { exempt: ({ headers }) => headers["sec-fetch-site"] === "cross-site" },
     login: (values) => termsOf(userIn(values, userKey)),
-    ...(program.oldStore === "disable-touch" && sdk.acknowledgesDisableTouch),
+    ...(program.oldStore === "disable-touch" && { acknowledgeDropped: ["disableTouch" as const] }),
     ...(hasDevice && { binding: () => ({ deviceId: DEVICE_ID }) }),
     ...(options.guardsLogin && { guardLogin: checksCredential }),
-    subject: options.hasSubject ? (values) => userIn(values, userKey)?.id : sdk.passportSubject,
+    subject: options.hasSubject ? (values) => userIn(values, userKey)?.id : "passport",
   });
   return {
     listener: (exchange) => serveSession(exchange, { middleware, userKey, inspect }),

@@ -36,11 +36,6 @@ export async function loadSdk() {
     createSessionClient,
     systemClock,
     isCurrent: RELEASES.client === undefined && RELEASES.server === undefined,
-    // Releases up to 0.5.0 have this `subject` only as their default.
-    passportSubject: RELEASES.client === undefined ? ("passport" as const) : (undefined as never),
-    acknowledgesDisableTouch: RELEASES.client === undefined && {
-      acknowledgeDropped: ["disableTouch" as const],
-    },
     replacement: await load<typeof Replacement>("client", "adapters/express-session"),
     express: await load<typeof Express>("client", "adapters/express"),
     fastify: await load<typeof Fastify>("client", "adapters/fastify"),

@@ -116,7 +116,7 @@ async function writeCutoffs(call: Call, redis: Redis): Promise<Tokens> {
  * Revokes, and cancels the background sweep that would write the sessions' ends and delete the key
  * `d`. Only the cutoff then ends them. A sweep can be delayed by 10 s at most.
  */
-async function withoutSweep(redis: Redis, revoke: () => Promise<unknown>): Promise<void> {
+export async function withoutSweep(redis: Redis, revoke: () => Promise<unknown>): Promise<void> {
   const heads = await redis.keys("shop:*:head");
   for (const head of heads) {
     await eventually(async () => (await redis.hexists(head, "settling")) === 0);
