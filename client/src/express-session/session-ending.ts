@@ -29,10 +29,6 @@ export class SessionEnding {
   anonymousLoss: Loss | undefined;
   /** The revision at which this request has ended `previous`. */
   #endedAt: Revision | undefined;
-  /** The token of `previous`, if this request has ended that session with a logout. */
-  #loggedOutToken: string | undefined;
-  /** The token of `previous`. */
-  #previousToken: string | undefined;
   readonly #state: VisitState<Request>;
   readonly #oldSessions: OldSessions;
   /** The request's token, if it failed the binding check. It can still end its session. */
@@ -76,28 +72,18 @@ export class SessionEnding {
     );
   }
 
-  /**
-   * Returns what the authority needs to refuse a login of `subject` that a revocation has missed. A
-   * logout passes no data on, but some applications refresh a profile with a logout and a login.
-   */
-  async revocationCheck(subject: string): Promise<Predecessor | undefined> {
-    const [token, replacedAt] = [this.#replacedToken ?? this.#loggedOutToken, this.#endedAt];
-    if (this.previous?.subject !== subject || token === undefined) return undefined;
-    return { token, replacedAt, ownRevocations: await this.#state.ownCalls.revisionsFor(subject) };
+  /** Returns what the authority needs to refuse a successor that a revocation has missed (P-144). */
+  async revocationCheck(subject: string): Promise<Omit<Predecessor, "token">> {
+    const ownRevocations = await this.#state.ownCalls.revisionsFor(subject);
+    return { replacedAt: this.#endedAt, ownRevocations };
   }
 
-  /**
-   * Like `revocationCheck`, if the handler's own revocation has ended `subject`'s session, as in a
-   * password change. A 0.5.0 instance would not check the request's position by itself.
-   */
-  async checkAfterOwnEnd(subject: string): Promise<Predecessor | undefined> {
-    const { ownCalls, arrival } = this.#state;
-    const [token, endedAt] = [this.#previousToken, this.#endedAt];
-    const ownRevocations = await ownCalls.revisionsFor(subject);
-    const isOwn = ownRevocations.some((revision) => isSameRevision(revision, endedAt));
-    const replacedAt = arrival?.position.find(({ partition }) => partition === endedAt?.partition);
-    if (!isOwn || this.previous?.subject !== subject || token === undefined) return undefined;
-    return replacedAt && { token, replacedAt, ownRevocations };
+  /** True if the handler's own revocation has ended `subject`'s session, as in a password change. */
+  async hasEndedByOwnCall(subject: string): Promise<boolean> {
+    if (this.previous?.subject !== subject) return false;
+    const endedAt = this.#endedAt;
+    const ownRevocations = await this.#state.ownCalls.revisionsFor(subject);
+    return ownRevocations.some((revision) => isSameRevision(revision, endedAt));
   }
 
   /** Returns the session of `subject` that this request has replaced, if there is one. */
@@ -136,9 +122,7 @@ export class SessionEnding {
     const loss = await this.#revoke(session, token, reason);
     if (session.subject !== "") {
       this.previous = session;
-      this.#previousToken = token;
       this.#replacedToken = loss === undefined ? token : undefined;
-      this.#loggedOutToken = reason === "user-logout" ? token : undefined;
       this.loss ??= loss;
     } else if (reason === "replaced") this.anonymousLoss ??= loss;
     // If a concurrent request has replaced the session, the browser may have its cookie already.

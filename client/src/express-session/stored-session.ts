@@ -293,10 +293,10 @@ export class StoredSession {
       await this.#actions.ensure({ ...terms, attributes: toAttributes(draft, idle) });
       return;
     }
-    const isRevoked = this.#ending.loss === "revoked";
-    const afterOwnEnd = isRevoked ? await this.#ending.checkAfterOwnEnd(subject) : undefined;
-    const isForgiven = afterOwnEnd !== undefined || (isRevoked && this.#state.login?.isExplicit);
-    if (this.#ending.loss !== undefined && isForgiven !== true) {
+    const isForgiven =
+      this.#ending.loss === "revoked" &&
+      (this.#state.login?.isExplicit === true || (await this.#ending.hasEndedByOwnCall(subject)));
+    if (this.#ending.loss !== undefined && !isForgiven) {
       // No session is created, so data that was copied from an ended session logs nobody in.
       this.#isRedundant = (await this.#ending.findSuccessor(subject)) !== undefined;
       if (this.#isRedundant) return;
@@ -313,14 +313,11 @@ export class StoredSession {
     };
     const { values } = this.#withLateChanges(draft, subject);
     const replaced = this.#ending.predecessorOf(subject);
-    const check = afterOwnEnd ?? (await this.#ending.revocationCheck(subject));
     if (replaced === undefined) {
-      this.baseline.start(
-        { sessionId: (await create(values, check)).sessionId, version: 1 },
-        values,
-      );
+      this.baseline.start({ sessionId: (await create(values)).sessionId, version: 1 }, values);
       return;
     }
+    const check = await this.#ending.revocationCheck(subject);
     const source = this.#sourceOf(replaced.session);
     // A marker may guard data that the handler read before this request's version.
     const continuesLogin = this.#state.login?.marker === undefined && authentication !== undefined;

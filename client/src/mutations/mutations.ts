@@ -351,7 +351,7 @@ export class Mutations {
 
 /**
  * The idle timeout defaults to its ceiling, as at the authority. It is part of the request's
- * digest, so a retry from an SDK of 0.5.0 must send the same value.
+ * digest, so every release must send the same value.
  */
 function lifetimeOf({
   maxIdleTimeoutMs,

@@ -81,10 +81,7 @@ function submittedCsrfToken<Native>({ request }: VisitState<Native>): Awaitable<
   );
 }
 
-/**
- * A 0.5.0 instance checks a marker, but not the request's position. If this fails, the handler still
- * runs, and only its login is refused.
- */
+/** If this fails, the handler still runs, and only its login is refused. */
 async function takeMarker<Native>(state: VisitState<Native>): Promise<void> {
   await state.beginLogin().catch((refusal: unknown) => {
     const { reason } = toSessionAuthorityError((refusal as SessionRefusal).cause);

@@ -43,7 +43,7 @@ const ROUTES: Routes = (app) => {
   for (const [path, handler] of Object.entries(routes)) app.get(path, changing(handler));
 };
 
-/** The `login` option of the manual of 0.5.0. */
+/** A `login` option that reports what the handler has checked. */
 const REPORTING: Partial<SessionOptions> = {
   login: (_values, { res }) => ({
     authenticatedAtMs: res?.locals["authenticatedAtMs"] as number,
@@ -80,7 +80,7 @@ async function start(options: Partial<SessionOptions> = {}, first = LOGIN) {
 const RENEWED = { isRecent: true, isExtended: true };
 const KEPT = { isRecent: false, isExtended: false };
 
-describe("the step-ups of the manual of 0.5.0", () => {
+describe("step-ups that `login` reports", () => {
   function guardLogin({ path }: Request): boolean {
     return path === "/verify";
   }

@@ -250,7 +250,7 @@ describe.for(Object.entries(SERVERS))("%s", ([, serve]: [string, Serve]) => {
 
 const BYE = "data: bye\n\n";
 
-/** The ways in which the manual of 0.5.0 lets a handler send a last message. */
+/** The ways in which a handler can send a last message. */
 const FAREWELLS: Record<string, Handler> = {
   "the abort listener": (response, coatcheck) => {
     coatcheck.follow().signal.addEventListener("abort", () => response.end(BYE));

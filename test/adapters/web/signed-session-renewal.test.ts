@@ -27,7 +27,7 @@ async function start(gateOptions = {}, clientOptions = {}) {
     resolveOptions({ ...names, clock, target: authority.address, credentials: "plaintext" }),
   );
   const delegate = transport.delegate.bind(transport);
-  // An instance of 0.5.0 ignores this field, so that only exchanges return tokens.
+  // Without this field, only exchanges return tokens.
   const stream = transport.streamValidation ?? expect.fail();
   Object.assign(transport, {
     streamValidation: (outgoing: OutgoingValidation) =>

@@ -114,7 +114,7 @@ describe.for(TRANSPORTS)("over %s", ([, transports]) => {
     },
   );
 
-  it("keeps the farewell of the recipe of 0.5.0", async () => {
+  it("delivers the last message of a handler that follows the session itself", async () => {
     const { client, socket, ban, followers } = await connect(MOUNTS.auth, transports);
     const follow = (socket.request as Request).coatcheck.follow();
     socket.conn.on("close", () => {

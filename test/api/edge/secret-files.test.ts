@@ -30,7 +30,7 @@ describe("the secret files of an edge", () => {
     expect(read(CSRF, `\ufeff${SECRET} \r\n\r\n`).gateOptions.csrf?.secrets).toEqual([SECRET]);
   });
 
-  // Each key is the one that 0.5.0 signs with, so that a fleet of both accepts all signatures.
+  // Each key is the one that earlier releases sign with, so that their cookies stay valid.
   it.each([
     ["UTF-16LE", Buffer.from(`\ufeff${SECRET}\r\n`, "utf16le"), SECRET],
     ["UTF-16BE", Buffer.from(`\ufeff${SECRET}é\r\n`, "utf16le").swap16(), `${SECRET}é`],

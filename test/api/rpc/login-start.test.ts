@@ -91,22 +91,6 @@ describe("a login's own updateSubject", () => {
   });
 });
 
-it("a marker is not excused by a predecessor's own revocations, as an SDK of 0.5.0 sends them", async () => {
-  const { sessions } = await start();
-  const { token, session } = await sessions.create({ subject: "ada" });
-  const loginMarker = await sessions.beginLogin();
-  await sessions.revoke({ token }, { reason: "replaced", initiatingEntity: "user" });
-  const { revision = expect.fail() } = await sessions.revokeSubject("ada");
-  const continued = { token, baseVersion: session.version, continuesLogin: true };
-  const predecessor = { ...continued, ownRevocations: [revision] };
-
-  await expect(sessions.create({ subject: "ada", loginMarker, predecessor })).rejects.toMatchObject(
-    {
-      reason: "session-not-live",
-    },
-  );
-});
-
 describe("a login's start", () => {
   it("is unchecked without its partition, and does not expire", async () => {
     const { sessions, loginStart } = await start();
@@ -124,7 +108,7 @@ describe("a login's start", () => {
     await sessions.create({ subject: "ada", loginStart, deadlineMs: 2_000 });
   });
 
-  it("is not compared on a retry, which an instance of 0.5.0 could not do", async () => {
+  it("is not compared on a retry", async () => {
     const { authority } = await start();
     const request = { tenantId: "acme", subject: "bob", requestId: "r" };
     const retry = { ...request, retrySecret: Buffer.alloc(32) };

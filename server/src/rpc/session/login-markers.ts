@@ -89,13 +89,11 @@ export class LoginMarkers {
     if (start === undefined) return await create();
     const tail = this.#hub.tails[start.revision.partition];
     const named = login.start?.ownCalls.map(fromWireRevision) ?? [];
-    // An SDK of 0.5.0 also lists other requests' calls there, which a marker must not skip.
-    const replacing = login.marker === "" ? (login.continued?.own ?? []) : [];
-    const own = new OwnEvents([...named, ...replacing], start.revision);
+    const own = new OwnEvents([...named, ...(login.continued?.own ?? [])], start.revision);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const known = await tail?.groupEvents?.after(start.revision);
       const covering = known?.events.filter((each) => covers(each, login, start)) ?? [];
-      const event = own.firstOther(covering, { isExact: login.marker !== "" });
+      const event = own.firstOther(covering);
       // Even a refused login goes to the store, which recognizes a retry of one that succeeded.
       const checked = event && { ...event.revision, sequence: event.revision.sequence - 1 };
       const result = await create(checked ?? known?.through ?? start.revision);

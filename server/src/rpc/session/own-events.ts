@@ -15,9 +15,16 @@ export function eventIdOfCall(callId: string): string {
   return `${callId}.${randomBase62(12)}`;
 }
 
-/** Returns undefined for the event of a 0.5.0 instance. */
+/** Returns undefined if the id of the event names no call. */
 function callIdOf({ eventId }: RevocationEvent): string | undefined {
   return /^(.+)\./.exec(eventId)?.[1];
+}
+
+/** True if one UpdateSubjectSessions wrote both events, in this order. */
+function precedesInCall(event: RevocationEvent, last: RevocationEvent): boolean {
+  if (event.isSubjectWide !== true || last.isSubjectWide !== true) return false;
+  if (event.revision.sequence > last.revision.sequence) return false;
+  return callIdOf(event) === callIdOf(last) && callIdOf(last) !== undefined;
 }
 
 /** A login's own calls in one generation of one partition. */
@@ -35,19 +42,8 @@ export class OwnEvents {
     return this.#sequences.some((sequence) => sequence > (through?.sequence ?? Infinity));
   }
 
-  /**
-   * Returns the first event that another call wrote. The earlier changes without a call id cannot be
-   * told apart, so they count as part of an own change without one, unless `isExact` is set.
-   */
-  firstOther(
-    events: readonly RevocationEvent[],
-    { isExact }: { readonly isExact: boolean },
-  ): RevocationEvent | undefined {
-    function precedesInCall(event: RevocationEvent, last: RevocationEvent): boolean {
-      if (event.isSubjectWide !== true || last.isSubjectWide !== true) return false;
-      if (event.revision.sequence > last.revision.sequence) return false;
-      return callIdOf(event) === callIdOf(last) && (callIdOf(last) !== undefined || !isExact);
-    }
+  /** Returns the first event that another call wrote. */
+  firstOther(events: readonly RevocationEvent[]): RevocationEvent | undefined {
     const named = events.filter(({ revision }) => this.#sequences.includes(revision.sequence));
     return events.find(
       (event) => !named.some((last) => last === event || precedesInCall(event, last)),

@@ -268,7 +268,7 @@ function changesPrivateAttributes({ setPrivate, removePrivate }: UpdateSessionRe
   return setPrivate.size + removePrivate.length > 0;
 }
 
-/** Omits `write_event`, because a retry may reach an instance of 0.5.0, which does not know it. */
+/** Omits `write_event`, because every release must compute the same digest. */
 function effectOf(request: UpdateSessionRequest): string[] {
   const effect = [String(request.set.size)];
   for (const [key, value] of sortedAttributes(request.set)) effect.push(key, value);

@@ -110,7 +110,7 @@ describe("an update's request", () => {
     [{ remove: ["role"] }, true],
     [{ setPrivate: new Map([["lease/heartbeat", "1"]]) }, false],
   ])(
-    "has invalidate_caches for an instance of 0.5.0 if it names public attributes",
+    "has invalidate_caches, which is part of its digest, if it names public attributes",
     (change, flag) => {
       const request = toUpdateRequest({ ...call, ...change, invalidateCaches: undefined });
 

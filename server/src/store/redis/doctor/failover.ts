@@ -30,7 +30,7 @@ export async function inspectFailover(
   const detail =
     `${UNBOUNDED}. This deployment is not new, so its instances start. If Redis loses its ` +
     `data, an instance without a journal refuses to start. ${SAFEGUARDS}. Or accept the risk by ` +
-    "adding failover to COATCHECK_REDIS_SKIP_CHECKS, which instances of 0.5.0 and earlier reject";
+    "adding failover to COATCHECK_REDIS_SKIP_CHECKS";
   return [advise("failover", detail)];
 }
 
