@@ -1,7 +1,7 @@
 // Error handlers assign to the errors that they receive. A refusal must keep its status then.
 
 import { once } from "node:events";
-import type { Server } from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 
 import { InvalidArgumentError, SessionAuthorityError } from "@coatcheck/client";
@@ -57,10 +57,12 @@ describe.for<[string, (error: unknown) => unknown]>([
     const { sessions } = await openSite(onNode);
     const auth = forNode(sessions);
     const app = new Koa().use(async ({ req, res }) => {
-      await auth.check(req, res, {}).catch((error: unknown) => {
-        handle(error);
-        throw error;
-      });
+      await auth
+        .check(req as IncomingMessage, res as ServerResponse, {})
+        .catch((error: unknown) => {
+          handle(error);
+          throw error;
+        });
     });
 
     const response = await responseOf(app);

@@ -413,7 +413,7 @@ describe("a stream that the framework pipes is closed, and its source too", () =
     },
     Koa: (sessions, source) => {
       const app = Object.assign(new Koa(), { silent: true }).use(async (ctx) => {
-        await forNode(sessions).check(ctx.req, ctx.res, {});
+        await forNode(sessions).check(ctx.req as IncomingMessage, ctx.res as ServerResponse, {});
         Object.assign(ctx, { type: "text/event-stream", body: source });
       });
       return createServer(app.callback() as never);
